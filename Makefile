@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help lifecycle lifecycle-compose lifecycle-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work deployment scaling stress reliability
-.PHONY: test nightly fresh trends lint unit mutants bench docs clean
+.PHONY: test nightly fresh trends lint unit mutants bench docs constraints clean
 
 help:           ## This list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## */\t/' | expand -t 20
@@ -16,7 +16,7 @@ lifecycle-compose: ## The lifecycle suite under Docker Compose, on this machine'
 	@LAB_OPTIONS="--provider compose --workers 2 --spare new-worker" provision/controller/with-docker.sh \
 		provision/controller/acceptance.sh lifecycle-compose robot/lifecycle.robot
 
-box:            ## Build the virtual machines' box from Debian's packages, with Ray
+box:            ## Build the virtual machines' box from Debian's packages, with Ray; the first `vagrant up` does it too
 	@provision/controller/install.sh vm
 	@SAGE_PYTHON=.venv/bin/python provision/box/build.sh
 
@@ -28,7 +28,7 @@ lifecycle-uml: uml-box ## Lifecycle and machine faults on full machines with ker
 	@SAGE_LAB_PROVIDER=uml SAGE_LAB_TOPOLOGY=resources/topologies/default.yaml provision/controller/acceptance.sh \
 	    lifecycle-uml robot/lifecycle.robot robot/machines.robot
 
-lifecycle-vm:   ## Lifecycle and machine faults on virtual machines; half an hour where KVM does not work
+lifecycle-vm:   ## Lifecycle and machine faults on virtual machines, beside a libvirtd of their own; needs root
 	@provision/controller/install.sh vm
 	@provision/box/lifecycle-vm.sh
 
@@ -109,6 +109,9 @@ bench:          ## The benchmarks beside their peers; a table and results/benchm
 docs:           ## Make the documents that come from the source: configuration reference, list of errors, keywords
 	@provision/controller/install.sh dev
 	@provision/controller/docs.sh
+
+constraints:    ## Write constraints.txt anew: the newest versions that pyproject.toml allows
+	@provision/controller/constraints.sh
 
 clean:          ## Take every lab of this checkout away
 	@.venv/bin/sage-lab sweep

@@ -68,7 +68,7 @@ class _Loader(yaml.SafeLoader):
 
     depth = 0
 
-    def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: yaml.Node | int | None) -> yaml.Node:
         if self.depth >= MAX_DEPTH:
             raise _NotPlainError(f"more than {MAX_DEPTH} levels", self.get_mark())
         self.depth += 1

@@ -4,6 +4,7 @@
 # dev: with what tests need; bench: with the benchmarks' peers too; mutation: with the tools of `make mutants` too; vm: with
 # Vagrant, libvirt and QEMU too; uml: with what makes the disk of machines by User Mode Linux too; fresh: only what makes bare
 # roots, and no Python environment
+# Python packages have the versions of constraints.txt; with NEWEST=1, the newest that pyproject.toml allows.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 extra="${1:-}"
@@ -25,7 +26,7 @@ declare -A package_of=(
 )
 # A rootless lab needs none of these.
 [[ $EUID -eq 0 ]] || unset "package_of[runc]" "package_of[sshd]" "package_of[tini]"
-[[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish)
+[[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish [chromium]=chromium)
 [[ "$extra" != *bench ]] || package_of[rsync]=rsync
 [[ "$extra" != fresh ]] || package_of=([mmdebstrap]=mmdebstrap [git]=git [unshare]=util-linux)
 [[ "$machines" != uml ]] || package_of[mke2fs]=e2fsprogs
@@ -34,8 +35,9 @@ if [[ "$machines" == uml && ! -e "${SAGE_BOX_DIRECTORY:-results/box}/sage-lab.ra
     [[ $EUID -eq 0 ]] || package_of[newuidmap]=uidmap
 fi
 [[ "$machines" != vm ]] || package_of+=(
-    [vagrant]=vagrant [virsh]=libvirt-clients [libvirtd]=libvirt-daemon-system [qemu-img]=qemu-utils
-    [qemu-system-x86_64]=qemu-system-x86 [mmdebstrap]=mmdebstrap [dnsmasq]=dnsmasq-base
+    [virsh]=libvirt-clients [libvirtd]=libvirt-daemon-system [qemu-img]=qemu-utils
+    [qemu-system-x86_64]=qemu-system-x86 [mmdebstrap]=mmdebstrap [dnsmasq]=dnsmasq-base [mke2fs]=e2fsprogs
+    [newuidmap]=uidmap [curl]=curl
 )
 missing=()
 for program in "${!package_of[@]}"; do
@@ -45,7 +47,21 @@ done
 # by gpg and a list of Debian's releases.
 [[ -z "${package_of[mmdebstrap]:-}" ]] || compgen -G "/usr/share/keyrings/debian-archive-keyring.*" >/dev/null ||
     missing+=(debian-archive-keyring distro-info-data gpg)
-[[ "$machines" != vm ]] || vagrant plugin list 2>/dev/null | grep -q vagrant-libvirt || missing+=(vagrant-libvirt)
+# HashiCorp's Vagrant has its plugins per user: under sudo, those of the user who called it count.
+has_plugin() {
+    local as_user=()
+    [[ $EUID -ne 0 || -z "${SUDO_USER:-}" ]] || as_user=(sudo -H -u "$SUDO_USER")
+    "${as_user[@]}" vagrant plugin list 2>/dev/null | grep -c vagrant-libvirt >/dev/null
+}
+no_vagrant=""
+if [[ "$machines" == vm ]] && ! has_plugin; then
+    if [[ -d /opt/vagrant ]]; then   # HashiCorp's, which cannot use the distribution's plugin
+        no_vagrant=yes
+    else
+        command -v vagrant >/dev/null || missing+=(vagrant)
+        missing+=(vagrant-libvirt)
+    fi
+fi
 [[ "$extra" == fresh ]] || python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)
 
 if ((${#missing[@]})); then
@@ -56,9 +72,18 @@ if ((${#missing[@]})); then
         echo "  ${missing[*]}" >&2
         [[ " ${missing[*]} " != *" python3-venv "* ]] || exit 1
     elif [[ $EUID -eq 0 ]] || sudo -n true 2>/dev/null; then
-        say "installing ${missing[*]} with apt-get"
         "${as_root[@]}" apt-get -qq update
-        "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${missing[@]}" >/dev/null
+        packages=()
+        for package in "${missing[@]}"; do
+            # Not every distribution has these: Ubuntu has no Vagrant, and Chromium only as a snap.
+            if [[ "$package" != @(vagrant*|chromium) ]] || LC_ALL=C apt-cache policy "${package%-libvirt}" | grep -c 'Candidate: [0-9]' >/dev/null; then
+                packages+=("$package")
+            elif [[ "$package" == vagrant* ]]; then
+                no_vagrant=yes
+            fi
+        done
+        ((${#packages[@]} == 0)) || say "installing ${packages[*]} with apt-get"
+        "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${packages[@]}" >/dev/null
     else
         echo "These packages are missing, and only root can install them:" >&2
         echo "  sudo apt-get update && sudo apt-get install --no-install-recommends ${missing[*]}" >&2
@@ -68,7 +93,9 @@ if ((${#missing[@]})); then
 fi
 [[ "$extra" != fresh ]] || exit 0
 
-wanted="$(sha256sum pyproject.toml | cut -d ' ' -f 1) ${extra:-run}"
+versions=(--constraint constraints.txt)
+[[ -z "${NEWEST:-}" ]] || versions=(--upgrade --upgrade-strategy eager)
+wanted="$(cat pyproject.toml constraints.txt - <<<"${versions[*]}" | sha256sum | cut -d ' ' -f 1) ${extra:-run}"
 have="$(cat .venv/installed 2>/dev/null || true)"
 # Where this machine has another Python since, .venv has nothing for it.
 [[ ! -x .venv/bin/python ]] || .venv/bin/python -c 'import pip' 2>/dev/null || have=""
@@ -77,7 +104,7 @@ if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*
     say "making the Python environment .venv (${extra:-run time}); this downloads Ray once"
     # Without pip it was interrupted before, or is another Python's.
     .venv/bin/python -m pip --version >/dev/null 2>&1 || python3 -m venv .venv
-    .venv/bin/python -m pip install --quiet --disable-pip-version-check -e ".${extra:+[$extra]}" \
+    .venv/bin/python -m pip install --quiet --disable-pip-version-check "${versions[@]}" -e ".${extra:+[$extra]}" \
         2> >(grep -v '^WARNING: Location' >&2)
     # Robot Framework reads no configuration file: this makes plain `robot` write to results/.
     grep -q ROBOT_OPTIONS .venv/bin/activate ||
@@ -93,5 +120,10 @@ if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*
             say "without the Nu Html Checker: npm could not install it, its test is skipped"
     fi
     echo "$wanted" >.venv/installed
+fi
+if [[ -n "$no_vagrant" ]]; then
+    echo "Vagrant with its libvirt plugin cannot be installed from this distribution's packages." >&2
+    echo "  -> '.venv/bin/sage-lab doctor' prints the steps for HashiCorp's Vagrant" >&2
+    exit 1
 fi
 say "everything that is needed is installed"

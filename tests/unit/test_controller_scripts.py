@@ -12,6 +12,7 @@ import pytest
 
 SCRIPTS = Path(__file__).parents[2] / "provision" / "controller"
 INSTALLED = ("runc", "sshd", "ssh", "ip", "nft", "tini", "nsenter", "ping")
+COMPLETE = hashlib.sha256(b"--constraint constraints.txt\n").hexdigest() + " run\n"
 LOGS = '#!/bin/sh\necho "${0##*/} $*" >>"$LOG"\n'
 
 
@@ -31,6 +32,7 @@ def run(
     (project / ".venv" / "bin").mkdir(parents=True, exist_ok=True)
     (project / ".venv" / "bin" / "activate").write_text("# ROBOT_OPTIONS\n")
     (project / "pyproject.toml").touch()
+    (project / "constraints.txt").touch()
     for name, text in programs.items():
         (own / name).write_text(text)
         (own / name).chmod(0o755)
@@ -49,7 +51,7 @@ def test_a_lab_that_is_somebody_s_outlives_a_run_that_it_refuses(
     assert ("sage-lab sweep" in calls) is swept
 
 
-@pytest.mark.parametrize("installed", ["", f"{hashlib.sha256(b'').hexdigest()} run\n"], ids=["interrupted", "complete"])
+@pytest.mark.parametrize("installed", ["", COMPLETE], ids=["interrupted", "complete"])
 def test_an_environment_without_pip_is_completed(tmp_path: Path, installed: str) -> None:
     """It was interrupted before it had it, or this machine has another Python since."""
     (tmp_path / ".venv" / "bin").mkdir(parents=True)
@@ -62,6 +64,7 @@ def test_an_environment_without_pip_is_completed(tmp_path: Path, installed: str)
     ended, calls = run(tmp_path, programs, "install.sh")
     assert ended == 0
     assert "python3 -m venv .venv" in calls
+    assert any(" install " in call and "--constraint constraints.txt" in call for call in calls)
 
 
 def test_without_apt_the_missing_packages_are_named_and_the_rest_goes_on(
@@ -69,7 +72,7 @@ def test_without_apt_the_missing_packages_are_named_and_the_rest_goes_on(
 ) -> None:
     """As on Fedora."""
     (tmp_path / ".venv").mkdir()
-    (tmp_path / ".venv" / "installed").write_text(f"{hashlib.sha256(b'').hexdigest()} run\n")
+    (tmp_path / ".venv" / "installed").write_text(COMPLETE)
     needed = ("bash", "cat", "cut", "dirname", "sha256sum")
     programs = {name: f'#!/bin/sh\nexec {shutil.which(name)} "$@"\n' for name in needed}
     ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "install.sh", system="/nowhere")
@@ -104,7 +107,7 @@ def test_where_debian_s_keys_are_missing_so_is_what_makes_mmdebstrap_use_them(
 ) -> None:
     """As in a container of Ubuntu, whose apt does not trust these keys."""
     (tmp_path / ".venv").mkdir()
-    (tmp_path / ".venv" / "installed").write_text(f"{hashlib.sha256(b'').hexdigest()} run\n")
+    (tmp_path / ".venv" / "installed").write_text(COMPLETE)
     programs = {name: f'#!/bin/sh\nexec {shutil.which(name)} "$@"\n' for name in ("cat", "cut", "dirname", "sha256sum")}
     # The script looks for the keys with compgen.
     bash = shutil.which("bash")

@@ -145,7 +145,7 @@ class _Loader(yaml.SafeLoader):
     depth = 0
     nodes = 0
 
-    def compose_node(self, parent: Node | None, index: int) -> Node | None:
+    def compose_node(self, parent: Node | None, index: Node | int | None) -> Node:
         self.depth += 1
         self.nodes += 1
         if self.depth > MAX_DEPTH:

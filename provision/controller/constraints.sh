@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Write constraints.txt anew: the newest versions that pyproject.toml allows, for every supported Python.
+# usage: provision/controller/constraints.sh
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+tools="$(mktemp -d)"
+trap 'rm -rf -- "$tools"' EXIT
+python3 -m venv "$tools"
+"$tools/bin/pip" install --quiet --disable-pip-version-check uv
+{
+    echo "# The versions that \`make\` installs. \`make constraints\` writes this file from the ranges in pyproject.toml."
+    "$tools/bin/uv" pip compile pyproject.toml --all-extras --universal --python-version 3.11 --system-certs \
+        --no-header --no-annotate --quiet
+} >"$tools/constraints.txt"
+cp "$tools/constraints.txt" constraints.txt
