@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # What proves the project: lint, types, unit tests and their coverage, then integration tests beside acceptance suites.
 # Never more at once than two processors carry: what waits for a processor misses its deadlines, and says so of the cluster.
-# What failed is run once more, alone: it fails the whole when it fails twice, and is named as flaky when it does not.
+# Unit tests run once. In a smoke run, up to three failed tests on nodes are run once more, alone, and are named as flaky
+# when they pass then; with 'all', a flaky test fails the run.
 # usage: provision/controller/test.sh [smoke|all]      which of the tests that need nodes; smoke by default
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -12,10 +13,12 @@ if [[ $EUID -ne 0 ]]; then
 fi
 . .venv/bin/activate
 unset PYTHONDONTWRITEBYTECODE   # hundreds of processes load the libraries: each would compile them anew
+export SAGE_LAB_PROVIDER="${SAGE_LAB_PROVIDER:-container}"   # also beside the machines of a `vagrant up`
 set -m   # a process group for each layer, so that an interrupt reaches all of it and its tests clean up
 
 unit_tests=(tests/unit tests/simulation) markers=() tags=(--exclude slow)
-[[ "${1:-smoke}" != smoke ]] || unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke)
+max_reruns=3 flaky=FAILED
+[[ "${1:-smoke}" != smoke ]] || unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke) flaky=flaky
 declare -A layer_of=() began=() ended=() result=() took=() amount=()
 end() {
     local layers=("${!layer_of[@]}")
@@ -52,7 +55,7 @@ collect() {   # wait for all layers, and say how each went
     done
 }
 
-rm -f results/{lint,unit,integration,acceptance,coverage,layers}*.{txt,xml} results/output.xml
+rm -f results/{lint,unit,integration,acceptance,coverage,layers,skipped}*.{txt,xml} results/output.xml
 say "lint and unit tests, then integration tests beside acceptance suites; what they say: results/LAYER.txt"
 start lint provision/controller/lint.sh
 collect
@@ -63,8 +66,10 @@ acceptance acceptance run "${tags[@]}" --outputdir results robot
 integration integration
 start coverage coverage report   # only the unit tests are measured
 collect
-for layer in unit integration acceptance; do
-    [[ "${result[$layer]}" == FAILED ]] || continue
+failures=$(grep -oE '[0-9]+ (failed|error)' <<<"${amount[integration]} ${amount[acceptance]}" | awk '{ sum += $1 } END { print sum + 0 }' || true)
+((failures <= max_reruns)) || say "$failures tests on nodes failed: more than $max_reruns are not run again"
+for layer in integration acceptance; do
+    [[ "${result[$layer]}" == FAILED ]] && ((failures <= max_reruns)) || continue
     # With another status than 1 pytest did not end by itself, and which tests failed is unknown.
     [[ "$layer" == acceptance || "${ended[$layer]}" == 1 ]] || continue
     say "$layer tests that failed, once more"
@@ -78,12 +83,13 @@ for layer in unit integration acceptance; do
     layer_of=()
     took[$layer]=$((took[$layer] + SECONDS - began[$layer-again]))
     # 5 says of suites that all passed at last, of pytest that there was nothing to run.
-    [[ "$status" != 0 && "$layer-$status" != acceptance-5 ]] || result[$layer]=flaky
+    [[ "$status" != 0 && "$layer-$status" != acceptance-5 ]] || result[$layer]=$flaky amount[$layer]+=", flaky"
 done
 amount[coverage]=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
 
-# Whatever did not pass is named in the last lines, which is all that some logs keep.
+# Whatever did not run or did not pass is named in the last lines, which is all that some logs keep.
 echo
+python provision/controller/list_skipped.py results/{unit,integration,output}.xml | tee results/skipped.txt || true
 grep -hE '^(FAILED|ERROR) ' results/{unit,integration}*.txt || true
 sage-test verdict results/output.xml || true   # what it means; it counts above
 failed=0

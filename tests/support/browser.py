@@ -27,7 +27,7 @@ def chromium() -> Iterator[Any]:
     """The system's Chromium under Playwright; the test is skipped where either is missing."""
     playwright = pytest.importorskip("playwright.sync_api", reason="Playwright is not installed")
     if CHROMIUM is None:
-        pytest.skip("no Chromium is installed")
+        pytest.skip("no Chromium is installed: apt-get install chromium")
     with playwright.sync_playwright() as tools:
         browser = tools.chromium.launch(executable_path=CHROMIUM, args=list(OPTIONS))
         try:
@@ -77,7 +77,7 @@ def parse_errors(html: str) -> list[str]:
 def invalid(*pages: Path) -> list[str]:
     """What the Nu Html Checker finds; the test is skipped where it or Java is missing."""
     if shutil.which("java") is None or not VALIDATOR.exists():
-        pytest.skip("no Java, or no vnu.jar: provision/controller/install.sh dev gets it where npm is installed")
+        pytest.skip("no Java, or no vnu.jar: apt-get install default-jre-headless npm; rm .venv/installed")
     command = ["java", "-jar", str(VALIDATOR), "--stdout", "--format", "gnu", "--errors-only", *map(str, pages)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode in {0, 1}, done.stderr

@@ -1,4 +1,4 @@
-"""What `make test` runs ends with it."""
+"""The gates of `make test` and `make nightly`, and that what they run ends with them."""
 
 from __future__ import annotations
 
@@ -6,39 +6,67 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import psutil
 import pytest
 
+from tests.support.programs import make_program
 from tests.support.waiting import wait_for
 
 SCRIPT = Path(__file__).parents[2] / "provision" / "controller" / "test.sh"
-STUB = "#!/bin/sh\necho $$ >>{pids}\nexec sleep 60\n"
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the script refuses everybody but root")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="the script refuses everybody but root")
+def project(root: Path, **programs: str) -> Path:
+    """The script in a project whose programs are these lines of shell; the others do nothing."""
+    place = root / "provision" / "controller"
+    for directory in (place, root / "results", root / ".venv" / "bin"):
+        directory.mkdir(parents=True)
+    (root / ".venv" / "bin" / "activate").write_text(f"PATH={place}:$PATH\n")
+    shutil.copy(SCRIPT.with_name("list_skipped.py"), place)
+    idle = dict.fromkeys(("lint.sh", "sage_lab", "sage_test", "coverage"), "")
+    for name, text in {**idle, "python": f'exec {sys.executable} "$@"', **programs}.items():
+        make_program(place / name.replace("_", "-"), f"#!/bin/sh\n{text}\n")
+    return Path(shutil.copy(SCRIPT, place))
+
+
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_ends_every_layer(tmp_path: Path, number: signal.Signals) -> None:
     """What is begun in the background, where SIGINT is ignored, is ended by SIGTERM."""
-    place, pids = tmp_path / "provision" / "controller", tmp_path / "pids"
-    place.mkdir(parents=True)
-    (tmp_path / "results").mkdir()
-    (tmp_path / ".venv" / "bin").mkdir(parents=True)
-    (tmp_path / ".venv" / "bin" / "activate").write_text(f"PATH={place}:$PATH\n")
-    shutil.copy(SCRIPT, place)
-    for name, text in {
-        "lint.sh": "#!/bin/sh\n",
-        "pytest": '#!/bin/sh\ncase "$*" in *tests/unit*) ;; *) exec layer ;; esac\n',
-        "layer": STUB.format(pids=pids),
-        "sage-test": "#!/bin/sh\nexec layer\n",
-        "sage-lab": "#!/bin/sh\n",
-    }.items():
-        (place / name).write_text(text)
-        (place / name).chmod(0o755)
+    pids = tmp_path / "pids"
+    script = project(
+        tmp_path,
+        pytest='case "$*" in *tests/unit*) ;; *) exec layer ;; esac',
+        layer=f"echo $$ >>{pids}; exec sleep 60",
+        sage_test="exec layer",
+    )
     background = ["env", "--ignore-signal=INT"] if number is signal.SIGTERM else []
-    running = subprocess.Popen([*background, place / SCRIPT.name], start_new_session=True)
+    running = subprocess.Popen([*background, script], start_new_session=True)
     wait_for(lambda: pids.exists() and len(pids.read_text().split()), 2, 20)
     running.send_signal(number)
     assert running.wait(20) != 0
     assert [pid for pid in map(int, pids.read_text().split()) if psutil.pid_exists(pid)] == []
+
+
+@pytest.mark.parametrize(
+    ("run", "layer", "failures", "status"),
+    [
+        ("smoke", "unit", 1, 1),
+        ("smoke", "integration", 3, 0),
+        ("smoke", "integration", 4, 1),
+        ("all", "integration", 1, 1),
+    ],
+)
+def test_a_rerun_excuses_at_most_three_tests_on_nodes_and_none_at_night(tmp_path, run, layer, failures, status):
+    fails_once = f'case "$*" in *--last-failed*) ;; *tests/{layer}*) echo "{failures} failed in 1s"; exit 1 ;; esac'
+    ended = subprocess.run([project(tmp_path, pytest=fails_once), run], capture_output=True, text=True, check=False)
+    assert ended.returncode == status, ended.stdout + ended.stderr
+
+
+def test_the_last_lines_say_what_was_skipped(tmp_path):
+    case = "<testcase><skipped message='no Chromium: apt-get install chromium'/></testcase>"
+    script = project(tmp_path, pytest=f'echo "<testsuite>{case * 2}</testsuite>" >results/unit.xml')
+    ended = subprocess.run([script], capture_output=True, text=True, check=True)
+    assert "skipped   2 unit: no Chromium: apt-get install chromium" in ended.stdout
