@@ -17,6 +17,7 @@ from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.protocol import NodeSpec
 from sage_cluster.on_node.sessions import COOKIE
+from sage_cluster.on_node.ray_arguments import AGENTS_OTHER_PORTS
 from sage_cluster.on_node.start import ray_start_command
 from sage_lab import Lab
 
@@ -77,7 +78,10 @@ class Starts:
         if not result.success:
             raise BenchmarkError(result.message, where=MANAGER, fix="see the logs of that node")
         for node, done in zip([self._head, *self._workers], result.nodes, strict=True):
-            if done.details["command"] != self._command(node):
+            # The floor is a plain start: Ray chooses the ports of its agents itself.
+            if [word for word in done.details["command"] if not word.startswith(AGENTS_OTHER_PORTS)] != self._command(
+                node
+            ):
                 raise BenchmarkError(
                     f"the manager ran {done.details['command']}, the floor runs {self._command(node)}",
                     where=done.name,

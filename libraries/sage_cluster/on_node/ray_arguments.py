@@ -7,10 +7,8 @@ from collections.abc import Sequence
 CLIENT_PORT, AGENT_PORT = "--ray-client-server-port", "--dashboard-agent-listen-port"
 RAYS_PORTS = {CLIENT_PORT: 10001, AGENT_PORT: 52365}
 """Arguments that name a port of the head, with Ray's defaults (2.60)."""
-MORE_PORTS = (
-    *("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port"),
-    *("--node-manager-port", "--object-manager-port"),
-)
+AGENTS_OTHER_PORTS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
+MORE_PORTS = (*AGENTS_OTHER_PORTS, "--node-manager-port", "--object-manager-port")
 """Those that name a port which Ray chooses otherwise."""
 ALL_PORTS = (*RAYS_PORTS, *MORE_PORTS)
 WORKER_PORTS = {"--min-worker-port": 10002, "--max-worker-port": 19999}

@@ -10,12 +10,12 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import preflight
+from sage_cluster.on_node import agent_ports, preflight
 from sage_cluster.on_node.authentication import keep_token, ray_environ, receive_token, remove_token
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 
 LOG_LINES = 15
 STACK_FRAME = re.compile(r"\(\+0x[0-9a-f]+\) \[0x|\(__libc_start_main\+0x")
+FATAL = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
+"""A line of the highest severity in the log of a raylet or a GCS: why it aborted."""
 LOOK_SECONDS = 0.5
 GONE_SECONDS = 1.0
 NOT_YET = 1 / 24
@@ -101,23 +103,23 @@ def _start(spec: StartSpec) -> Started:
         preflight.check_route_to_head(spec)
     preflight.check_ports(spec, found.environment)
     address = preflight.address_here(spec)
-    command = [*ray_start_command(spec, found.environment, address), *_free_ports(spec)]
+    command = _command(spec, found, address)
     keep_token(temp_dir, token)
     # One elsewhere is on the machine that had this node's name before, and has not ended.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
     with ThreadPoolExecutor(max_workers=1) as executor:
         notice = executor.submit(report_ended, spec, ended)
-        _run(command, found.environment, spec, {**found.keep, **as_environ(found.versions)})
+        _run(command, found, spec)
     cleared += notice.result()
     preflight.close_directory(temp_dir)
     for process in session_processes(temp_dir):
         if process.role == "raylet":
             pid, identity = process.pid, identity_of(process)
             return {"already_running": False, "cleared": cleared, "command": command, "raylet_pid": pid, **identity}
-    tails = _log_tails(temp_dir)
+    causes, tails = _causes(temp_dir), _log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
-    raise RayStartFailedError(f"'ray start' ended well, but no raylet runs in {temp_dir}{tails}")
+    raise RayStartFailedError(f"'ray start' ended well, but no raylet runs in {temp_dir}{causes}{tails}")
 
 
 def plan_start(spec: StartSpec) -> StartPlan:
@@ -136,8 +138,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
     if not found.running:
         preflight.check_ports(spec, found.environment)
     address = preflight.address_here(spec)
-    ports = _free_ports(spec, {process.pid for process in found.running})
-    command = [*ray_start_command(spec, found.environment, address), *ports]
+    command = _command(spec, found, address, {process.pid for process in found.running})
     ends = named(found.running)
     return {
         "already_running": False,
@@ -179,6 +180,16 @@ def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str)
     return [*command, *spec["ray_args"]]
 
 
+def _command(spec: StartSpec, found: preflight.Found, address: str, ending: Collection[int] = ()) -> list[str]:
+    command = [*ray_start_command(spec, found.environment, address), *_free_ports(spec, ending)]
+    return agent_ports.with_fixed_ports(spec, command) if _waits_for_port_files(spec, found) else command
+
+
+def _waits_for_port_files(spec: StartSpec, found: preflight.Found) -> bool:
+    """A worker has the head's release; without the check of versions, none is known."""
+    return agent_ports.is_affected((found.versions or spec["head_versions"]).get("ray", ""))
+
+
 def _free_ports(spec: StartSpec, ending: Collection[int] = ()) -> list[str]:
     """Ray's usual ports are those of the first node on a machine; for another one, arguments that let it choose.
 
@@ -192,9 +203,17 @@ def _free_ports(spec: StartSpec, ending: Collection[int] = ()) -> list[str]:
     return [f"{o}=0" for more, own in options.items() for o in own if given.isdisjoint({more, *own})]
 
 
-def _run(command: list[str], environment: RayEnvironment, spec: StartSpec, more: dict[str, str]) -> None:
-    argv = [*environment.activate, *command]
-    environ = RETRIES | {**os.environ, **environment.environ, **spec["env"], **more}
+def _run(command: list[str], found: preflight.Found, spec: StartSpec) -> None:
+    temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
+    has_port_files = _waits_for_port_files(spec, found)
+
+    def on_raylet(raylet: Process) -> None:
+        if has_port_files:
+            agent_ports.announce_listen_port(temp_dir, raylet, command)
+
+    argv = [*found.environment.activate, *command]
+    environ = RETRIES | {**os.environ, **found.environment.environ, **spec["env"]}
+    environ |= {**found.keep, **as_environ(found.versions)}
     environ |= {
         COOKIE: spec["temp_dir"],
         HEAD: spec["cluster"],
@@ -214,18 +233,32 @@ def _run(command: list[str], environment: RayEnvironment, spec: StartSpec, more:
             )
         except OSError as error:
             raise preflight.StartError(f"cannot run {argv[0]}: {error.strerror}") from error
-        problem = _await_end(process, spec["temp_dir"], float(spec["timeout"]))
+        problem = _await_end(process, temp_dir, float(spec["timeout"]), on_raylet)
+        if has_port_files and not problem:
+            problem = _await_agents(temp_dir, deadline)
         if not problem:
             return
         output.seek(0)
         text = output.read().decode(errors="replace").strip()
-    tails = _log_tails(spec["temp_dir"])
-    force_stop(spec["temp_dir"])
-    remove_token(spec["temp_dir"])
-    raise RayStartFailedError(f"'ray start' {problem}\n{_last_lines(text)}{tails}")
+    causes, tails = _causes(temp_dir), _log_tails(temp_dir)
+    force_stop(temp_dir)
+    remove_token(temp_dir)
+    raise RayStartFailedError(f"'ray start' {problem}{causes}\n{_last_lines(text)}{tails}")
 
 
-def _await_end(process: subprocess.Popen[bytes], temp_dir: str, timeout: float) -> str:
+def _await_agents(temp_dir: str, deadline: float) -> str:
+    """Wait until jobs and runtime environments work, or the raylet has ended; what went wrong, else nothing."""
+    raylets = [process for process in session_processes(temp_dir) if process.role == "raylet"]
+
+    def is_over() -> bool:
+        return all(agent_ports.agents_are_ready(temp_dir, raylet) or not is_alive(raylet) for raylet in raylets)
+
+    return "" if wait_until(is_over, deadline) else "ended well, but Ray's agents were not ready in time"
+
+
+def _await_end(
+    process: subprocess.Popen[bytes], temp_dir: str, timeout: float, on_raylet: Callable[[Process], None]
+) -> str:
     """Wait until `ray start` ends; what went wrong, nothing when it ended well.
 
     It waits 30 s for a raylet that has died, longer for a GCS, so it is ended here once one was missing for some time.
@@ -243,6 +276,8 @@ def _await_end(process: subprocess.Popen[bytes], temp_dir: str, timeout: float) 
             if begun - alive:
                 seen |= {found.role: found for found in session_processes(temp_dir) if found.role in SERVERS}
                 alive = {role for role, server in seen.items() if is_alive(server)}
+                if "raylet" in alive:
+                    on_raylet(seen["raylet"])
             missing_since = {role: missing_since.get(role, now) for role in begun - alive}
             for role, since in missing_since.items():
                 if now - since >= (GONE_SECONDS if role in seen else timeout * NOT_YET):
@@ -259,6 +294,13 @@ def _given_up(process: subprocess.Popen[bytes], seconds: float, why: str = "") -
     os.killpg(process.pid, signal.SIGKILL)
     process.wait()
     return f"gave up after {seconds:.0f} s{why}"
+
+
+def _causes(temp_dir: str) -> str:
+    """The line with which the raylet or the GCS aborted: the last lines of a log are those of its stack."""
+    logs = [place / name for place in session_logs(temp_dir)[-1:] for name in SERVERS.values()]
+    lines = [FATAL.search(log.read_text(errors="replace")) for log in logs if log.is_file()]
+    return "".join(f"\n{line[0]}" for line in lines if line)
 
 
 def _log_tails(temp_dir: str) -> str:

@@ -1,0 +1,102 @@
+"""Keeps a raylet on a slow or busy node from aborting because its agents start late.
+
+Since Ray 2.54 a raylet waits 15 s, a limit that no setting changes, for a file with each port of its agents that it
+was not given. Three of the four ports can be given to `ray start`. The fourth never reaches the raylet, so its file is
+written here ahead of the agent, which replaces it once it listens.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import zlib
+from contextlib import suppress
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.ports import port_owner
+from sage_cluster.on_node.ray_arguments import (
+    AGENT_PORT,
+    AGENTS_OTHER_PORTS,
+    ALL_PORTS,
+    RAYS_PORTS,
+    WORKER_PORT_LIST,
+    WORKER_PORTS,
+    argument,
+    given_port,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from sage_cluster.on_node.protocol import NodeSpec
+    from sage_cluster.on_node.sessions import Process
+
+OLDEST, NEWEST = (2, 54), (2, 61)
+"""The releases with which this was tested. The files are Ray's internals, so any other gets a plain `ray start`."""
+CANDIDATES = range(20000, 32768)
+"""Above the ports of Ray's workers, and below those that Linux by default gives to outgoing connections."""
+LISTEN_FILE, RUNTIME_ENV_FILE = "dashboard_agent_listen_port", "runtime_env_agent_port"
+
+
+def is_affected(ray_version: str) -> bool:
+    """Whether the raylet of this release waits for port files of the known format; not of an unknown release."""
+    release = re.match(r"(\d+)\.(\d+)\.", ray_version)
+    return release is not None and OLDEST <= (int(release[1]), int(release[2])) <= NEWEST
+
+
+def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str]) -> list[str]:
+    """The arguments of `ray start`, with a free port for each one of the agents that Ray would choose.
+
+    A node gets the same ports at each start while they are free. The arguments stay as they are if too few are free.
+    """
+    options = (AGENT_PORT, *AGENTS_OTHER_PORTS)
+    unset = [option for option in options if not given_port(arguments, option, RAYS_PORTS.get(option, 0))]
+    ports = list(islice(_free_ports(spec, arguments), len(unset)))
+    if len(ports) < len(unset):
+        return list(arguments)
+    kept = [
+        text for text, before in zip(arguments, ["", *arguments]) if {text.partition("=")[0], before}.isdisjoint(unset)
+    ]
+    return [*kept, *(f"{option}={port}" for option, port in zip(unset, ports))]
+
+
+def announce_listen_port(temp_dir: str, raylet: Process, arguments: Sequence[str]) -> None:
+    """Write the file that the raylet waits for, unless the agent was faster."""
+    port = given_port(arguments, AGENT_PORT, RAYS_PORTS[AGENT_PORT])
+    path = _port_file(temp_dir, raylet, LISTEN_FILE)
+    draft = f"{path}.draft"
+    if not port or os.path.exists(path):
+        return
+    with suppress(OSError):  # then the raylet waits for its agent, as after a plain start
+        with open(draft, "w") as file:
+            file.write(str(port))
+        os.utime(draft, (0, 0))  # tells it from the agent's own
+        try:
+            os.link(draft, path)
+        finally:
+            os.unlink(draft)
+
+
+def agents_are_ready(temp_dir: str, raylet: Process) -> bool:
+    """Whether both agents have written their own port files, which is what a plain `ray start` waits for."""
+    try:
+        return all(os.stat(_port_file(temp_dir, raylet, name)).st_mtime for name in (LISTEN_FILE, RUNTIME_ENV_FILE))
+    except FileNotFoundError:
+        return False
+
+
+def _port_file(temp_dir: str, raylet: Process, name: str) -> str:
+    return f"{temp_dir}/{raylet.session}/{name}_{raylet.node_id}"
+
+
+def _free_ports(spec: NodeSpec, arguments: Sequence[str]) -> Iterator[int]:
+    """Candidates that are free and not configured for anything else, from a place that differs between nodes."""
+    lowest, highest = (given_port(arguments, option, default) for option, default in WORKER_PORTS.items())
+    reserved = {spec["head_port"], spec["dashboard_port"], spec["ray_client_server_port"]}
+    reserved |= {given_port(arguments, option) for option in ALL_PORTS}
+    reserved |= {int(port) for port in re.findall(r"\d+", argument(arguments, WORKER_PORT_LIST) or "")}
+    first = zlib.crc32(f"{spec['name']} {spec['temp_dir']}".encode()) % len(CANDIDATES)
+    for port in (*CANDIDATES[first:], *CANDIDATES[:first]):
+        if port not in reserved and not lowest <= port <= highest and not port_owner(port):
+            yield port
