@@ -57,8 +57,11 @@ class Service:
 
 
 async def begin(run: str) -> None:
-    """Start it on any node."""
-    service = Service.options(name=NAME, lifetime="detached", scheduling_strategy="SPREAD").remote(run)
+    """Start it on any other node than this one: a fault of its node must not hit those who ask it."""
+    own = ray.get_runtime_context().get_node_id()
+    has_others = any(node["Alive"] and node["NodeID"] != own for node in ray.nodes())
+    elsewhere = {"ray.io/node-id": f"!{own}"} if has_others else {}
+    service = Service.options(name=NAME, lifetime="detached", label_selector=elsewhere).remote(run)
     await service.address.remote()
 
 

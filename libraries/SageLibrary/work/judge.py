@@ -14,6 +14,8 @@ from SageLibrary.work.promise import Promise
 AFTERMATH_SECONDS = 1.0
 """So long a fault that is over at once is felt at least."""
 SHOWN = 3
+END_EVERYTHING = {"power cut", "reboot", "reset", "kernel panic"}
+"""Faults that no process of a node survives."""
 
 
 @dataclass(frozen=True)
@@ -56,8 +58,12 @@ class Judgement:
 
 def judge(history: History) -> Judgement:
     """Judge a history by what is never right, and by what was asked of it."""
-    broken = [found for check in CHECKS for found in check(history)]
     figures = [measure(history, work) for work in history.begun]
+    for fault in history.faults:
+        if fault.kind in END_EVERYTHING and "head" in fault.targets:
+            why = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"
+            return Judgement(history, figures, [], why)
+    broken = [found for check in CHECKS for found in check(history)]
     for text in history.should:
         broken += Promise.parse(text).broken(history, figures)
     return Judgement(history, figures, broken, _untested(history))

@@ -128,3 +128,11 @@ def test_workloads_are_named_alone_or_together() -> None:
     assert all(path.is_file() for path in Workload.parse(", ".join(names())).programs)
     with pytest.raises(ValueError, match=r"unknown workload 'task'; did you mean 'tasks'\? Workloads are: actors, "):
         Workload.parse("objects, task")
+
+
+def test_a_fault_that_ends_the_workloads_own_driver_is_not_the_clusters_failure() -> None:
+    written = begun(20)
+    written.to_its_end = False
+    written.events.append(history.as_event(Fault("", "power cut", ("head",), 101.0, healed=105.0)))
+    with pytest.raises(InconclusiveError, match="ended the workload's own driver"):
+        judge(written.as_history()).prove()
