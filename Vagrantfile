@@ -1,86 +1,116 @@
 # -*- mode: ruby -*-
-# The lab as full virtual machines by libvirt: a head, workers and spares. `vagrant up` by hand makes the same machines as
-# `sage-lab up --provider vagrant`, which sets the variables below. docs/vm-lab.md says what they mean.
-require "yaml"
+# The lab as full virtual machines by libvirt: a head, workers and spares. Suites and `sage-lab` use the machines of
+# `vagrant up` in this directory. docs/vm-lab.md lists the settings.
+require "json"
 
 here = File.dirname(File.expand_path(__FILE__))
-topology = YAML.safe_load(File.read(ENV.fetch("SAGE_TOPOLOGY", "#{here}/resources/topologies/default.yaml")))
-lab = ENV.fetch("SAGE_LAB", "lab-by-hand")
-control, cluster = ENV.fetch("SAGE_NETWORKS", "198.18.2 198.18.3").split
-# It is libvirt's QEMU that opens it, not this user.
-driver = ENV.fetch("SAGE_ACCELERATION", File.exist?("/dev/kvm") ? "kvm" : "qemu")
-key_file = ENV.fetch("SAGE_AUTHORIZED_KEY_FILE", File.expand_path("~/.ssh/id_ed25519.pub"))
-wheels = ENV["SAGE_WHEELS"]
-# Only root may log there: an ordinary user's machines have a console for `virsh console`.
-console = ENV.fetch("SAGE_CONSOLE") { "/var/log/libvirt/qemu" if File.writable?("/var/log/libvirt/qemu") }
+dotfiles = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), here)
+python = ENV.fetch("SAGE_PYTHON", "#{here}/.venv/bin/python")
+command = ARGV.find { |word| !word.start_with?("-") }
+ENV["VAGRANT_DEFAULT_PROVIDER"] ||= "libvirt"
 
-# A size such as "2 GiB", or a number of bytes, in MiB.
-def mib(size)
-  return size / 1024**2 if size.is_a?(Integer)
-
-  match = /\A(?<number>\d+) ?(?<unit>[KMG]iB)\z/.match(size) || raise("the size is #{size.inspect}, write it like '2 GiB'")
-  match[:number].to_i * { "KiB" => 1, "MiB" => 1024, "GiB" => 1024**2 }[match[:unit]] / 1024
+# Before any machine boots: check this host, make the key and the box, and choose the settings that are read below.
+if %w[up reload resume provision].include?(command) && (ARGV & %w[-h --help]).empty?
+  unless Vagrant.has_plugin?("vagrant-libvirt")
+    abort "Vagrant has no libvirt plugin\n  -> #{here}/provision/controller/install.sh vm"
+  end
+  unless ENV["SAGE_PYTHON"] || File.exist?("#{here}/.venv/installed")
+    system("#{here}/provision/controller/install.sh", "vm", out: :err) || abort
+  end
+  vagrant_key = { "SAGE_VAGRANT_KEY" => Vagrant.source_root.join("keys/vagrant.pub").to_s }
+  system(vagrant_key, python, "-m", "sage_lab.cli.before_vagrant_up", dotfiles, out: :err) || abort
 end
 
-names = ["head"] + (1..topology.fetch("workers", 2)).map { |number| "worker-#{number}" } + (topology["spares"] || [])
-memory = mib(topology.fetch("memory", "2 GiB"))
-disk = mib(topology.fetch("disk", "2 GiB"))
+own = "#{dotfiles}/sage-lab"
+lab = JSON.parse(File.read("#{own}/settings.json")) if File.exist?("#{own}/settings.json")
+
+# All steps as one script: under emulation, each provisioner costs seconds of logins.
+steps = Dir["#{here}/provision/{box/machine,node}/*.sh"].map do |step|
+  "cat >\"$steps/#{File.basename(step)}\" <<'END_OF_STEP'\n#{File.read(step, encoding: 'UTF-8')}END_OF_STEP\n"
+end
+provisioning = <<~SCRIPT
+  #!/bin/sh
+  set -eu
+  steps="$(mktemp -d)"
+  trap 'rm -rf -- "$steps" /tmp/sage-wheels' EXIT
+  #{steps.join}
+  set -- "$steps"
+  #{File.read("#{here}/provision/box/provision.sh", encoding: 'UTF-8')}
+SCRIPT
 
 Vagrant.configure("2") do |config|
-  config.vm.box = ENV.fetch("SAGE_BOX", "debian/bookworm64")
+  config.vm.box = lab ? lab["box"] : "sage-lab"
+  config.vm.box_url = lab["box_url"] if lab && lab["box_url"]
+  config.vm.box_check_update = false
+  config.vm.guest = :linux
   config.vm.synced_folder ".", "/vagrant", disabled: true
+  config.vm.allow_fstab_modification = false
   config.vm.boot_timeout = 600
+  config.nfs.functional = false
   config.ssh.connect_timeout = 120
   config.ssh.insert_key = false
 
-  names.each_with_index do |name, index|
-    number = 10 + index
-    link = format("02:00:c6:13:01:%02x", number)
+  # Before the first `up`, and for the machines of an earlier release, names are enough to list, halt and destroy them.
+  unless lab
+    made = Dir["#{dotfiles}/machines/*"].map { |path| File.basename(path) }
+    (%w[head worker-1 worker-2] | made).each { |name| config.vm.define name }
+    next
+  end
 
-    config.vm.define name do |node|
-      node.vm.hostname = name
+  cluster = lab["cluster"]
+  hosts = lab["machines"].map { |machine| "#{cluster}.#{machine['number']} #{machine['name']}" }
+  lab["machines"].each do |machine|
+    name = machine["name"]
+    address = "#{cluster}.#{machine['number']}"
+
+    config.vm.define name, autostart: machine["autostart"] do |node|
       # The step 10-cluster-link.sh gives the address: on this link the guest's name has to be cluster0.
       node.vm.network :private_network,
-                      ip: "#{cluster}.#{number}", auto_config: false, mac: link,
-                      libvirt__network_name: "#{lab}_cluster", libvirt__forward_mode: "none",
+                      ip: address, auto_config: false, mac: machine["link"],
+                      libvirt__network_name: "#{lab['name']}_cluster", libvirt__forward_mode: "none",
                       libvirt__dhcp_enabled: false
 
       node.vm.provider :libvirt do |libvirt|
-        libvirt.default_prefix = "#{lab}_"
-        libvirt.driver = driver
-        libvirt.cpus = 2
-        libvirt.memory = memory
-        if driver == "qemu"
+        libvirt.uri = "qemu:///system"
+        libvirt.default_prefix = "#{lab['name']}_"
+        libvirt.driver = lab["driver"]
+        libvirt.cpus = machine["cpus"]
+        libvirt.memory = lab["memory_mib"]
+        if lab["driver"] == "qemu"
           libvirt.cpu_mode = "custom"
           libvirt.cpu_model = "Nehalem"
         end
         libvirt.graphics_type = "none"
         libvirt.memballoon_enabled = false
         libvirt.disk_driver cache: "unsafe"
-        libvirt.management_network_name = "#{lab}_control"
-        libvirt.management_network_address = "#{control}.0/24"
+        libvirt.management_network_name = "#{lab['name']}_control"
+        libvirt.management_network_address = "#{lab['control']}.0/24"
         libvirt.management_network_mode = "none"
         # Ray's temporary files have a disk of their own, which can fill, fail and slow down.
-        libvirt.storage :file, size: "#{disk}M", device: "vdb", cache: "unsafe"
-        libvirt.serial type: "file", source: { path: "#{console}/#{lab}_#{name}.console.log" } if console
+        libvirt.storage :file, size: "#{lab['disk_mib']}M", device: "vdb", cache: "unsafe"
+        # Unless it appends, libvirt replaces the user's file by one that only root can read. The plugin has no setting
+        # for that attribute, and writes the path into the XML as it is.
+        console = machine["console"].encode(xml: :text).gsub("'", "&apos;")
+        libvirt.serial type: "file", source: { path: "#{console}' append='on" }
       end
 
       settings = {
-        "SAGE_USER" => "sage", "SAGE_UID" => "2000", "SAGE_ENVIRONMENT" => "/opt/sage",
-        "SAGE_AUTHORIZED_KEY" => File.exist?(key_file) ? File.read(key_file).strip : "",
-        "SAGE_CLUSTER_LINK" => link, "SAGE_CLUSTER_ADDRESS" => "#{cluster}.#{number}",
-        "SAGE_HOSTS" => names.each_with_index.map { |other, place| "#{cluster}.#{10 + place} #{other}" }.join(",") +
-                        ",#{cluster}.1 controller",
+        "SAGE_NAME" => name, "SAGE_USER" => "sage", "SAGE_UID" => "2000", "SAGE_ENVIRONMENT" => "/opt/sage",
+        "SAGE_AUTHORIZED_KEY" => lab["lab_key"], "SAGE_OPERATOR_KEY" => lab["operator_key"],
+        "SAGE_LAB_LISTEN" => "0.0.0.0:#{lab['lab_port']}",
+        "SAGE_CLUSTER_LINK" => machine["link"], "SAGE_CLUSTER_ADDRESS" => address,
+        "SAGE_HOSTS" => [*hosts, "#{cluster}.1 controller"].join(","),
       }
-      node.vm.provision "file", source: wheels, destination: "/tmp/sage-wheels" if wheels
-      Dir["#{here}/provision/box/machine/*.sh"].sort.each do |step|
-        node.vm.provision File.basename(step), type: "shell", path: step, env: settings
+      # At every `up`: Vagrant calls a machine provisioned before its provisioners have run. Completed steps are skipped.
+      node.vm.provision "file", source: "#{lab['wheels']}/.", destination: "/tmp/sage-wheels", run: "always" if lab["wheels"]
+      node.vm.provision "sage-lab", type: "shell", inline: provisioning, env: settings, run: "always"
+
+      next unless name == "head"
+
+      node.trigger.after :destroy do |trigger|
+        trigger.name = "forget the lab"
+        trigger.ruby { system(python, "-m", "sage_lab.cli.main", "sweep", "--name", lab["name"], out: File::NULL) }
       end
-      Dir["#{here}/provision/node/*.sh"].sort.each do |step|
-        node.vm.provision File.basename(step), type: "shell", path: step, env: settings
-      end
-      # The steps above changed how the SSH server is to behave.
-      node.vm.provision "ssh server", type: "shell", inline: "systemctl restart ssh"
     end
   end
 end

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import signal
 from collections.abc import Callable
@@ -12,6 +13,8 @@ import pytest
 pytest.register_assert_rewrite("tests.support")
 # Tests send it to themselves; begun in the background, by a script or cron, pytest would ignore it.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+# No test takes the machines of a developer's `vagrant up` for its lab.
+os.environ["VAGRANT_DOTFILE_PATH"] = os.devnull
 
 GUIDE = Path(__file__).parents[1] / "docs/writing-tests.md"
 
@@ -27,3 +30,9 @@ def guide() -> Callable[[str], str]:
         return str(found[0])
 
     return block
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _logs_of_failed_labs(tmp_path_factory):
+    """They would pile up in the checkout's results/."""
+    os.environ.setdefault("SAGE_RESULTS", str(tmp_path_factory.mktemp("results")))

@@ -153,13 +153,17 @@ def sage_config(
 
 def be_patient(config: Path, ssh: Path, slowdown: float) -> None:
     """Multiply the timeouts of OpenSSH and of the SAGE configuration by the slowdown."""
-    logins = ssh.read_text(encoding="utf-8")
-    patience = f"ConnectTimeout {round(CONNECT_TIMEOUT * slowdown)}"
-    ssh.write_text(re.sub(r"ConnectTimeout \d+", patience, logins), encoding="utf-8")
+    scale_ssh_timeout(ssh, slowdown)
     from importlib.metadata import entry_points  # noqa: PLC0415 - for this alone
 
     for waiting in entry_points(group=SLOW_NODES):
         waiting.load()(config, slowdown)
+
+
+def scale_ssh_timeout(ssh: Path, slowdown: float) -> None:
+    """Multiply the timeout in the lab's OpenSSH configuration by the slowdown."""
+    timeout = f"ConnectTimeout {round(CONNECT_TIMEOUT * slowdown)}"
+    ssh.write_text(re.sub(r"ConnectTimeout \d+", timeout, ssh.read_text(encoding="utf-8")), encoding="utf-8")
 
 
 def write_static(directory: Path, inventory: Inventory) -> None:

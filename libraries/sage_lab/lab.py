@@ -5,20 +5,22 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
-from sage_lab import files, fingerprint, slowdown
+from sage_lab import failure_logs, files, fingerprint, slowdown
 from sage_lab.errors import LabError, LabExistsError, LabNotUpError, UnknownNodeError
 from sage_lab.ledger import Ledger
 from sage_lab.machine.commands import usual_umask
-from sage_lab.model import Completed, NodeHealth
+from sage_lab.model import Completed, NodeHealth, nodes_of
 from sage_lab.progress import Report, silent, step
-from sage_lab.provider_names import FULL_MACHINES
+from sage_lab.provider_names import FULL_MACHINES, VAGRANT
 from sage_lab.providers import Capability, Machine
 from sage_lab.providers.registry import DEFAULT, Choice
 from sage_lab.state import (
     DESCRIPTION,
+    default_name,
     directory_of,
     is_complete,
     locked,
@@ -27,10 +29,13 @@ from sage_lab.state import (
     replace_json,
     sweep,
     undo_all,
+    vagrant_project_of,
 )
 from sage_lab.topology import Topology
+from sage_lab.vagrant_project import VagrantProject
 
 Result = TypeVar("Result")
+_VERSIONS = "import os; from importlib.metadata import version; print(os.uname().release, version('ray'))"
 
 
 class Lab:
@@ -61,13 +66,16 @@ class Lab:
     ) -> Lab:
         """Build the lab, or reuse it when it is there, the same, and healthy; anything else is swept first.
 
-        Without ``replace`` a lab that is up is never swept: LabExistsError says how it differs.
+        Without ``replace`` a lab that is up is never swept: LabExistsError says how it differs. Machines of a plain
+        ``vagrant up`` are never swept: they are the lab as they are.
 
         ``provider`` is the kind of machine, ``vm`` the fastest full ones that work here; ``static`` takes those of
         the ``inventory``, which has to have at least the workers and spares of the topology. ``report`` gets each step
         with its time. Raises LabError; what was made until then is removed.
         """
-        directory = directory_of(name)
+        directory = directory_of(default_name(provider) if name is None else name)
+        if project := vagrant_project_of(directory.name):
+            return cls._adopt_for(Choice.of(topology, VAGRANT, inventory).topology, provider, project, report)
         if provider == FULL_MACHINES:
             from sage_lab.doctor import vm  # noqa: PLC0415 - only needed here
 
@@ -75,14 +83,21 @@ class Lab:
             report(f"provider {provider}: {why}")
         lab = cls(directory.name, directory, Choice.of(topology, provider, inventory))
         with locked(directory), usual_umask():
+            if replace or not is_complete(lab.name):
+                lab._provider.prepare(report)
             lab._provider.join()
             lab._provider.outside(lambda: lab._bring_up(report, replace=replace))
         return lab
 
     @classmethod
     def attach(cls, name: str | None = None) -> Lab:
-        """The lab that is up; raises LabNotUpError when there is none, or only a part of one."""
+        """The lab that is up, or the machines of ``vagrant up`` in this directory.
+
+        Raises LabNotUpError when there is none, or only a part of one.
+        """
         directory = directory_of(name)
+        if project := vagrant_project_of(directory.name):
+            return cls._adopt(project, silent)
         description = read_description(directory) if is_complete(directory.name) else None
         if description is None:
             known = ", ".join(names()) or "none"
@@ -94,6 +109,66 @@ class Lab:
         lab = cls(directory.name, directory, Choice.from_mapping(description, where=str(directory / DESCRIPTION)))
         lab._provider.join()
         return lab
+
+    @classmethod
+    def _adopt_for(cls, topology: Topology, provider: str, project: VagrantProject, report: Report) -> Lab:
+        if provider not in {VAGRANT, FULL_MACHINES}:
+            raise LabExistsError(
+                f"the lab {project.lab_name} is made of Vagrant's machines, not by the provider {provider}",
+                where=str(project.dotfiles),
+                fix="choose another name, or run 'vagrant destroy -f'",
+            )
+        lab = cls._adopt(project, report)
+        lab.check_ready()
+        report(f"lab {lab.name} uses the machines of 'vagrant up'")
+        there = {node.name for node in lab.nodes}
+        if missing := [node.name for node in nodes_of(topology) if node.name not in there]:
+            report(f"it has no {', '.join(missing)}; to add: {lab.how_to_add(missing)}")
+        return lab
+
+    @classmethod
+    def _adopt(cls, project: VagrantProject, report: Report) -> Lab:
+        directory = directory_of(project.lab_name)
+        lab = cls(directory.name, directory, Choice.adopting(project))
+        if read_description(directory) == lab._description():
+            lab._provider.join()
+            return lab
+        with locked(directory), usual_umask():
+            lab._provider.join()
+            if not is_complete(lab.name):
+                lab._build(report)
+            elif read_description(directory) != lab._description():
+                lab._refresh(report)
+        return lab
+
+    @property
+    def is_adopted(self) -> bool:
+        """Whether the machines are those of a plain ``vagrant up``, which stay when the lab is taken down."""
+        return self._choice.adopted is not None
+
+    def summary(self) -> str:
+        """The provider, the acceleration, and the kernel and the Ray of the head, which is asked. Raises LabError."""
+        head = self.nodes[0]
+        # The configuration has the nodes' Ray where it is not the one beside the lab's own Python.
+        python = f"{self.offer_ray(self.topology.ray)}/bin/python" if self.topology.ray else head.python
+        kernel, _, ray = head.run([python, "-c", _VERSIONS], user="sage").stdout.strip().partition(" ")
+        return f"{self.provider}, {self._provider.acceleration}, Linux {kernel or 'unknown'}, Ray {ray or 'unknown'}"
+
+    def check_ready(self) -> None:
+        """Raise LabNotUpError, with the fix, unless every node runs without a fault and answers over SSH."""
+        if self._has_faults():
+            raise LabNotUpError(
+                "it has active faults", where=f"lab {self.name}", fix=f"sage-lab faults heal --name {self.name}"
+            )
+        if problems := self._node_problems():
+            raise LabNotUpError(", ".join(problems), where=f"lab {self.name}", fix=self._provider.how_to_start())
+
+    def how_to_add(self, nodes: Sequence[str]) -> str:
+        """The command that gives the lab these nodes too: workers such as ``worker-3``, or spares."""
+        workers = {node: int(node.removeprefix("worker-")) for node in nodes if node.startswith("worker-")}
+        spares = (*self.topology.spares, *(node for node in nodes if node not in workers))
+        larger = replace(self.topology, workers=max([self.topology.workers, *workers.values()]), spares=spares)
+        return self._provider.how_to_add(larger, nodes)
 
     @property
     def nodes(self) -> tuple[Machine, ...]:
@@ -166,7 +241,7 @@ class Lab:
             return list(pool.map(lambda node: node.health(), self.nodes))
 
     def down(self) -> None:
-        """Remove the lab and everything it made, if it exists."""
+        """Remove the lab and everything it made, if it exists. Machines that it did not make are healed, and stay."""
         sweep(self.name)
 
     def _bring_up(self, report: Report, *, replace: bool) -> None:
@@ -179,6 +254,9 @@ class Lab:
                 where=str(self.directory),
                 fix="--replace takes it away first; --name NAME builds another one beside it",
             )
+        self._build(report)
+
+    def _build(self, report: Report) -> None:
         with step(report, "old state swept"):
             undo_all(self.directory)
         self.directory.mkdir(mode=0o700, parents=True)
@@ -188,9 +266,20 @@ class Lab:
             self._measure_slowdown(report)
             replace_json(self.directory / DESCRIPTION, self._description())  # last: with it, the lab is complete
         except BaseException as error:
+            failure_logs.keep(error, self.directory, self._provider.logs())
             with _noting(error):
                 undo_all(self.directory)
             raise
+
+    def _refresh(self, report: Report) -> None:
+        """Find adopted machines again after another ``vagrant up``; a cluster on them keeps its configuration."""
+        configuration = self.config_path.read_bytes()
+        try:
+            self._provider.build(report)
+        finally:
+            self.config_path.write_bytes(configuration)
+        files.scale_ssh_timeout(self.ssh_config_path, self.slowdown)
+        replace_json(self.directory / DESCRIPTION, self._description())
 
     def _measure_slowdown(self, report: Report) -> None:
         head = self.nodes[0].name
@@ -205,15 +294,24 @@ class Lab:
 
     def _is_there(self) -> bool:
         """Whether a lab like this is up, and all of its nodes are as they were built."""
-        if read_description(self.directory) != self._description():
-            return False
-        if any((self.directory / "faults").glob("*.json")):
+        if read_description(self.directory) != self._description() or self._has_faults():
             return False
         try:
-            health = self.status()
+            return not self._node_problems()
         except (LabError, OSError):
             return False
-        return all(node.state == "running" and node.ssh and node.plugged for node in health)
+
+    def _has_faults(self) -> bool:
+        return any((self.directory / "faults").glob("*.json"))
+
+    def _node_problems(self) -> list[str]:
+        problems = []
+        for node in self.status():
+            if node.state != "running":
+                problems.append(f"{node.name} is {node.state}")
+            elif not (node.ssh and node.plugged):
+                problems.append(f"{node.name} {'is unplugged' if node.ssh else 'does not answer over SSH'}")
+        return problems
 
     def _difference(self) -> str:
         """How the lab that is up differs from the wanted one."""
@@ -225,7 +323,7 @@ class Lab:
         return ", ".join(other) or "it was made by other code"
 
     def _description(self) -> dict[str, object]:
-        made_of = {**self._provider.describe(), "code": fingerprint.of_code()}
+        made_of = {**self._provider.describe(), **({} if self.is_adopted else {"code": fingerprint.of_code()})}
         return {
             "name": self.name,
             "lifetime": self._provider.lifetime,

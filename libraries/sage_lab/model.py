@@ -19,6 +19,8 @@ CONTROL_NETWORK = "198.18.0"
 CLUSTER_NETWORK = "198.18.1"
 CONTROLLER = 1
 FIRST_NODE = 10
+SPARE = "new-worker"
+"""The node that the standard suites add to a cluster."""
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,8 @@ from sage_lab.errors import LabNameError, SweepError
 from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import kernel, lock, user_namespace
 from sage_lab.machine.namespaces import NETWORKS, on_host
+from sage_lab.provider_names import FULL_MACHINES, VAGRANT
+from sage_lab.vagrant_project import VagrantProject
 
 HOME = Path("/var/lib/sage-lab")
 DESCRIPTION = "lab.json"
@@ -32,9 +34,27 @@ def home() -> Path:
     return Path(os.environ.get("SAGE_LAB_HOME") or own).resolve()
 
 
-def default_name() -> str:
-    """The lab's name when none is given: $SAGE_LAB, or one that belongs to this Python environment."""
-    return os.environ.get("SAGE_LAB") or f"lab-{hashlib.sha256(sys.prefix.encode()).hexdigest()[:6]}"
+def default_name(provider: str | None = None) -> str:
+    """The lab's name when none is given: $SAGE_LAB, else that of Vagrant's machines here, else this environment's.
+
+    Vagrant's machines do not count when ``provider``, else $SAGE_LAB_PROVIDER, asks for another kind.
+    """
+    if named := os.environ.get("SAGE_LAB"):
+        return named
+    wanted = provider or os.environ.get("SAGE_LAB_PROVIDER") or VAGRANT
+    if wanted in {VAGRANT, FULL_MACHINES} and (project := VagrantProject.find()):
+        return project.lab_name
+    return f"lab-{hashlib.sha256(sys.prefix.encode()).hexdigest()[:6]}"
+
+
+def vagrant_project_of(name: str) -> VagrantProject | None:
+    """The project whose ``vagrant up`` made the machines of this lab, while they exist."""
+    if adopted := (read_description(home() / name) or {}).get("adopted"):
+        project = VagrantProject(Path(adopted))
+        if "head" in project.machines():
+            return project
+    found = VagrantProject.find()
+    return found if found and found.lab_name == name else None
 
 
 def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
@@ -83,6 +103,8 @@ def is_complete(name: str) -> bool:
     description = read_description(home() / name)
     if description is None:
         return False
+    if adopted := description.get("adopted"):
+        return bool(VagrantProject(Path(adopted)).machines().get("head") == description["made_of"]["machines"]["head"])
     if description.get("lifetime") != "boot":
         return True
     return on_host((NETWORKS / name).exists) if os.geteuid() == 0 else user_namespace.shows(home(), NETWORKS / name)

@@ -1,22 +1,41 @@
 #!/usr/bin/env bash
 # Build the box sage-lab from Debian's own packages, without any box server: a Debian 12 with Ray in /opt/sage.
-# usage: provision/box/build.sh [check|disk]
+# usage: provision/box/build.sh [check|disk|name]
 # The box for Vagrant goes to results/box/sage-lab.box. 'disk' makes results/box/sage-lab.raw instead, with which machines by
-# User Mode Linux start, without Vagrant and without a kernel; 'check' only looks at what is needed.
-# SAGE_RAY      what pip installs; software emulation needs ray==2.49.2 (docs/vm-lab.md)
+# User Mode Linux start, without Vagrant and without a kernel; 'check' only checks what is needed; 'name' prints
+# the name that the box gets in Vagrant, which changes with everything that it is built from.
+# SAGE_RAY      what pip installs; default: Ray with its dashboard, in the versions of constraints.txt
+# SAGE_WHEELS   a directory with the wheels of pip, Ray and its dependencies, to be installed instead
 # SAGE_MIRROR   a Debian mirror for mmdebstrap; default: what this machine's apt uses if it is Debian 12 itself
 set -euo pipefail
 umask 022   # whatever the operator's is: on the machines, another user runs Ray
 what="${1:-box}"
 here="$(cd "$(dirname "$0")" && pwd)"
 out="${SAGE_BOX_DIRECTORY:-$here/../../results/box}"
-ray="${SAGE_RAY:-ray[default]==2.60.*}"
+constraints="$here/../../constraints.txt"
+ray=("${SAGE_RAY:-ray[default]}")
+[[ -n "${SAGE_RAY:-}" ]] || ray+=(--constraint "$constraints")
+# The provisioning steps that are the same on every machine.
+common=("$here"/machine/{30-environment,40-lab-sshd}.sh "$here"/../node/{20-sshd,30-conda-stand-in}.sh)
 suite=bookworm
 python=3.11
 size=6G
+boot_mib=64
 
 say() { printf '%6s s  %s\n' "$SECONDS" "$*"; }
 fail() { printf 'build.sh: %s\n  -> %s\n' "$1" "$2" >&2; exit 1; }
+name() {
+    local packages="${SAGE_RAY:-}${SAGE_WHEELS:+$(ls "$SAGE_WHEELS")}"
+    echo "sage-lab-$(cat "$0" "$here/provision.sh" "${common[@]}" "$constraints" - <<<"$packages" | sha256sum | cut -c 1-10)"
+}
+vagrant_key() {   # Vagrant knows where it is installed
+    local project
+    project="$(mktemp -d)"
+    echo 'puts Vagrant.source_root.join("keys/vagrant.pub"); $stdout.flush; exit!(0)' >"$project/Vagrantfile"
+    VAGRANT_CWD="$project" VAGRANT_DOTFILE_PATH="$project" vagrant validate 2>/dev/null | tail -n 1 || true
+    rm -rf -- "$project"
+}
+[[ "$what" != name ]] || { name; exit; }
 
 # What is needed, before anything is made.
 needs=(mmdebstrap:mmdebstrap mke2fs:e2fsprogs debugfs:e2fsprogs)
@@ -25,9 +44,12 @@ for need in "${needs[@]}"; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "${need%:*}" >/dev/null ||
         fail "${need%:*} is not installed" "provision/controller/install.sh vm, or: apt-get install ${need#*:}"
 done
-[[ "$what" == disk ]] || key="$({ find /usr/share/rubygems-integration /opt/vagrant -name vagrant.pub -path '*/keys/*' 2>/dev/null || true; } | head -n 1)"
-[[ "$what" == disk || -r "$key" ]] || fail "Vagrant's public key is not found" "install vagrant from Debian or from its own package"
+if [[ "$what" != disk ]]; then
+    export SAGE_VAGRANT_KEY="${SAGE_VAGRANT_KEY:-$(vagrant_key)}"
+    [[ -r "$SAGE_VAGRANT_KEY" ]] || fail "Vagrant's public key is not found" "see whether 'vagrant validate' runs; else install Vagrant again"
+fi
 if [[ $EUID -ne 0 ]]; then   # as root of a user namespace: the files of a system belong to several users
+    command -v newuidmap >/dev/null || fail "newuidmap is not installed" "provision/controller/install.sh vm, or: apt-get install uidmap"
     grep -q "^$(id -un):" /etc/subuid || fail "$(id -un) has no subordinate user ids" "sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 $(id -un)"
     exec unshare --user --map-root-user --map-auto --mount --pid --fork --kill-child --mount-proc "$0" "$@"
 fi
@@ -40,9 +62,13 @@ trap 'rm -rf -- "$scratch"' EXIT
 root="$scratch/root"
 export PATH="$PATH:/usr/sbin:/sbin" TMPDIR="$scratch"
 
-say "Ray's wheels for Python $python: $ray"
-"${SAGE_PYTHON:-python3}" -m pip download --quiet --disable-pip-version-check --only-binary=:all: \
-    --python-version "$python" --dest "$scratch/wheels" "$ray" pip
+say "Ray's wheels for Python $python: ${SAGE_WHEELS:-${ray[0]}}"
+if [[ -n "${SAGE_WHEELS:-}" ]]; then
+    install -D -m 644 -t "$scratch/wheels" "$SAGE_WHEELS"/*.whl
+else
+    "${SAGE_PYTHON:-python3}" -m pip download --quiet --disable-pip-version-check --only-binary=:all: \
+        --python-version "$python" --dest "$scratch/wheels" "${ray[@]}" pip
+fi
 
 say "root file system of Debian $suite"
 sources=()
@@ -57,46 +83,73 @@ packages=(
     systemd systemd-sysv libpam-systemd systemd-timesyncd libnss-myhostname dbus udev openssh-server sudo iproute2
     iputils-ping nftables procps psmisc e2fsprogs util-linux python3 python3-venv ca-certificates kmod
 )
-[[ "$what" == disk ]] || packages+=(linux-image-amd64 initramfs-tools)
-mmdebstrap --mode=root --variant=minbase --quiet --include="$(IFS=,; echo "${packages[*]}")" \
+[[ "$what" == disk ]] || packages+=(linux-image-cloud-amd64 initramfs-tools syslinux mtools fdisk)
+# An initrd with the disk's drivers only: under emulation, unpacking the usual one is a large part of a boot.
+install -d "$scratch"/initrd/{etc/initramfs-tools/conf.d,usr/share/initramfs-tools/modules.d}
+echo MODULES=list >"$scratch/initrd/etc/initramfs-tools/conf.d/sage-lab"
+printf '%s\n' virtio_pci virtio_blk ext4 >"$scratch/initrd/usr/share/initramfs-tools/modules.d/sage-lab"
+mmdebstrap --mode=root --skip=chroot/mount/sys --variant=minbase --quiet --include="$(IFS=,; echo "${packages[*]}")" \
     --aptopt='Acquire::Retries "3"' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
-    "$suite" "$root" "${sources[@]}"
+    --essential-hook="sync-in ${scratch@Q}/initrd /" "$suite" "$root" "${sources[@]}"
 
-say "Ray, from the wheels"
-cp -r "$scratch/wheels" "$root/tmp/sage-wheels"
 # With this machine's devices: who is not root can make none. They are gone from the disk with the mount namespace.
-unshare --mount sh -c 'mount --rbind /dev "$0/dev" && exec chroot "$0" /usr/bin/env SAGE_ENVIRONMENT=/opt/sage sh -s' \
-    "$root" <"$here/machine/30-environment.sh"
+inside() { unshare --mount sh -c 'mount --rbind /dev "$0/dev" && mount --rbind /proc "$0/proc" && exec chroot "$0" /usr/bin/env -i "$@"' "$root" "$@"; }
+
+say "Ray, from the wheels, and the steps that all machines share"
+cp -r "$scratch/wheels" "$root/tmp/sage-wheels"
+# Machines by User Mode Linux run the others at their first boot, with settings of their own.
+[[ "$what" == box ]] || common=("$here/machine/30-environment.sh")
+install -D -t "$root/tmp/steps" "${common[@]}"
+inside SAGE_ENVIRONMENT=/opt/sage SAGE_LAB_LISTEN=0.0.0.0:9922 sh -s /tmp/steps <"$here/provision.sh" >/dev/null
 
 say "network, SSH server"
 if [[ "$what" == box ]]; then
     chroot "$root" useradd --create-home --shell /bin/bash --password '*' vagrant
     install -d -m 700 "$root/home/vagrant/.ssh"
-    install -m 600 "$key" "$root/home/vagrant/.ssh/authorized_keys"
+    install -m 600 "$SAGE_VAGRANT_KEY" "$root/home/vagrant/.ssh/authorized_keys"
     chroot "$root" chown -R vagrant:vagrant /home/vagrant/.ssh
     install -m 440 /dev/stdin "$root/etc/sudoers.d/vagrant" <<<'vagrant ALL=(ALL) NOPASSWD: ALL'
 fi
 # A late name, so that any file of Vagrant's own (50-vagrant-...) is read first.
 printf '[Match]\nName=eth0\n\n[Network]\nDHCP=ipv4\n' >"$root/etc/systemd/network/99-control.network"
 chroot "$root" systemctl --quiet enable systemd-networkd systemd-timesyncd ssh
-# Every machine makes host keys of its own at its first boot.
+# Every machine makes a host key of its own at its first boot; of one type, as an RSA key takes an emulated CPU long.
 rm -f "$root"/etc/ssh/ssh_host_*
 install -d "$root/etc/systemd/system/ssh.service.d"
-printf '[Service]\nExecStartPre=\nExecStartPre=/usr/bin/ssh-keygen -A\nExecStartPre=/usr/sbin/sshd -t\n' \
-    >"$root/etc/systemd/system/ssh.service.d/host-keys.conf"
+cat >"$root/etc/systemd/system/ssh.service.d/host-keys.conf" <<'END'
+[Service]
+ExecStartPre=
+ExecStartPre=/bin/sh -c 'test -s "$$0" || { rm -f "$$0"; ssh-keygen -q -t ed25519 -N "" -f "$$0"; }' /etc/ssh/ssh_host_ed25519_key
+END
 printf 'LABEL=sage-root / ext4 errors=remount-ro 0 1\n' >"$root/etc/fstab"
 printf 'sage-lab\n' >"$root/etc/hostname"
 printf '127.0.0.1 localhost\n' >"$root/etc/hosts"
 : >"$root/etc/machine-id"
 rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/tmp/*
 if [[ "$what" == box ]]; then
-    cp "$(ls "$root"/boot/vmlinuz-* | tail -n 1)" "$scratch/vmlinuz"
-    cp "$(ls "$root"/boot/initrd.img-* | tail -n 1)" "$scratch/initrd.img"
+    # Timers would start in the middle of a test, and a journal on the disk would count as what a test left.
+    chroot "$root" systemctl --quiet mask {apt-daily,apt-daily-upgrade,dpkg-db-backup,e2scrub_all,fstrim}.timer \
+        e2scrub_reap.service getty.target systemd-binfmt.service
+    rm -rf "$root/var/log/journal"
+
+    # The machine boots by itself: libvirt's QEMU cannot read a kernel in a user's home directory.
+    say "boot partition"
+    inside PATH=/usr/sbin:/usr/bin sh -eu -s "$boot_mib" <<'END'
+truncate --size "$1M" /boot.img
+mformat -i /boot.img -T "$(($1 * 2048))" -h 64 -s 32 -H 2048 ::
+printf '%s\n' 'DEFAULT linux' 'LABEL linux' 'KERNEL vmlinuz' 'INITRD initrd.img' \
+    'APPEND root=/dev/vda2 rw console=ttyS0 net.ifnames=0 mitigations=off' | mcopy -i /boot.img - ::syslinux.cfg
+mcopy -i /boot.img /boot/vmlinuz-* ::vmlinuz
+mcopy -i /boot.img /boot/initrd.img-* ::initrd.img
+syslinux --install /boot.img
+END
+    mv "$root/boot.img" "$scratch"
+    cp "$root"/boot/vmlinuz-* "$out/vmlinuz"   # booted to find out whether KVM works
 fi
 
-say "disk image, without a partition table"
-mke2fs -q -t ext4 -L sage-root -d "$root" "$scratch/box.raw" "$size"
-e2fsck -fn "$scratch/box.raw" >/dev/null || fail "the file system is broken" "look at $scratch by hand"
+say "root file system image"
+mke2fs -q -t ext4 -L sage-root -d "$root" "$scratch/box.raw" "$size" >/dev/null
+e2fsck -fn "$scratch/box.raw" >/dev/null 2>&1 || fail "the file system is broken" "look at $scratch by hand"
 for path in /opt/sage/bin/ray /usr/sbin/sshd /sbin/init; do
     debugfs -R "stat $path" "$scratch/box.raw" 2>/dev/null | grep -q '^Inode:' || fail "$path is not on the disk" "see above"
 done
@@ -105,16 +158,20 @@ if [[ "$what" == disk ]]; then   # a box leaves it alone: it may have another Ra
     say "$out/sage-lab.raw, $(du -h "$out/sage-lab.raw" | cut -f 1)"
     exit
 fi
-rm -rf "$root"
-qemu-img convert -O qcow2 "$scratch/box.raw" "$scratch/box.img"
+virtual_gib=$((${size%G} + 1))
+truncate --size "${virtual_gib}G" "$root/disk.raw"
+printf 'start=1MiB, size=%sMiB, type=e, bootable\nsize=%s\n' "$boot_mib" "$size" | inside /usr/sbin/sfdisk --quiet /disk.raw
+write() { dd if="$1" of="$root/disk.raw" bs=1M seek="$2" conv=notrunc,sparse status=none; }   # FILE MIB
+write "$root/usr/lib/SYSLINUX/mbr.bin" 0
+write "$scratch/boot.img" 1
+write "$scratch/box.raw" "$((1 + boot_mib))"
+qemu-img convert -O qcow2 "$root/disk.raw" "$scratch/box.img"
 
 say "box"
-printf '{"provider": "libvirt", "format": "qcow2", "virtual_size": %s}\n' "${size%G}" >"$scratch/metadata.json"
-cp "$here/Vagrantfile" "$scratch/Vagrantfile"
-tar --create --gzip --file "$scratch/sage-lab.box" --directory "$scratch" \
-    metadata.json Vagrantfile box.img vmlinuz initrd.img
-test "$(tar --list --file "$scratch/sage-lab.box" | wc -l)" = 5
+printf '{"provider": "libvirt", "format": "qcow2", "virtual_size": %s}\n' "$virtual_gib" >"$scratch/metadata.json"
+# Not compressed: it stays on this machine, where packing and unpacking would take longer than copying.
+tar --create --file "$scratch/sage-lab.box" --directory "$scratch" metadata.json box.img
+rm -f "$out/sage-lab.box.name"
 mv "$scratch/sage-lab.box" "$out/sage-lab.box"
-say "$out/sage-lab.box, $(du -h "$out/sage-lab.box" | cut -f 1)"
-echo "Use it: vagrant box add --force --name sage-lab $out/sage-lab.box && export SAGE_BOX=sage-lab"
-echo "An old one stays as a volume of libvirt: virsh vol-list default shows sage-lab_vagrant_box_image..., delete it by name."
+name >"$out/sage-lab.box.name"
+say "$out/sage-lab.box, $(du -h "$out/sage-lab.box" | cut -f 1); 'vagrant up' adds it as $(name)"

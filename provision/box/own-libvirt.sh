@@ -37,6 +37,13 @@ for directory in lib log cache; do
 done
 install -d -m 711 /var/lib/libvirt/images /var/lib/libvirt/boot
 
+# A /dev/kvm that only root may open is of no use to libvirt's QEMU, and makes libvirt probe QEMU again at every step.
+if [[ -c /dev/kvm && "$(stat --format=%a /dev/kvm)" == ?00 ]]; then
+    install -m 600 /dev/null /run/libvirt/no-kvm
+    mount --bind /run/libvirt/no-kvm /dev/kvm
+    echo "namespaces = []" >>/etc/libvirt/qemu.conf   # libvirt cannot copy that mount into a /dev for each machine
+fi
+
 # In sessions of their own: Ctrl-C and a time limit would end them before the suites' teardowns.
 setsid virtlogd --pid-file /run/libvirt/virtlogd.pid >"$files/virtlogd.log" 2>&1 &
 setsid libvirtd --pid-file /run/libvirt/libvirtd.pid >"$files/libvirtd.log" 2>&1 &

@@ -4,7 +4,8 @@
 # into it. All that was made is removed, whatever happens; only downloaded packages are kept, for the next time.
 # usage: provision/controller/fresh.sh DISTRIBUTION...      debian-12, debian-13, debian-forky, ubuntu-24.04, ubuntu-26.04
 # COMMANDS, if set, are what is run in each: lifecycle and test are the targets of make, user is 'make lifecycle' by one who
-# may not become root, guest (Debian forky only) is guest.sh. MIRROR, if set, is where packages come from.
+# may not become root, box (Debian 12 and 13) installs Vagrant and builds the box, guest (Debian forky only) is guest.sh.
+# MIRROR, if set, is where packages come from.
 # Logs and the table are in results/fresh. It exits with 1 when a command failed, or a Debian root could not be made; a root
 # of another vendor whose archive cannot be reached is skipped.
 set -euo pipefail
@@ -150,6 +151,7 @@ for distribution in "$@"; do
     fi
     commands="${COMMANDS:-lifecycle test user}"
     [[ -n "${COMMANDS:-}" || "$distribution" != debian-forky ]] || commands+=" guest"
+    [[ -n "${COMMANDS:-}" || "$distribution" != debian-1[23] ]] || commands+=" box"
     for command in $commands; do
         log="$results/$distribution.$command.log" began=$SECONDS status=0
         execute "$root" "$command" >"$log" 2>&1 || status=$?

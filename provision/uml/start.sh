@@ -1,6 +1,6 @@
 #!/bin/sh
 # The first program of a machine by User Mode Linux: it makes the box into this machine, and goes over to systemd.
-# The machine's own directory on the lab's side is at /mnt: settings, keys, hosts, and the steps of provision/node.
+# The machine's own directory on the lab's side is at /mnt: settings, keys, hosts, and provisioning steps.
 # A failure here is a kernel panic, and the reason is on the console.
 set -eu
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
@@ -41,38 +41,8 @@ if [ ! -e "$own/done" ]; then
     done
     for key in "$here"/ssh_host_*; do install -m 600 "$key" /etc/ssh/; done
     for step in "$here"/steps/*.sh; do /bin/sh "$step"; done
-
-    # An SSH server of the lab's own, on the control link only: no fault of the cluster's server touches it.
-    install -d -m 755 "$own"
     install -m 600 "$here"/ssh_host_ed25519_key "$own/host_key"
     printf '%s\n' "$SAGE_AUTHORIZED_KEY" >"$own/authorized_keys"
-    cat >"$own/sshd_config" <<END
-ListenAddress $SAGE_CONTROL_ADDRESS:$SAGE_LAB_PORT
-HostKey $own/host_key
-AuthorizedKeysFile $own/authorized_keys
-PidFile none
-PasswordAuthentication no
-UsePAM no
-UseDNS no
-MaxSessions 200
-MaxStartups 200:30:400
-END
-    cat >/etc/systemd/system/sage-lab.service <<END
-[Unit]
-Description=The lab's own way in
-Before=ssh.service
-
-[Service]
-ExecStart=/usr/sbin/sshd -D -f $own/sshd_config
-Type=notify
-RuntimeDirectory=sshd
-RuntimeDirectoryPreserve=yes
-OOMScoreAdjust=-1000
-END
-    install -d /etc/systemd/system/multi-user.target.wants /etc/systemd/system/ssh.service.d
-    ln -sf /etc/systemd/system/sage-lab.service /etc/systemd/system/multi-user.target.wants/
-    # A fault ends the cluster's SSH server; only its healing starts it again.
-    printf '[Service]\nRestart=no\n' >/etc/systemd/system/ssh.service.d/restart.conf
     sync   # a machine whose power is cut now has its keys afterwards
     : >"$own/done"
 fi

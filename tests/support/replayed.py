@@ -85,6 +85,7 @@ LEFT = (
     ("list --all --name", "t-vm_head\nt-vm_worker-1\nt-vm_db\nt-vm2_head\nmine\n"),
     ("list --name", "t-vm_head\nt-vm2_head\nmine\n"),
     ("pool-list --name", "default\n"),
+    ("pool-list --inactive --name", ""),
     (
         "vol-list default",
         " Name   Path\n-----------\n t-vm_head.img /p/t-vm_head.img\n t-vm_head-vdb.qcow2 /p/x\n"

@@ -112,9 +112,12 @@ def down(name: str | None) -> None:
       sage-lab down
       sage-lab down --name lab-3fa2c1
     """
-    from sage_lab.state import default_name, sweep
+    from sage_lab.state import default_name, sweep, vagrant_project_of
 
-    _print_removed({name or default_name(): sweep(name)})
+    name = name or default_name()
+    _print_removed({name: sweep(name)})
+    if vagrant_project_of(name):
+        click.echo("the machines of 'vagrant up' stay; 'vagrant destroy -f' removes them", err=True)
 
 
 @main.command("sweep")
@@ -213,7 +216,7 @@ def doctor_command(workers: int | None, topology: Path | None) -> None:
     if topology is not None and workers is not None:
         raise click.UsageError("--topology already says how many workers and spares there are")
     wanted = Topology.load(topology) if topology else Topology.of(2 if workers is None else workers)
-    findings = container.examine(wanted) + vm.examine(wanted) if is_root() else vm.examine_rootless(wanted)
+    findings = container.examine(wanted) + vm.examine(wanted) if is_root() else vm.examine_for_user(wanted)
     fit = container.fit(findings)
     if wants_json():
         print_json({"fit": fit, "findings": [asdict(finding) for finding in findings]})
@@ -249,3 +252,7 @@ def _replace_by(argv: list[str]) -> NoReturn:
         sys.exit(NOT_EXECUTABLE if there else NO_SUCH_PROGRAM)
     sys.stdout.flush()
     os.execv(path, argv)  # noqa: S606 - without a shell on purpose
+
+
+if __name__ == "__main__":
+    main()

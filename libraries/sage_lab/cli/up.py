@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     "--provider",
     type=click.Choice([*PROVIDERS, FULL_MACHINES]),
     envvar="SAGE_LAB_PROVIDER",
-    show_default="container for root, else uml",
+    show_default="the machines of 'vagrant up' here; else container for root, else uml",
     help="What kind of machine; else $SAGE_LAB_PROVIDER. 'vm' takes the quickest full machines that work here.",
 )
 @click.option(
@@ -62,7 +62,7 @@ def up(
       sage-lab up --provider static --inventory machines.yaml
     """
     from sage_lab.lab import Lab
-    from sage_lab.providers.registry import DEFAULT
+    from sage_lab.providers.registry import default_provider
     from sage_lab.topology import Topology
 
     if topology is not None and (workers is not None or spares):
@@ -74,7 +74,7 @@ def up(
         wanted.with_ray(ray),
         name,
         report=lambda text: click.echo(text, err=wants_json()),
-        provider=provider or DEFAULT,
+        provider=provider or default_provider(name),
         inventory=inventory,
         replace=replace,
     )

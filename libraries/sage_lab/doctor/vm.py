@@ -16,9 +16,12 @@ from sage_lab.doctor.finding import Finding
 from sage_lab.machine import commands, user_namespace
 from sage_lab.providers.uml.kernel import DISK, TUN, box_directory, how_to_get, try_kernel, tun_refused
 from sage_lab.providers.vagrant.acceleration import kernels, prints, try_kvm
+from sage_lab.providers.vagrant.box import BUILD
 from sage_lab.topology import GIB, MIB, Topology
 
 LIBVIRT_SOCKET = Path("/run/libvirt/libvirt-sock")
+HASHICORP = Path("/opt/vagrant")
+"""Where HashiCorp's package installs Vagrant, which does not load a distribution's plugins."""
 DISK_PER_NODE = 4 * GIB
 # With Ray 2.60 the kernel of a head with its dashboard takes 0.85 GiB, that of a worker 0.45 GiB, and it gives nothing
 # back; the rest is for small tasks.
@@ -26,13 +29,23 @@ HEAD_MEMORY = GIB
 WORKER_MEMORY = 512 * MIB
 ROOT_ONLY = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
 """What a container lab needs, and a rootless one does not, or has a check of its own for."""
+_JOIN_GROUP = 'sudo usermod --append --groups libvirt "$USER", then log in again'
 _USER_NAMESPACE = ["unshare", "--user", "--map-root-user", "--mount", "mount", "-t", "tmpfs", "tmpfs", "/run"]
 
 
 def examine(topology: Topology) -> list[Finding]:
     """What a VM lab of this topology needs of this machine; boots a kernel for it, changes nothing."""
-    available = psutil.virtual_memory().available
-    return [*_of_vagrant(), _disk(topology.workers), user_mode_linux(), memory(topology, available)]
+    return [vagrant(), libvirt_plugin(), box(), kvm(kernels()), *examine_host(topology), user_mode_linux()]
+
+
+def examine_host(topology: Topology) -> list[Finding]:
+    """Whether libvirt lets this user in, and disk and memory suffice for new machines of this topology."""
+    return [libvirtd(), _disk(topology.workers), memory(topology, psutil.virtual_memory().available)]
+
+
+def examine_for_user(topology: Topology) -> list[Finding]:
+    """`examine_rootless`, and what `vagrant up` needs besides; boots kernels for it, changes nothing."""
+    return [*examine_rootless(topology), *_of_vagrant(), _disk(topology.workers)]
 
 
 def examine_rootless(topology: Topology) -> list[Finding]:
@@ -51,8 +64,6 @@ def examine_rootless(topology: Topology) -> list[Finding]:
 
 def best() -> tuple[str, str]:
     """The provider of the fastest full machines that work here, and the reason; boots a kernel to find out."""
-    if not user_namespace.is_root():
-        return "uml", "a lab of virtual machines needs root"
     missing = next((f"{finding.check}: {finding.found}" for finding in _of_vagrant() if not finding.good), "")
     if not missing:
         return "vagrant", "KVM works here"
@@ -63,24 +74,45 @@ def best() -> tuple[str, str]:
 
 
 def _of_vagrant() -> list[Finding]:
-    return [vagrant(), libvirt_plugin(), _libvirtd(), box(), kvm(kernels())]
+    return [vagrant(), libvirt_plugin(), libvirtd(), box(), kvm(kernels())]
 
 
 def vagrant() -> Finding:
     good, found = prints(["vagrant", "--version"], "Vagrant")
-    return _vm("vagrant", good, found, "apt-get install vagrant")
+    return _vm("vagrant", good, found, _how_to_get_vagrant() if not good else "")
 
 
 def libvirt_plugin() -> Finding:
     good, found = prints(["vagrant", "plugin", "list"], "vagrant-libvirt")
-    return _vm("vagrant-libvirt plugin", good, found, "apt-get install vagrant-libvirt")
+    return _vm("vagrant-libvirt plugin", good, found, _how_to_get_plugin() if not good else "")
+
+
+def _how_to_get_vagrant() -> str:
+    if _is_packaged("vagrant"):
+        return "apt-get install vagrant"
+    return "this distribution has no package of it: install HashiCorp's, see developer.hashicorp.com/vagrant/install"
+
+
+def _how_to_get_plugin() -> str:
+    if _is_packaged("vagrant") and _is_packaged("vagrant-libvirt") and not HASHICORP.is_dir():
+        return "apt-get install vagrant-libvirt"
+    return "apt-get install libvirt-dev gcc make pkg-config; then, not as root: vagrant plugin install vagrant-libvirt"
+
+
+def _is_packaged(package: str) -> bool:
+    """Whether apt can install it; also where apt has no lists yet, and so knows of nothing."""
+    has_lists = prints(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
+    listed, candidate = prints(["apt-cache", "policy", package], "Candidate:")
+    return (listed and "(none)" not in candidate) or (not has_lists and bool(shutil.which("apt-get")))
 
 
 def box() -> Finding:
-    """Whether the machines get a Ray: by their box, or by wheels."""
-    named = [name for name in ("SAGE_BOX", "SAGE_WHEELS") if os.environ.get(name)]
-    found = f"{' and '.join(named)} set" if named else "neither SAGE_BOX nor SAGE_WHEELS is set"
-    return _vm("box", bool(named), found, "make box, add it to Vagrant and set SAGE_BOX: docs/vm-lab.md")
+    """Whether a box is named, or the project's own can be built."""
+    if named := os.environ.get("SAGE_BOX"):
+        return _vm("box", True, f"SAGE_BOX is {named}", "")
+    good, found = prints([str(BUILD), "check"], "all that is needed is there", timeout=60.0)
+    fix = found.removeprefix("-> ") if found.startswith("-> ") else f"{BUILD} check"
+    return _vm("box", good, "it is built on first use" if good else "it cannot be built here", fix)
 
 
 def kvm(images: Sequence[Path]) -> Finding:
@@ -103,15 +135,19 @@ def memory(topology: Topology, available: int) -> Finding:
     return replace(container.memory(topology, available, HEAD_MEMORY, WORKER_MEMORY), group="VM lab")
 
 
-def _libvirtd() -> Finding:
-    good, found = True, f"{LIBVIRT_SOCKET} answers"
+def libvirtd() -> Finding:
     try:
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(2.0)
             connection.connect(str(LIBVIRT_SOCKET))
+    except PermissionError:
+        return _vm("libvirtd", False, f"this user may not use {LIBVIRT_SOCKET}", _JOIN_GROUP)
     except OSError as error:
-        good, found = False, f"{LIBVIRT_SOCKET}: {error.strerror or error}"
-    return _vm("libvirtd", good, found, "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd")
+        start = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
+        return _vm("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start)
+    # Where polkit decides, the socket is open to everybody.
+    good, found = prints(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
+    return _vm("libvirtd", good, f"{LIBVIRT_SOCKET} answers" if good else found, _JOIN_GROUP)
 
 
 def _disk(workers: int) -> Finding:

@@ -11,7 +11,7 @@ from sage_lab.faults.fault import Fault
 from sage_lab.faults.lease import end_lease
 from sage_lab.lab import Lab
 from sage_lab.ledger import Left, undoes
-from sage_lab.state import read_description
+from sage_lab.state import is_complete, read_description
 
 
 @undoes(record.LEDGER_KIND, owns=lambda lab, target: Path(target) == record.path_of(lab, Path(target).stem))
@@ -24,7 +24,8 @@ def discard_fault(target: str) -> bool | Left:
     path = Path(target)
     if not path.exists():
         return False
-    stays = (read_description(path.parent.parent) or {}).get("lifetime") == "own"
+    lab = path.parent.parent
+    stays = (read_description(lab) or {}).get("lifetime") == "own" and is_complete(lab.name)
     left = _heal(path) if stays else None
     path.unlink(missing_ok=True)
     return left or True

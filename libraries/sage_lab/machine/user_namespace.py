@@ -18,6 +18,8 @@ HOLDER = Path("/run/sage-lab.holder")
 """Only in such a mount namespace: a link to the file of the process that holds it."""
 SSH_SETTINGS = Path("/etc/ssh/ssh_config.d")
 """Hidden there: ssh accepts no file in it that belongs to nobody, as those of this machine's root do there."""
+LIBVIRT = Path("/run/libvirt")
+"""Stays visible there: the sockets by which a lab controls virtual machines."""
 SETTINGS = {
     "user.max_user_namespaces": ("0", "10000"),
     "kernel.unprivileged_userns_clone": ("0", "1"),
@@ -118,7 +120,12 @@ def _make(holder: Path) -> None:
         Path("/proc/self", file).write_text(content, encoding="utf-8")
     names = Path("/etc/resolv.conf").resolve()  # often a file below /run
     servers = names.read_bytes() if names.exists() else b""
+    libvirt = os.open(LIBVIRT, os.O_PATH) if LIBVIRT.is_dir() else None
     kernel.mount("tmpfs", Path("/run"), "tmpfs", options="mode=755")
+    if libvirt is not None:
+        LIBVIRT.mkdir()
+        kernel.mount(f"/proc/self/fd/{libvirt}", LIBVIRT, flags=kernel.MS_BIND | kernel.MS_REC)
+        os.close(libvirt)
     if servers and not names.exists():
         names.parent.mkdir(parents=True, exist_ok=True)
         names.write_bytes(servers)

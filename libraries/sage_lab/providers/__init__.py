@@ -15,6 +15,7 @@ from sage_lab.errors import UnsupportedError
 from sage_lab.machine import namespaces
 from sage_lab.model import Completed, LabNode, Lifetime, NodeHealth
 from sage_lab.progress import Report
+from sage_lab.topology import Topology
 
 Result = TypeVar("Result")
 
@@ -134,6 +135,8 @@ class Provider(ABC):
     """The lifetime of its machines; those that outlive the lab have to be healed first."""
     reasons: ClassVar[Mapping[Capability, str]]
     """What its machines cannot do, and why."""
+    acceleration = "no virtualisation"
+    """What runs the machines, in words for a report."""
     machines: tuple[Machine, ...]
     """The head, the workers, the spares."""
 
@@ -152,6 +155,22 @@ class Provider(ABC):
     @abstractmethod
     def controller_address(self) -> str:
         """The address by which the nodes see this machine over the cluster link."""
+
+    def prepare(self, report: Report) -> None:  # noqa: B027 - most have nothing to prepare
+        """Get what all labs of this kind need, as the caller's own user; raises LabError."""
+
+    def logs(self) -> list[Path]:
+        """The files that tell why machines did not come up; they need not exist."""
+        return sorted(self.directory.glob("*.log"))
+
+    def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
+        """The command after which the lab has this topology, which has these ``nodes`` more than now."""
+        spares = "".join(f" --spare {spare}" for spare in topology.spares)
+        return f"sage-lab up --replace --name {self.lab} --provider {self.name} --workers {topology.workers}{spares}"
+
+    def how_to_start(self) -> str:
+        """The command after which all machines run again."""
+        return f"sage-lab down --name {self.lab}, then bring it up again"
 
     def join(self) -> None:
         """Have what work on the machines takes, from now on: to be root. Raises NotRootError."""

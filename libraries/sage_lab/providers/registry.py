@@ -11,12 +11,19 @@ from typing import Any
 from sage_lab.errors import LabError
 from sage_lab.inventory import Inventory
 from sage_lab.machine import user_namespace
-from sage_lab.provider_names import CONTAINER, PROVIDERS, STATIC, UML
+from sage_lab.provider_names import CONTAINER, PROVIDERS, STATIC, UML, VAGRANT
 from sage_lab.providers import Capability, Provider
+from sage_lab.state import directory_of, vagrant_project_of
 from sage_lab.topology import Topology
+from sage_lab.vagrant_project import VagrantProject
 
 DEFAULT = CONTAINER if user_namespace.is_root() else UML
 """What a lab is made of when nobody says it: containers need root."""
+
+
+def default_provider(name: str | None = None) -> str:
+    """The provider when nobody names one: that of Vagrant's machines where they are this lab, else DEFAULT."""
+    return VAGRANT if vagrant_project_of(directory_of(name).name) else DEFAULT
 
 
 def provider_class(name: str) -> type[Provider]:
@@ -31,6 +38,14 @@ class Choice:
     topology: Topology
     provider: str = DEFAULT
     inventory: Inventory | None = None
+    adopted: VagrantProject | None = None
+
+    @classmethod
+    def adopting(cls, project: VagrantProject) -> Choice:
+        """The machines that ``vagrant up`` made; raises LabNotUpError when they are incomplete."""
+        from sage_lab.providers.vagrant.adopted import topology_of  # noqa: PLC0415 - a lab loads only its own provider
+
+        return cls(topology_of(project), VAGRANT, adopted=project)
 
     @classmethod
     def of(cls, topology: Topology, provider: str = DEFAULT, inventory: str | Path | None = None) -> Choice:
@@ -61,6 +76,7 @@ class Choice:
             Topology.from_mapping(content["topology"], where=where),
             content.get("provider", DEFAULT),
             Inventory.from_mapping(machines) if machines else None,
+            VagrantProject(Path(content["adopted"])) if content.get("adopted") else None,
         )
 
     def as_dict(self) -> dict[str, Any]:
@@ -69,9 +85,14 @@ class Choice:
             "provider": self.provider,
             "topology": self.topology.as_dict(),
             "inventory": self.inventory.as_dict() if self.inventory else None,
+            **({"adopted": str(self.adopted.dotfiles)} if self.adopted else {}),
         }
 
     def make(self, lab: str, directory: Path) -> Provider:
         """The provider of this lab, before any machine is made."""
+        if self.adopted:
+            from sage_lab.providers.vagrant.adopted import AdoptedProvider  # noqa: PLC0415 - as above
+
+            return AdoptedProvider(lab, directory, self.topology, self.adopted)
         maker: Callable[[str, Path, Topology | Inventory], Provider] = provider_class(self.provider)
         return maker(lab, directory, self.inventory or self.topology)

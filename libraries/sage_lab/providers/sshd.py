@@ -49,7 +49,7 @@ def wait(inside: Inside, nodes: Sequence[LabNode], *, deadline: float = 30.0) ->
             raise NodeNotReadyError(
                 f"no SSH over the control link after {deadline:g} s: {error}",
                 where=f"{node.name}, {node.control_address}:{node.port}",
-                fix="'sage-lab status' and the node's console.log in the lab's directory have details",
+                fix="the log of the node's console has details",
             ) from error
 
     def work() -> None:

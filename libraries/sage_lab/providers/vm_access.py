@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from sage_lab import files
@@ -10,6 +10,8 @@ from sage_lab.errors import LabError, ProvisionError
 from sage_lab.model import LabNode
 from sage_lab.providers.ssh_access import Access, SshAccess
 
+LAB_PORT = 9922
+"""Where the lab's own SSH server listens; suites have servers of their own at usual ports."""
 _COMMAND_SECONDS = 120.0
 _LOGIN = 60.0
 
@@ -50,6 +52,12 @@ class VmAccess:
                 )
             )
         return self._connections[node.name, user]
+
+    def trust(self, nodes: Sequence[LabNode], host_keys: Sequence[str]) -> None:
+        """Add the nodes' public host keys to the lab's known hosts, for the port of the lab's own SSH server."""
+        with (self._directory / "known_hosts").open("a", encoding="utf-8") as known:
+            for node, key in zip(nodes, host_keys, strict=True):
+                known.write(f"[{node.control_address}]:{self._port} {' '.join(key.split()[:2])}\n")
 
     def close(self) -> None:
         """Close all connections; the next command opens them again."""

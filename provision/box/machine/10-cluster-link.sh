@@ -15,10 +15,10 @@ if ! ip link show dev cluster0 >/dev/null 2>&1; then
     ip link set dev "$now" down
     ip link set dev "$now" name cluster0
 fi
-systemctl enable --quiet systemd-networkd
+test -e /etc/systemd/system/multi-user.target.wants/systemd-networkd.service || systemctl enable --quiet systemd-networkd
 systemctl restart systemd-networkd
 
-sed -i '/ # sage$/d; /^127\.0\.1\.1/d' /etc/hosts
+sed -i '/ # sage$/d; /^127\.0\.[1-9]\.1/d' /etc/hosts
 printf '%s\n' "$SAGE_HOSTS" | tr ',' '\n' | sed 's/$/ # sage/' >>/etc/hosts
 
 # Did it take?
@@ -28,4 +28,4 @@ until ip -4 -o address show dev cluster0 | grep -qF " $SAGE_CLUSTER_ADDRESS/24 "
     test "$tries" -lt 60 || { ip address show >&2; echo "cluster0 did not get $SAGE_CLUSTER_ADDRESS" >&2; exit 1; }
     sleep 0.5
 done
-test "$(getent hosts head | wc -l)" = 1
+test "$(getent hosts head | wc -l)" = 1 || { echo "the name head needs one address in /etc/hosts; it has: $(getent hosts head)" >&2; exit 1; }

@@ -86,12 +86,26 @@ def test_vagrant_is_asked_with_this_user_s_home(tmp_path: Path, monkeypatch: pyt
     assert vm.libvirt_plugin().found == "vagrant-libvirt of /home/own"
 
 
-def test_virtual_machines_need_a_box_with_ray_or_wheels(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv("SAGE_WHEELS", raising=False)
+def test_a_box_that_cannot_be_built_gets_the_fix_of_its_script(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("SAGE_BOX", raising=False)
-    assert not vm.box().good
+    monkeypatch.setattr("sage_lab.machine.commands.try_run", answers("build.sh: no mke2fs\n  -> install it", 1))
+    assert vm.box().fix == "install it"
     monkeypatch.setenv("SAGE_BOX", "sage-lab")
     assert vm.box().good
+
+
+@pytest.mark.parametrize(
+    ("candidate", "fixes"),
+    [
+        ("Candidate: 2.3.4", ("apt-get install vagrant", "apt-get install vagrant-libvirt")),
+        ("Candidate: (none)", ("install HashiCorp's", "vagrant plugin install vagrant-libvirt")),
+    ],
+)
+def test_the_fix_for_vagrant_fits_the_distribution(candidate, fixes, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(vm, "HASHICORP", tmp_path / "absent")
+    monkeypatch.setattr("sage_lab.machine.commands.try_run", answers(candidate))
+    assert fixes[0] in vm.vagrant().fix
+    assert fixes[1] in vm.libvirt_plugin().fix
 
 
 @pytest.fixture
@@ -140,14 +154,9 @@ def test_kvm_that_could_not_be_tried_is_reported_with_the_missing_package(
 def test_the_quickest_full_machines_that_work_are_taken(
     kvm: bool, uml: bool, provider: str, why: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    there = {"vagrant": True, "libvirt_plugin": True, "_libvirtd": True, "box": True, "kvm": kvm}
+    there = {"vagrant": True, "libvirt_plugin": True, "libvirtd": True, "box": True, "kvm": kvm}
     there["user_mode_linux"] = uml
     for name, good in there.items():
         check = {"kvm": "KVM"}.get(name, name)
         monkeypatch.setattr(vm, name, lambda *_, check=check, good=good: Finding("VM lab", check, good, "seen"))
     assert vm.best() == (provider, why)
-
-
-def test_who_is_not_root_has_no_virtual_machines_though_kvm_works(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sage_lab.machine.user_namespace.is_root", lambda: False)
-    assert vm.best() == ("uml", "a lab of virtual machines needs root")

@@ -52,26 +52,11 @@ def test_what_is_missing_is_reported_with_the_package_before_anything_is_made(tm
     assert not (tmp_path / "out").exists()
 
 
-def test_the_box_has_all_that_its_own_vagrantfile_names() -> None:
-    packed = BUILD.partition("tar --create")[2].partition("\ntest")[0]
-    own = (BOX / "Vagrantfile").read_text(encoding="utf-8")
-    named = re.findall(r'readable\.call\("([^"]+)"', own)
-    assert named == ["vmlinuz", "initrd.img"]
-    for file in (*named, "metadata.json", "box.img", "Vagrantfile"):
-        assert f" {file}" in packed, file
-
-
 def test_a_box_leaves_the_disk_of_machines_by_user_mode_linux_alone() -> None:
     """It may have another Ray, and a machine that is up does not boot again from another disk."""
     disk, _, box = BUILD.partition('if [[ "$what" == disk ]]; then')[2].partition("\nfi\n")
     assert 'mv "$scratch/box.raw" "$out/sage-lab.raw"' in disk
     assert "sage-lab.raw" not in box
-
-
-def test_the_suites_on_virtual_machines_look_for_the_box_where_it_is_built() -> None:
-    suites = (BOX / "lifecycle-vm.sh").read_text(encoding="utf-8")
-    for script in (BUILD, suites):
-        assert "${SAGE_BOX_DIRECTORY:-" in script
 
 
 def test_the_guest_s_late_network_file_leaves_vagrant_s_own_the_first_word() -> None:
@@ -85,26 +70,6 @@ def test_the_wheels_of_the_documents_are_for_the_machines_and_have_a_dashboard()
     [command] = re.findall(r"`(pip download [^`]+)`", (PROJECT / "docs" / "vm-lab.md").read_text(encoding="utf-8"))
     assert f" --python-version {python} " in command
     assert command.endswith(" pip 'ray[default]'")
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="the script needs root")
-def test_a_box_that_was_built_anew_is_used(tmp_path: Path) -> None:
-    scripts, box = tmp_path / "provision" / "box", tmp_path / "results" / "box" / "sage-lab.box"
-    for directory in (scripts, box.parent, tmp_path / "results" / "vm" / "vagrant"):
-        directory.mkdir(parents=True)
-    script = Path(shutil.copy(BOX / "lifecycle-vm.sh", scripts))
-    replay(scripts, "own-libvirt.sh", [{"words": []}])
-    box.write_text("a box")
-    vagrant = replay(tmp_path, "vagrant", [{"words": ["plugin", "list"], "says": "vagrant-libvirt\n"}, {"words": []}])
-
-    def added() -> int:
-        place = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "SAGE_ACCELERATION": "kvm"}
-        subprocess.run([str(script)], check=True, env=place)
-        return sum(line.startswith("box add --force") for line in vagrant.words)
-
-    assert (added(), added()) == (1, 1)
-    os.utime(box, (2**32, 2**32))
-    assert added() == 2
 
 
 def test_after_a_suite_that_is_stopped_no_other_begins_and_the_machines_go(tmp_path: Path) -> None:
@@ -139,20 +104,27 @@ def test_what_stops_a_suite_leaves_libvirt_to_its_teardown() -> None:
     ]
 
 
-@pytest.mark.skipif(not shutil.which("vagrant"), reason="vagrant is not installed: apt-get install vagrant")
-def test_the_box_s_vagrantfile_is_valid(tmp_path: Path) -> None:
-    machine = tmp_path / "machine"
-    machine.mkdir()
-    own = (BOX / "Vagrantfile").read_text(encoding="utf-8")
-    (machine / "Vagrantfile").write_text(own + 'Vagrant.configure("2") { |config| config.vm.box = "sage-lab" }\n')
-    place = {"VAGRANT_HOME": str(tmp_path / "home"), "VAGRANT_DEFAULT_PROVIDER": "libvirt"}
-    ended = subprocess.run(
-        ["vagrant", "validate"],
-        cwd=machine,
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=120,
-        env={**os.environ, **place},
-    )
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+def test_the_name_of_the_box_changes_with_its_ray() -> None:
+    def name(**settings: str) -> str:
+        command, environ = [str(BOX / "build.sh"), "name"], {"PATH": os.defpath, **settings}
+        return subprocess.run(command, capture_output=True, text=True, check=True, env=environ).stdout
+
+    assert re.fullmatch(r"sage-lab-\w{10}\n", name())
+    assert name() == name() != name(SAGE_RAY="ray==2.49.2")
+
+
+def test_provisioning_continues_where_it_stopped_and_repeats_a_step_whose_setting_changed(tmp_path: Path) -> None:
+    script = (BOX / "provision.sh").read_text().replace("/var/lib/sage-lab-steps", str(tmp_path / "completed"))
+    (tmp_path / "1.sh").write_text('echo "$SAGE_NAME" >/dev/null\n')
+    (tmp_path / "2.sh").write_text(f"test -e {tmp_path}/repaired\n")
+
+    def provision(name: str) -> tuple[int, list[str]]:
+        command = ["sh", "-c", f"sync() {{ :; }}\n{script}", "sh", str(tmp_path)]
+        ended = subprocess.run(command, capture_output=True, text=True, check=False, env={"SAGE_NAME": name})
+        return ended.returncode, ended.stdout.split()
+
+    assert provision("head") == (1, ["1.sh", "2.sh"])
+    (tmp_path / "repaired").touch()
+    assert provision("head") == (0, ["2.sh"])
+    assert provision("head") == (0, [])
+    assert provision("other") == (0, ["1.sh"])

@@ -110,6 +110,11 @@ class Engine:
         named = ["--project-name", self.project, "--env-file", str(settings), *options]
         self.run("compose", *named, "up", "--detach", timeout=timeout)
 
+    def output_of(self, node: str) -> str:
+        """What a service's container has written to both outputs; raises HostCommandError."""
+        done = _docker(["--host", self.address, "logs", self.container(node)], timeout=60.0)
+        return done.stdout + done.stderr
+
     def need_free_name(self) -> None:
         """Raise LabNameError when another project of this name exists: a sweep would remove it."""
         if found := [kind for kind, names in self._things().items() if names]:

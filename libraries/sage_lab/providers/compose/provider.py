@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 from collections.abc import Mapping
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_lab import files
+from sage_lab.errors import LabError
 from sage_lab.machine import environment, lock
 from sage_lab.machine.namespaces import outside
 from sage_lab.model import CONTROLLER, LabNode, nodes_of
@@ -61,6 +63,14 @@ class ComposeProvider(NamespacedProvider):
             )
         with step(report, "all nodes answer over SSH"):
             sshd.wait(self.inside, self.machines)
+
+    def logs(self) -> list[Path]:
+        """What the engine has of each node's output, saved in the lab's directory."""
+        for machine in self.machines if self._made else ():
+            with contextlib.suppress(LabError, OSError):  # its container may not be there
+                output = self.runtime.output_of(machine.name)
+                (self.directory / f"{machine.name}.console.log").write_text(output, encoding="utf-8")
+        return super().logs()
 
     def controller_address(self) -> str:
         return f"{self._made['cluster']}.{CONTROLLER}"

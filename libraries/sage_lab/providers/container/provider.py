@@ -42,6 +42,11 @@ class ContainerProvider(NamespacedProvider):
         self._shared: list[Path] = []
         self._template: dict[str, Any] = {}
 
+    def logs(self) -> list[Path]:
+        """The console of each node, since its last power on and before."""
+        bundles = (self.layers.bundle(machine.name) for machine in self.machines)
+        return [*super().logs(), *(bundle / name for bundle in bundles for name in ("console.log", "console.before"))]
+
     def build(self, report: Report) -> None:
         """Make all nodes and wait until each answers over SSH; raises LabError."""
         self._shared = environment.shared_directories()

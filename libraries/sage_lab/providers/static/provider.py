@@ -17,6 +17,7 @@ from sage_lab.progress import Report, step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.ssh_access import Access, SshAccess
 from sage_lab.providers.static import check
+from sage_lab.topology import Topology
 
 REASONS: Mapping[Capability, str] = {
     Capability.POWER: "it needs the machine's hypervisor, or its power switch, which the lab does not have",
@@ -42,6 +43,7 @@ class StaticProvider(Provider):
 
     name = "static"
     lifetime = "own"
+    acceleration = "existing machines"
     reasons = REASONS
     machines: tuple[ExistingMachine, ...]
 
@@ -68,6 +70,9 @@ class StaticProvider(Provider):
 
     def enter(self) -> None:
         """Does nothing: the machines are reachable from everywhere."""
+
+    def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:  # noqa: ARG002
+        return f"add {', '.join(nodes)} to the inventory"
 
     def controller_address(self) -> str:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:

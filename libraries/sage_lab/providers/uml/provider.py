@@ -38,12 +38,10 @@ from sage_lab.providers.uml.kernel import (
 )
 from sage_lab.providers.uml.network import TapNetwork
 from sage_lab.providers.uml.runtime import RootlessRuntime
-from sage_lab.providers.vm_access import VmAccess
+from sage_lab.providers.vm_access import LAB_PORT, VmAccess
 from sage_lab.providers.vm_write_protection import write_protect
 from sage_lab.topology import MIB, Topology
 
-LAB_PORT = 9922
-"""Where the lab's own SSH server listens, on the control link; suites have servers of their own at usual ports."""
 _ENVIRONMENT = "/opt/sage"
 _RAY_DISK = "/dev/ubdb"
 _CLUSTER = "ssh.service"
@@ -69,6 +67,7 @@ class UmlProvider(ContainerProvider):
         Capability.SNAPSHOT: "User Mode Linux cannot keep its memory; a machine boots in seconds",
         Capability.OTHER_RAY: "the machines have the Ray of their box",
     }
+    acceleration = "User Mode Linux"
     boots_within: ClassVar[float] = 180.0
     network_type = TapNetwork
     offer_ray = Provider.offer_ray  # the machines see no directory of this one
@@ -106,9 +105,7 @@ class UmlProvider(ContainerProvider):
         with step(report, "keys made"):
             user_key, host_keys = self.make_keys()
         files.write_all(self.directory, self.machines, host_keys, environment_home=_ENVIRONMENT)
-        with (self.directory / "known_hosts").open("a", encoding="utf-8") as known:
-            for node, key in zip(self.machines, host_keys, strict=True):
-                known.write(f"[{node.control_address}]:{LAB_PORT} {' '.join(key.split()[:2])}\n")
+        self.access.trust(self.machines, host_keys)
         with step(report, "network laid"):
             self.network.build(self.machines)
         with step(report, f"{len(self.machines)} machines powered on"):
@@ -146,6 +143,7 @@ class UmlProvider(ContainerProvider):
     def _make_machine(self, node: LabNode, authorized_key: str, template: dict[str, Any]) -> None:
         own = self.files_of(node)
         shutil.copytree(PROJECT / "provision" / "node", own / "steps")
+        shutil.copy(PROJECT / "provision" / "box" / "machine" / "40-lab-sshd.sh", own / "steps")
         shutil.copy(PROJECT / "provision" / "uml" / "start.sh", own)
         shutil.copy(self.directory / "hosts", own)
         for key in (self.directory / "keys" / node.name).iterdir():
@@ -154,7 +152,7 @@ class UmlProvider(ContainerProvider):
             "SAGE_NAME": node.name,
             "SAGE_CONTROL_ADDRESS": node.control_address,
             "SAGE_CLUSTER_ADDRESS": node.cluster_address,
-            "SAGE_LAB_PORT": LAB_PORT,
+            "SAGE_LAB_LISTEN": f"{node.control_address}:{LAB_PORT}",
             "SAGE_SHARED_MEMORY": self.topology.shared_memory,
             "SAGE_USER": files.USER,
             "SAGE_UID": 2000,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import shutil
+import stat
+import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,10 +13,22 @@ from pathlib import Path
 from sage_lab.errors import LabError
 from sage_lab.machine import commands
 from sage_lab.progress import Report
+from sage_lab.providers.uml.kernel import box_directory
+from sage_lab.providers.vagrant import libvirt
+from sage_lab.waiting import Deadline, wait_while
 
 BOOT_DEADLINE = 30.0
 KVM = Path("/dev/kvm")
 QEMU = "qemu-system-x86_64"
+NAMES = {"kvm": "KVM", "qemu": "software emulation"}
+"""libvirt's drivers, and what a report calls them."""
+_BOOTED = "Linux version"
+_ARGUMENTS = "console=ttyS0 panic=-1"
+_GUEST = """<domain type='{driver}'>
+  <name>{name}</name><memory unit='MiB'>256</memory><on_reboot>destroy</on_reboot>
+  <os><type arch='x86_64'>hvm</type><kernel>{place}/kernel</kernel><cmdline>{arguments}</cmdline></os>
+  <devices><serial type='file'><source path='{place}/console' append='on'/></serial></devices>
+</domain>"""
 
 
 @dataclass(frozen=True)
@@ -26,6 +40,19 @@ class Attempt:
     fix: str = ""
 
 
+def requested_acceleration(report: Report) -> str:
+    """What SAGE_ACCELERATION asks for, else `acceleration`. Raises LabError when that is KVM and it does not work."""
+    wanted = os.environ.get("SAGE_ACCELERATION")
+    if not wanted:
+        return acceleration(report)
+    if wanted not in NAMES:
+        raise LabError(f"SAGE_ACCELERATION is {wanted!r}", where="environment", fix=f"use {' or '.join(NAMES)}")
+    # Without a kernel to try, the machines themselves show it.
+    if wanted == "kvm" and (kernels() or not KVM.exists()) and not (found := try_kvm(kernels())).good:
+        raise LabError(f"SAGE_ACCELERATION is kvm, but KVM does not work: {found.found}", where=str(KVM), fix=found.fix)
+    return wanted
+
+
 def acceleration(report: Report) -> str:
     """``kvm`` when a guest really boots on it, else ``qemu``, software emulation, with a warning to ``report``."""
     found = try_kvm(kernels())
@@ -33,6 +60,15 @@ def acceleration(report: Report) -> str:
         return "kvm"
     report(f"warning: {found.found}; the machines are emulated by software, which is slow: docs/vm-lab.md")
     return "qemu"
+
+
+def is_kvm_closed_to_qemu() -> bool:
+    """Whether only root may open /dev/kvm, as where udev has not set it up.
+
+    libvirt then finds KVM, but its QEMU user cannot use it, so it probes QEMU again at every step: a minute for each
+    machine.
+    """
+    return KVM.is_char_device() and not KVM.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
 def try_kvm(images: Sequence[Path]) -> Attempt:
@@ -51,9 +87,12 @@ def try_kvm(images: Sequence[Path]) -> Attempt:
             f"{KVM} is there; not tried, without a kernel image",
             "apt-get install linux-image-amd64",
         )
-    argv = [QEMU, "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults", "-nographic", "-no-reboot"]
-    argv += ["-serial", "stdio", "-kernel", str(images[0]), "-append", "console=ttyS0 panic=-1"]
-    good, found = prints(argv, "Linux version", timeout=BOOT_DEADLINE)
+    if os.access(KVM, os.R_OK | os.W_OK):
+        argv = [QEMU, "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults", "-nographic", "-no-reboot"]
+        argv += ["-serial", "stdio", "-kernel", str(images[0]), "-append", _ARGUMENTS]
+        good, found = prints(argv, _BOOTED, timeout=BOOT_DEADLINE)
+    else:  # libvirt's QEMU may open it where this user may not
+        good, found = boots_by_libvirt(images[0], "kvm")
     return Attempt(
         good,
         f"a guest booted {images[0].name}" if good else f"a guest did not boot {images[0].name}: {found}",
@@ -61,9 +100,31 @@ def try_kvm(images: Sequence[Path]) -> Attempt:
     )
 
 
+def boots_by_libvirt(image: Path, driver: str) -> tuple[bool, str]:
+    """Whether libvirt boots a guest with this kernel and this driver, and otherwise why not."""
+    with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:
+        place = Path(directory)
+        place.chmod(0o755)  # QEMU runs as a user of its own
+        shutil.copyfile(image, place / "kernel")
+        (place / "kernel").chmod(0o644)
+        (place / "console").touch()
+        (place / "guest.xml").write_text(
+            _GUEST.format(driver=driver, name=place.name, place=place, arguments=_ARGUMENTS)
+        )
+        try:
+            with libvirt.transient_domain(place.name, place / "guest.xml"):
+                is_silent = wait_while(
+                    lambda: _BOOTED.encode() not in (place / "console").read_bytes(), Deadline(BOOT_DEADLINE)
+                )
+        except LabError as error:
+            return False, error.what.splitlines()[-1]
+    return not is_silent, f"it printed nothing for {BOOT_DEADLINE:g} s" if is_silent else ""
+
+
 def kernels(directory: Path = Path("/boot")) -> list[Path]:
-    """The kernel images that this process can read, the newest name first."""
-    return [path for path in sorted(directory.glob("vmlinuz*"), reverse=True) if os.access(path, os.R_OK)]
+    """The kernel images that this process can read: that of the project's box, then the newest name first."""
+    images = [*box_directory().glob("vmlinuz"), *sorted(directory.glob("vmlinuz*"), reverse=True)]
+    return [path for path in images if os.access(path, os.R_OK)]
 
 
 def prints(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:

@@ -23,7 +23,7 @@ from sage_lab.machine import commands, lock
 
 _KEPT_LINES = 40
 _END = 15.0
-_INSTALL = "apt-get install vagrant vagrant-libvirt"
+_INSTALL = "apt-get install vagrant vagrant-libvirt; where there are no such packages, see 'sage-lab doctor'"
 _NOISE = ("[fog]", "[libvirt]", "from /")  # warnings of its libraries, and its stack traces
 
 
@@ -39,11 +39,6 @@ class VagrantCommand(vagrant.Vagrant):
     def up_together(self, machines: Sequence[str], *, timeout: float) -> None:
         """Bring these machines up by one command, so that shared resources are made once."""
         self._converse(["up", *machines, "--provider=libvirt"], timeout)
-
-    def login_of(self, machine: str) -> dict[str, str]:
-        """How Vagrant logs in there: ``HostName``, ``User``, ``IdentityFile`` and more of OpenSSH's settings."""
-        found: dict[str, str] = self.conf(vm_name=machine)  # type: ignore[no-untyped-call]
-        return found
 
     def _call_vagrant_command(self, args: Sequence[str | None]) -> None:
         self._converse(args, self.timeout)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -20,6 +21,9 @@ from sage_lab.model import Completed, State
 
 _TIMEOUT = 60.0
 _SNAPSHOT = 300.0
+LOGS = Path("/var/log/libvirt/qemu")
+_POOL = "default"
+_POOL_DIRECTORY = "/var/lib/libvirt/images"
 _STATES: dict[str, State] = {"running": "running", "idle": "running", "paused": "paused", "pmsuspended": "paused"}
 _GONE = ("failed to get domain", "domain is not running", "Domain not found", "not found")
 
@@ -48,6 +52,11 @@ class Domain:
                 return "stopped"
             raise _failed(done)
         return _STATES.get(done.stdout.strip(), "stopped")
+
+    def address(self, network: str) -> str:
+        """The address that it has leased in a network (its first three numbers); empty without one."""
+        leased = re.findall(rf"\s({re.escape(network)}\.\d+)/", _virsh("domifaddr", self.name).stdout)
+        return leased[-1] if leased else ""
 
     def power_off(self) -> None:
         if self.state() != "stopped":
@@ -116,6 +125,29 @@ def networks() -> str:
     return "\n".join(_virsh("net-dumpxml", name).stdout for name in names)
 
 
+def start_pool() -> None:
+    """Let the storage pool for the machines' disks run, now and after a reboot.
+
+    vagrant-libvirt defines it without autostart, and then fails on it when it is inactive.
+    """
+    if _POOL in _lines("pool-list", "--name"):
+        return
+    if _POOL not in _lines("pool-list", "--all", "--name"):
+        _virsh("pool-define-as", _POOL, "dir", "--target", _POOL_DIRECTORY)
+    _virsh("pool-start", _POOL, "--build")
+    _virsh("pool-autostart", _POOL)
+
+
+@contextlib.contextmanager
+def transient_domain(name: str, definition: Path) -> Iterator[None]:
+    """Run the machine of this XML file for the duration of the block. Raises HostCommandError."""
+    try:
+        _virsh("create", str(definition))
+        yield
+    finally:
+        _try("destroy", name)
+
+
 def need_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
     """Raise LabNameError when libvirt has one of them already: a sweep would remove it."""
     taken = {*_lines("list", "--all", "--name"), *_lines("net-list", "--all", "--name")} & {*domains, *networks}
@@ -125,6 +157,17 @@ def need_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
             f"libvirt has machines, volumes or networks of these names: {', '.join(sorted(taken))}",
             where="libvirt",
             fix="choose another --name, or use the SAGE_LAB_HOME of that lab",
+        )
+
+
+def refuse_orphans(domains: Sequence[str]) -> None:
+    """Raise LabNameError when libvirt has one of these machines, of which Vagrant has no record."""
+    if taken := sorted(set(_lines("list", "--all", "--name")) & set(domains)):
+        raise LabNameError(
+            f"libvirt has machines that Vagrant has no record of: {', '.join(taken)}",
+            where="libvirt",
+            fix="let SAGE_LAB name another lab, or remove each: virsh --connect qemu:///system "
+            "'destroy NAME; undefine NAME --snapshots-metadata --remove-all-storage'",
         )
 
 
@@ -164,6 +207,8 @@ def remove_network(name: str) -> bool:
 def _volumes(domain: str) -> list[tuple[str, str]]:
     """Pool and name of a machine's volumes; vagrant-libvirt calls them NAME.img, and NAME-vdb.qcow2."""
     own = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
+    if _POOL in _lines("pool-list", "--inactive", "--name"):  # as after a reboot; its volumes would stay behind
+        _virsh("pool-start", _POOL)
     pools = {pool: _lines("vol-list", pool)[2:] for pool in _lines("pool-list", "--name")}
     named = ((pool, line.split()[0]) for pool, lines in pools.items() for line in lines)
     return [(pool, volume) for pool, volume in named if own.fullmatch(volume)]

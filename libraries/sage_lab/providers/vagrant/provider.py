@@ -6,6 +6,8 @@ import contextlib
 import hashlib
 import json
 import os
+import shutil
+import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -16,24 +18,27 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import yaml
 
 from sage_lab import files
-from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeNotReadyError, NodeStateError
+from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError, NodeStateError
 from sage_lab.ledger import Ledger
-from sage_lab.machine import commands, lock
+from sage_lab.machine import commands, lock, user_namespace
+from sage_lab.machine.namespaces import on_host
 from sage_lab.model import CONTROLLER, Completed, LabNode, NodeHealth, nodes_of
 from sage_lab.progress import Report, step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
-from sage_lab.providers.vagrant import libvirt
-from sage_lab.providers.vagrant.acceleration import acceleration
+from sage_lab.providers.vagrant import box, libvirt
+from sage_lab.providers.vagrant.acceleration import NAMES, requested_acceleration
+from sage_lab.providers.vagrant.settings import link_of
 from sage_lab.providers.vm_access import VmAccess
 from sage_lab.providers.vm_write_protection import write_protect
 from sage_lab.topology import Topology
+from sage_lab.vagrant_project import VagrantProject
 
 if TYPE_CHECKING:
     from sage_lab.providers.vagrant.command import VagrantCommand
 
 PROJECT = Path(__file__).resolve().parents[4]
-BATCH = max(1, (os.cpu_count() or 2) // 2)
-"""How many machines boot at once: each has two CPUs."""
+BATCH = 2 * (os.cpu_count() or 1)
+"""How many machines boot at once: for half of the time each waits for Vagrant or for its network."""
 _ENVIRONMENT = "/opt/sage"
 _BOOT = {"kvm": 300.0, "qemu": 1200.0}
 """Seconds for a batch to come up, provisioned; with KVM and under software emulation."""
@@ -54,7 +59,6 @@ class VagrantProvider(Provider):
     name = "vagrant"
     reasons: ClassVar[Mapping[Capability, str]] = {
         Capability.PROCESS_LIMIT: "a virtual machine has no limit of processes that could be set from outside of it",
-        Capability.SSH_SERVER: "the lab itself gets to its machines by it",
         Capability.OTHER_RAY: "the machines have the Ray that provisioning installs, or that of their box",
     }
     machines: tuple[VirtualMachine, ...]
@@ -62,6 +66,7 @@ class VagrantProvider(Provider):
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory)
         self._topology = topology
+        self.project = VagrantProject(directory / "vagrant")
         self._use(free_networks.recall(directory / free_networks.FILE))
 
     def describe(self) -> Mapping[str, Any]:
@@ -70,25 +75,37 @@ class VagrantProvider(Provider):
         sources = [PROJECT / "Vagrantfile", *sorted((PROJECT / "provision" / "box" / "machine").glob("*.sh"))]
         return {**wanted, "sources": hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()}
 
+    def prepare(self, report: Report) -> None:
+        """See that libvirt answers, and build the box unless it is there; a user namespace has too few ids for that."""
+        libvirt.start_pool()
+        box.provide(report)
+
+    def join(self) -> None:
+        """Be root, if only in a user namespace: it takes that to let the nodes' names resolve. Raises LabError."""
+        user_namespace.become_root(self.directory.parent, on_host)
+
+    def logs(self) -> list[Path]:
+        """Vagrant's output, the serial consoles, and libvirt's logs, which only root can read."""
+        own = [libvirt.LOGS / f"{machine.domain.name}.log" for machine in self.machines]
+        return [*super().logs(), *(self.console(machine.name) for machine in self.machines), *own]
+
+    def unsupported_reason(self, capability: Capability) -> str:
+        if capability is Capability.SSH_SERVER and "login" in self._made and "lab_port" not in self._made:
+            return "an earlier release built these machines, without an SSH server of the lab's own"
+        return super().unsupported_reason(capability)
+
     def build(self, report: Report) -> None:
         """Bring the machines up, a batch at a time, and wait until each answers over SSH; raises LabError."""
         self._choose(report)
-        files.make_key(self.directory / "keys" / files.USER, self.lab)
-        (self.directory / _CONSOLES).mkdir(exist_ok=True)
         (self.directory / "topology.yaml").write_text(yaml.safe_dump(self._topology.as_dict()), encoding="utf-8")
         self._claim()
-        vagrant = self._vagrant(key_file=self.directory / "keys" / f"{files.USER}.pub")
+        vagrant = self._vagrant()
         vagrant.on_line = lambda line: _report_progress(line, report)
         for start in range(0, len(self.machines), BATCH):
             names = [node.name for node in self.machines[start : start + BATCH]]
             with step(report, f"{', '.join(names)} up"):
                 vagrant.up_together(names, timeout=_BOOT[self._made["driver"]] * len(names))
-        with step(report, "addresses and host keys read"):
-            self._learn(vagrant)
-        with step(report, "all nodes answer over SSH"):
-            self.wait(self.machines)
-            for node in self.machines:
-                self.access.check(node)
+        self._connect(report)
 
     def controller_address(self) -> str:
         return f"{self._made['cluster']}.{CONTROLLER}"
@@ -118,7 +135,8 @@ class VagrantProvider(Provider):
         return _GREET[self._made["driver"]]
 
     def console(self, node: str) -> Path:
-        return self.directory / _CONSOLES / f"{libvirt.name_of(self.lab, node)}.console.log"
+        own = self.directory / _CONSOLES / f"{libvirt.name_of(self.lab, node)}.console.log"
+        return Path(self._made.get("consoles", {}).get(node, own))
 
     def _go_on(self) -> None:
         for machine in self.machines:
@@ -144,39 +162,59 @@ class VagrantProvider(Provider):
 
     def _choose(self, report: Report) -> None:
         """Choose the acceleration and the networks before any machine is made."""
-        driver = os.environ.get("SAGE_ACCELERATION") or acceleration(report)
-        if driver not in _BOOT:
-            raise LabError(f"SAGE_ACCELERATION is {driver!r}", where="environment", fix=f"use {' or '.join(_BOOT)}")
+        driver = requested_acceleration(report)
         known = libvirt.networks()
         with lock.machine():
             control, cluster = free_networks.choose(2, known, labs=self.directory.parent)
             self._remember({"driver": driver, "control": control, "cluster": cluster, "addresses": {}})
 
-    def _learn(self, vagrant: VagrantCommand) -> None:
+    def _connect(self, report: Report) -> None:
+        """Find the machines that Vagrant has brought up, write the lab's files, and log in. Raises LabError."""
+        with step(report, "addresses and host keys read"):
+            self._learn()
+        with step(report, "all nodes answer over SSH"):
+            self.wait(self.machines)
+            self._at_once(self.access.check)
+
+    def _learn(self) -> None:
         """Learn the control address and the host key of each machine."""
-        addresses, login = {}, {}
-        for node in self.machines:
-            found = vagrant.login_of(node.name)
-            addresses[node.name], login = found["HostName"], {"user": found["User"], "key": found["IdentityFile"]}
-        self._remember({**self._made, "addresses": addresses, "login": login})
-        keys = []
-        for node in self.machines:
-            lines = commands.run(["ssh-keyscan", "-T", "30", "-t", "ed25519", node.control_address]).stdout.splitlines()
-            if not (found_keys := [line for line in lines if " ssh-ed25519 " in line]):
-                raise NodeNotReadyError(
-                    "its SSH server has no ed25519 host key", where=node.name, fix="see its console"
-                )
-            keys.append(found_keys[0].partition(" ")[2])
-        controller = files.controller_addresses(self._made["control"], self._made["cluster"])
+        settings = self.project.settings()
+        key = self.directory / "keys" / files.USER
+        key.parent.mkdir(mode=0o700, exist_ok=True)
+        for suffix in ("", ".pub"):
+            shutil.copy(self.project.key_path.with_suffix(suffix), key.with_suffix(suffix))
+        self._remember(
+            {
+                **{name: settings[name] for name in ("driver", "control", "cluster", "lab_port")},
+                "addresses": {node.name: node.domain.address(settings["control"]) for node in self.machines},
+                "numbers": {machine["name"]: machine["number"] for machine in settings["machines"]},
+                "consoles": {machine["name"]: machine["console"] for machine in settings["machines"]},
+                "login": {"user": "root", "key": str(key)},
+            }
+        )
+        keys = [self._host_key(node) for node in self.machines]
         files.write_all(
             self.directory,
             self.machines,
             keys,
-            controller=controller,
+            controller=files.controller_addresses(self._made["control"], self._made["cluster"]),
             environment_home=_ENVIRONMENT,
-            # Under software emulation it does not come up in the time that Ray gives it.
+            # Three emulated machines with a dashboard saturate two cores.
             dashboard=self._made["driver"] == "kvm",
         )
+        self.access.trust(self.machines, keys)
+
+    def _host_key(self, node: LabNode) -> str:
+        """From the lab's own SSH server, which the last provisioning step starts."""
+        scan = ["ssh-keyscan", "-T", "30", "-t", "ed25519", "-p", str(self._made["lab_port"]), node.control_address]
+        lines = commands.try_run(scan).stdout.splitlines() if node.control_address else []
+        if not (keys := [line.partition(" ")[2] for line in lines if " ssh-ed25519 " in line]):
+            raise NodeNotReadyError(
+                "the machine runs, but has not finished its boot or its provisioning",
+                where=f"{node.name}, {self.console(node.name)}",
+                fix=self.how_to_start(),
+            )
+        return keys[0]
 
     def _remember(self, made: dict[str, Any]) -> None:
         (self.directory / free_networks.FILE).write_text(json.dumps(made, indent=1) + "\n", encoding="utf-8")
@@ -184,23 +222,21 @@ class VagrantProvider(Provider):
 
     def _use(self, made: dict[str, Any]) -> None:
         self._made = made
-        self.access = VmAccess(self.directory, made.get("login", {}))
+        self.acceleration = NAMES.get(made.get("driver", ""), "")
+        self.access = VmAccess(self.directory, made.get("login", {}), made.get("lab_port"))
         self.machines = tuple(
-            VirtualMachine(
-                **vars(self._addressed(node)),
-                provider=self,
-                domain=libvirt.Domain(self.lab, node.name, _link(node)),
-            )
-            for node in nodes_of(self._topology)
+            VirtualMachine(**vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, link_of(node)))
+            for node in map(self._addressed, nodes_of(self._topology))
         )
 
     def _addressed(self, node: LabNode) -> LabNode:
         if not self._made:
             return node
         control = self._made["addresses"].get(node.name, node.control_address)
-        return replace(node, control_address=control, cluster_address=f"{self._made['cluster']}.{node.number}")
+        number = self._made.get("numbers", {}).get(node.name, node.number)  # a spare before it may not be created
+        return replace(node, control_address=control, cluster_address=f"{self._made['cluster']}.{number}")
 
-    def _vagrant(self, key_file: Path) -> VagrantCommand:
+    def _vagrant(self) -> VagrantCommand:
         # python-vagrant warns on import when Vagrant is missing.
         from sage_lab.providers.vagrant.command import VagrantCommand  # noqa: PLC0415
 
@@ -209,10 +245,10 @@ class VagrantProvider(Provider):
             "SAGE_TOPOLOGY": str(self.directory / "topology.yaml"),
             "SAGE_NETWORKS": f"{self._made['control']} {self._made['cluster']}",
             "SAGE_ACCELERATION": self._made["driver"],
-            "SAGE_AUTHORIZED_KEY_FILE": str(key_file),
+            "SAGE_PYTHON": sys.executable,
             "SAGE_CONSOLE": str(self.directory / _CONSOLES),
             # The locks and states of the machines go with the lab.
-            "VAGRANT_DOTFILE_PATH": str(self.directory / "vagrant"),
+            "VAGRANT_DOTFILE_PATH": str(self.project.dotfiles),
         }
         return VagrantCommand(PROJECT, settings, self.directory / "vagrant.log")
 
@@ -284,8 +320,3 @@ def _report_progress(line: str, report: Report) -> None:
     machine, _, message = line.removeprefix("==> ").partition(": ")
     if line.startswith("==> ") and message.startswith(("Creating domain", "Waiting for SSH", "Machine booted")):
         report(f"{machine}: {message}")
-
-
-def _link(node: LabNode) -> str:
-    """The hardware address of the cluster link, as the Vagrantfile gives it."""
-    return f"02:00:c6:13:01:{node.number:02x}"

@@ -1,0 +1,44 @@
+"""What the Vagrantfile runs before a machine boots: ``python -m sage_lab.cli.before_vagrant_up DOTFILES``."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from sage_lab.doctor import vm
+from sage_lab.errors import LabError
+from sage_lab.providers.registry import Choice
+from sage_lab.providers.vagrant import libvirt, settings
+from sage_lab.providers.vagrant.acceleration import KVM, is_kvm_closed_to_qemu
+from sage_lab.vagrant_project import VagrantProject
+
+
+def prepare(project: VagrantProject) -> None:
+    """Check this host, start libvirt's storage pool, and save the project's settings. Raises LabError."""
+    topology = Choice.of(settings.wanted_topology(project), "vagrant").topology
+    findings = [vm.libvirtd()] if project.machines() else vm.examine_host(topology)
+    for finding in findings:
+        if not finding.good:
+            raise LabError(finding.found, where=finding.check, fix=finding.fix)
+    if is_kvm_closed_to_qemu():
+        _report(
+            f"warning: only root may open {KVM}, which can slow libvirt down by a minute for each machine; "
+            f"to open it for QEMU: sudo chgrp kvm {KVM} && sudo chmod 660 {KVM}"
+        )
+    libvirt.start_pool()
+    settings.save(project, topology, _report)
+
+
+def _report(text: str) -> None:
+    click.echo(f"==> sage-lab: {text}")
+
+
+if __name__ == "__main__":
+    try:
+        prepare(VagrantProject(Path(sys.argv[1])))
+    except LabError as error:
+        sys.exit(f"No machine was started.\n{error}")
+    except KeyboardInterrupt:
+        sys.exit(130)

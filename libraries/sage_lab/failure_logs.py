@@ -1,0 +1,33 @@
+"""Keeps the logs of a lab that did not come up, whose directory is about to be removed."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+from collections.abc import Iterable
+from pathlib import Path
+
+from sage_lab.errors import LabError
+
+
+def keep(error: BaseException, directory: Path, logs: Iterable[Path]) -> None:
+    """Copy the readable logs of the lab in ``directory`` below ``results/``, and let the error name the copies."""
+    kept = Path(os.environ.get("SAGE_RESULTS") or "results").absolute() / "failed-up" / directory.name
+    shutil.rmtree(kept, ignore_errors=True)  # those of an earlier failure would be taken for this one's
+    for log in logs:
+        copy = kept / (log.relative_to(directory) if log.is_relative_to(directory) else Path(log.parent.name, log.name))
+        with contextlib.suppress(OSError):  # it must not hide the error itself
+            content = log.read_bytes()
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_bytes(content)
+            if isinstance(error, LabError):
+                error.what, error.where, error.fix = (
+                    text.replace(str(log), str(copy)) for text in (error.what, error.where, error.fix)
+                )
+    if not os.path.isdir(kept):  # noqa: PTH112 - Path's raises without permission
+        return
+    if isinstance(error, LabError):
+        error.fix = "; ".join(filter(None, (error.fix, f"the logs are kept in {kept}")))
+    else:
+        error.add_note(f"the logs are kept in {kept}")

@@ -1,0 +1,67 @@
+"""The machines of a plain ``vagrant up`` as a lab. They are Vagrant's: the lab uses them and leaves them up."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from sage_lab.errors import LabNotUpError
+from sage_lab.model import SPARE, nodes_of
+from sage_lab.progress import Report
+from sage_lab.providers.vagrant.provider import VagrantProvider
+from sage_lab.topology import Topology
+from sage_lab.vagrant_project import VagrantProject
+
+
+def topology_of(project: VagrantProject) -> Topology:
+    """The machines that the project has created. Raises LabNotUpError when some that it needs are missing."""
+    settings, created = project.settings(), project.machines()
+    if not settings:
+        raise _not_ready(project, "an earlier release made Vagrant's machines, and they lack the lab's key")
+    wanted = Topology.from_mapping(settings["topology"], where=str(project.settings_path))
+    if missing := [node.name for node in nodes_of(wanted) if node.role != "spare" and node.name not in created]:
+        raise _not_ready(project, f"Vagrant's machines are partly up: {', '.join(missing)} not created")
+    return replace(wanted, spares=tuple(name for name in dict.fromkeys((*wanted.spares, SPARE)) if name in created))
+
+
+class AdoptedProvider(VagrantProvider):
+    """The machines that a project has created."""
+
+    lifetime = "own"
+
+    def __init__(self, lab: str, directory: Path, topology: Topology, project: VagrantProject) -> None:
+        super().__init__(lab, directory, topology)
+        self.project = project
+
+    def describe(self) -> Mapping[str, Any]:
+        """Changes with each ``vagrant up``, after which a machine may be new, or have another address."""
+        return {"machines": self.project.machines(), "saved_at": self.project.settings().get("saved_at")}
+
+    def prepare(self, report: Report) -> None:
+        """Does nothing: ``vagrant up`` has done it."""
+
+    def build(self, report: Report) -> None:
+        """Find the machines and write the lab's files; raises LabNotUpError unless all run and are provisioned."""
+        states = {machine.name: machine.domain.state() for machine in self.machines}
+        if idle := [f"{name} is {state}" for name, state in states.items() if state != "running"]:
+            raise _not_ready(self.project, f"Vagrant's machines are not all running: {', '.join(idle)}")
+        self._connect(report)
+        self._at_once(self._set_clock)  # they stood still if they were suspended
+
+    def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
+        if list(nodes) == [SPARE]:
+            return f"vagrant up {SPARE}"
+        return f"SAGE_TOPOLOGY=FILE vagrant up, with a topology file that has 'workers: {topology.workers}'"
+
+    def how_to_start(self) -> str:
+        return "vagrant up"
+
+
+def _not_ready(project: VagrantProject, what: str) -> LabNotUpError:
+    return LabNotUpError(
+        what,
+        where=str(project.dotfiles),
+        fix="'vagrant up' completes them; 'vagrant destroy -f', or SAGE_LAB_PROVIDER=container, selects another lab",
+    )

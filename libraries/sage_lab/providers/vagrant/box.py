@@ -1,0 +1,81 @@
+"""The box that machines boot from: the one that SAGE_BOX names, or the project's own, built on first use."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+from sage_lab.errors import HostCommandError, LabError
+from sage_lab.machine import commands, lock
+from sage_lab.progress import Report
+from sage_lab.providers.uml.kernel import PROJECT, box_directory
+
+BUILD = PROJECT / "provision" / "box" / "build.sh"
+_OTHER_BUILD = 3600.0
+"""Seconds to wait for another process that builds the box."""
+
+
+class Box(NamedTuple):
+    """A box's name in Vagrant, and the URL from which Vagrant adds it when it does not have it."""
+
+    name: str
+    url: str | None = None
+
+
+def wheels() -> Path | None:
+    """The directory that SAGE_WHEELS names. Raises LabError when Ray cannot be installed from it."""
+    if not (named := os.environ.get("SAGE_WHEELS")):
+        return None
+    directory = Path(named).absolute()
+    if missing := [name for name in ("pip", "ray") if not any(directory.glob(f"{name}-*.whl"))]:
+        raise LabError(
+            f"SAGE_WHEELS has no wheel of {' or '.join(missing)}",
+            where=str(directory),
+            fix="pip download --dest DIRECTORY --python-version 3.11 --only-binary=:all: pip 'ray[default]'",
+        )
+    return directory
+
+
+def provide(report: Report) -> Box:
+    """The box, built unless it is there already; ``report`` gets the build's progress. Raises LabError."""
+    wheels()
+    if named := os.environ.get("SAGE_BOX"):
+        return Box(named)
+    lines: list[str] = []
+    _build("name", lines.append)
+    name, file = lines[-1], box_directory() / "sage-lab.box"
+    boxes = Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser() / "boxes"
+    if any((boxes / name).rglob("box.img")):
+        return Box(name)
+    with lock.hold(box_directory() / "box.lock", deadline=_OTHER_BUILD):
+        built = file.with_name(f"{file.name}.name")
+        if not (file.exists() and built.exists() and built.read_text(encoding="utf-8").strip() == name):
+            report(f"building the box {name} from Debian's packages, once; it takes a few minutes")
+            _build("box", report)
+    return Box(name, str(file))
+
+
+def _build(what: str, report: Report) -> None:
+    """Run the build script, with this process's proxies and package indexes. Raises HostCommandError."""
+    lines: list[str] = []
+    with subprocess.Popen(
+        commands.killed_with_parent([str(BUILD), what]),
+        env={**os.environ, "SAGE_PYTHON": sys.executable},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+    ) as process:
+        for line in process.stdout or ():
+            lines.append(line.rstrip())
+            report(lines[-1])
+    if process.returncode:
+        raise HostCommandError(
+            "the box was not built:\n  " + "\n  ".join(lines[-10:]),
+            where=str(BUILD),
+            fix="correct what these lines name, or name another box in SAGE_BOX",
+        )

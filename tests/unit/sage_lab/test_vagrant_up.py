@@ -1,0 +1,249 @@
+"""What happens before a plain `vagrant up` boots a machine, and how a lab adopts its machines; virsh is replayed."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from sage_lab import Capability, Lab, LabError, LabNotUpError, Topology, default_name, slowdown, sweep
+from sage_lab.cli import before_vagrant_up
+from sage_lab.doctor import vm
+from sage_lab.doctor.finding import Finding
+from sage_lab.errors import LabExistsError
+from sage_lab.model import NodeHealth
+from sage_lab.providers.vagrant import acceleration, box
+from sage_lab.providers.vagrant.provider import VagrantProvider, VirtualMachine
+from sage_lab.providers.vm_access import VmAccess
+from sage_lab.state import leftovers
+from sage_lab.vagrant_project import VagrantProject
+from tests.support.programs import make_program
+from tests.support.replayed import commands_of, replay, virsh
+
+PROJECT = Path(__file__).parents[3]
+NODES = ("head", "worker-1", "worker-2")
+LIBVIRT = (
+    ("pool-list --name", "default\n"),
+    ("list --all --name", ""),
+    ("net-list", ""),
+    ("domstate", "running\n"),
+    ("domifaddr", " vnet0  52:54:00:00:00:01  ipv4  198.18.2.77/24\n"),
+)
+
+
+@pytest.fixture
+def project(tmp_path, programs, monkeypatch):
+    """A directory with the Vagrantfile, on a host that has all that machines need."""
+    root = tmp_path / "project"
+    root.mkdir()
+    shutil.copy(PROJECT / "Vagrantfile", root)
+    (root / "provision").symlink_to(PROJECT / "provision")
+    monkeypatch.chdir(root)
+    for name in ("SAGE_LAB", "SAGE_LAB_PROVIDER", "VAGRANT_DOTFILE_PATH"):
+        monkeypatch.delenv(name, raising=False)
+    settings = {"SAGE_LAB_HOME": tmp_path / "labs", "HOME": tmp_path, "SAGE_BOX": "a-box", "SAGE_ACCELERATION": "qemu"}
+    for name, value in {**settings, "SAGE_NETWORKS": "198.18.2 198.18.3"}.items():
+        monkeypatch.setenv(name, str(value))
+    monkeypatch.setattr(vm, "examine_host", lambda _: [])
+    monkeypatch.setattr(vm, "libvirtd", lambda: Finding("VM lab", "libvirtd", True, "answers"))
+    virsh(programs, *LIBVIRT)
+    return VagrantProject(root / ".vagrant")
+
+
+def create(project, *names):
+    for name in names:
+        place = project.dotfiles / "machines" / name / "libvirt"
+        place.mkdir(parents=True)
+        (place / "id").write_text(f"id-of-{name}")
+
+
+@pytest.fixture
+def up(project, programs, monkeypatch):
+    """The project after `vagrant up`, with machines that let the lab in."""
+    before_vagrant_up.prepare(project)
+    create(project, *NODES)
+    replay(programs, "ssh-keyscan", [{"words": [], "says": "[198.18.2.77]:9922 ssh-ed25519 AAAAKEY\n"}])
+    for owner, name in ((VagrantProvider, "join"), (VagrantProvider, "wait"), (VagrantProvider, "_set_clock")):
+        monkeypatch.setattr(owner, name, lambda *_: None)
+    monkeypatch.setattr(VmAccess, "check", lambda *_: None)
+    monkeypatch.setattr(slowdown, "measure", lambda *_: 1.0)
+    monkeypatch.setattr(
+        VirtualMachine, "health", lambda node: NodeHealth.of(node, state=node.domain.state(), ssh=True, plugged=True)
+    )
+    return project
+
+
+def test_the_key_is_made_on_demand_and_the_spare_waits_to_be_named(project):
+    before_vagrant_up.prepare(project)
+    settings = project.settings()
+    assert settings["lab_key"].startswith("ssh-ed25519 ")
+    assert project.key_path.stat().st_mode & 0o077 == 0
+    assert {one["name"]: one["autostart"] for one in settings["machines"]} == {
+        **dict.fromkeys(NODES, True),
+        "new-worker": False,
+    }
+
+
+def test_machines_keep_their_settings_and_a_spare_that_exists_starts_with_them(up, monkeypatch):
+    before = up.settings()
+    create(up, "new-worker")
+    monkeypatch.setenv("SAGE_BOX", "another")
+    monkeypatch.setenv("SAGE_NETWORKS", "198.18.8 198.18.9")
+    before_vagrant_up.prepare(up)
+    after = up.settings()
+    assert [after[key] for key in ("name", "box", "control", "lab_key")] == [
+        before[key] for key in ("name", "box", "control", "lab_key")
+    ]
+    assert all(machine["autostart"] for machine in after["machines"])
+
+
+def test_a_topology_that_would_move_a_machine_is_refused(up, monkeypatch):
+    create(up, "new-worker")
+    monkeypatch.setenv("SAGE_TOPOLOGY", str(PROJECT / "resources/topologies/ten-workers.yaml"))
+    with pytest.raises(LabError, match="vagrant destroy -f new-worker"):
+        before_vagrant_up.prepare(up)
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "message"),
+    [
+        ("SAGE_ACCELERATION", "xen", "use kvm or qemu"),
+        ("SAGE_ACCELERATION", "kvm", "KVM does not work"),
+        ("SAGE_NETWORKS", "10.0.0.0/24", "first three numbers"),
+        ("SAGE_WHEELS", "/nowhere", "no wheel of pip or ray"),
+        ("SAGE_AUTHORIZED_KEY_FILE", "/nowhere.pub", "no readable public key"),
+        ("SAGE_TOPOLOGY", "/nowhere.yaml", "cannot be read"),
+        ("SAGE_LAB", "my_lab", "cannot be a lab's name"),
+    ],
+)
+def test_a_wrong_setting_is_refused_before_a_machine_boots(project, monkeypatch, tmp_path, name, value, message):
+    monkeypatch.setattr(acceleration, "KVM", tmp_path / "no-kvm")
+    monkeypatch.setenv(name, value)
+    with pytest.raises(LabError, match=message):
+        before_vagrant_up.prepare(project)
+    assert not project.settings_path.exists()
+
+
+def test_a_pool_that_is_inactive_is_started_for_good(project, programs):
+    pool = [("pool-list --name", ""), ("pool-list --all", "default\n"), ("pool-start", ""), ("pool-autostart", "")]
+    player = virsh(programs, *pool, *LIBVIRT)
+    before_vagrant_up.prepare(project)
+    assert {"pool-start default --build", "pool-autostart default"} <= set(commands_of(player))
+
+
+def test_the_box_is_built_once_and_again_when_its_sources_change(project, tmp_path, monkeypatch):
+    name = tmp_path / "name"
+    script = f"""#!/bin/sh
+[ "$1" != name ] || exec cat {name}
+echo building; touch "$SAGE_BOX_DIRECTORY/sage-lab.box"; cp {name} "$SAGE_BOX_DIRECTORY/sage-lab.box.name"
+"""
+    monkeypatch.setattr(box, "BUILD", make_program(tmp_path / "build.sh", script))
+    monkeypatch.setenv("SAGE_BOX_DIRECTORY", str(tmp_path / "box"))
+    monkeypatch.delenv("SAGE_BOX")
+    shown = []
+    for digest in ("sage-lab-1", "sage-lab-1", "sage-lab-2"):
+        name.write_text(f"{digest}\n")
+        assert box.provide(shown.append) == (digest, str(tmp_path / "box" / "sage-lab.box"))
+    assert shown.count("building") == 2
+
+
+def test_machines_that_are_up_are_the_lab_also_in_a_subdirectory(up, monkeypatch):
+    (up.dotfiles.parent / "robot").mkdir()
+    monkeypatch.chdir(up.dotfiles.parent / "robot")
+    lab = Lab.attach()
+    assert (lab.name, lab.provider, lab.is_adopted) == (up.lab_name, "vagrant", True)
+    assert [node.name for node in lab.nodes] == list(NODES)
+    assert lab.unsupported_reason(Capability.SSH_SERVER) == ""
+    assert lab.how_to_add(["new-worker"]) == "vagrant up new-worker"
+    monkeypatch.chdir("/")
+    assert Lab.attach(lab.name).is_adopted
+
+
+def test_neither_up_nor_down_removes_a_machine(up, programs):
+    player, shown = virsh(programs, *LIBVIRT), []
+    lab = Lab.up(Topology.of(2, ["new-worker"]), report=shown.append, provider="vagrant", replace=True)
+    lab.down()
+    assert "it has no new-worker; to add: vagrant up new-worker" in shown
+    assert {line.split()[0] for line in commands_of(player)} == {"domstate", "domifaddr"}
+
+
+def test_another_provider_gets_a_lab_of_its_own(up, monkeypatch):
+    assert default_name("container") != up.lab_name == default_name()
+    with pytest.raises(LabExistsError, match="made of Vagrant's machines"):
+        Lab.up(Topology.of(2), up.lab_name, provider="container")
+    monkeypatch.setenv("SAGE_LAB_PROVIDER", "container")
+    assert default_name() != up.lab_name
+
+
+def test_a_machine_that_is_added_joins_the_lab_and_the_configuration_stays(up):
+    configuration = Lab.attach().config_path
+    configuration.write_text("edited: true\n")
+    before_vagrant_up.prepare(up)
+    create(up, "new-worker")
+    assert Lab.attach().node("new-worker").cluster_address == "198.18.3.13"
+    assert configuration.read_text() == "edited: true\n"
+
+
+@pytest.mark.parametrize("was_adopted", [False, True])
+def test_halted_machines_get_the_fix(up, programs, was_adopted):
+    if was_adopted:
+        Lab.attach()
+    virsh(programs, (f"domstate {up.lab_name}_worker-2", "shut off\n"), *LIBVIRT)
+    with pytest.raises(LabNotUpError, match=r"worker-2 is stopped\n  -> '?vagrant up"):
+        Lab.attach().check_ready()
+
+
+def test_machines_that_are_partly_created_get_the_fix(up):
+    shutil.rmtree(up.dotfiles / "machines" / "worker-1")
+    with pytest.raises(LabNotUpError, match=r"worker-1 not created\n  -> 'vagrant up'"):
+        Lab.attach()
+
+
+def test_unfinished_provisioning_gets_the_fix(up, programs):
+    replay(programs, "ssh-keyscan", [{"words": [], "status": 1}])
+    with pytest.raises(LabError, match=r"not finished its boot or its provisioning\n  -> vagrant up"):
+        Lab.attach()
+
+
+def test_machines_of_an_earlier_release_keep_their_names(project, monkeypatch):
+    create(project, *NODES)
+    with pytest.raises(LabNotUpError, match="an earlier release"):
+        Lab.attach()
+    monkeypatch.delenv("SAGE_NETWORKS")
+    before_vagrant_up.prepare(project)
+    assert [project.settings()[key] for key in ("name", "control")] == ["lab-by-hand", "198.18.2"]
+
+
+def test_the_lab_of_destroyed_machines_is_a_leftover(up):
+    name = Lab.attach().name
+    shutil.rmtree(up.dotfiles / "machines")
+    assert default_name() != name
+    assert leftovers() == [name]
+    assert sweep(name)
+
+
+def test_the_machines_of_another_vagrantfile_are_not_adopted(project):
+    (project.dotfiles.parent / "Vagrantfile").write_text('Vagrant.configure("2") { |c| c.vm.define "head" }\n')
+    create(project, "head")
+    assert VagrantProject.find() is None
+
+
+def test_settings_of_a_newer_release_are_refused(up):
+    up.settings_path.write_text(json.dumps({"version": 99}))
+    with pytest.raises(LabError, match="a newer release"):
+        Lab.attach()
+
+
+@pytest.mark.skipif(not shutil.which("vagrant"), reason="vagrant is not installed: provision/controller/install.sh vm")
+@pytest.mark.parametrize("topology", ["", *sorted(path.name for path in PROJECT.glob("resources/topologies/*.yaml"))])
+def test_the_vagrantfile_is_valid_before_the_first_up_and_for_every_shipped_topology(project, monkeypatch, topology):
+    if topology:
+        monkeypatch.setenv("SAGE_TOPOLOGY", str(PROJECT / "resources/topologies" / topology))
+        before_vagrant_up.prepare(project)
+    # Without the provider's own checks, which would connect to this machine's libvirtd.
+    command = ["vagrant", "validate", "--ignore-provider"]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
+    assert "validated successfully" in ended.stdout, ended.stdout + ended.stderr
