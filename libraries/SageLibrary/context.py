@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from robot.api import SkipExecution
+from robot.api import SkipExecution, logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ClusterStatus, DeploymentManager, OperationResult
@@ -33,6 +33,12 @@ class Context:
         self.last_status: ClusterStatus | None = None
         self.failures: list[str] = []
         """The messages of the tests that failed in this run."""
+        self.owns_lab = True
+        """Whether this run built its lab, and so takes it down."""
+        self.lab_description = ""
+        """The lab's name, provider, acceleration, kernel, Ray and nodes."""
+        self.expected_nodes: list[str] = []
+        """The nodes that the run asked for; a lab that somebody else brought up may lack some."""
         self._lab: Lab | None = None
         self._cluster: ClusterManager | None = None
         self._pulse: Pulse | None = None
@@ -89,22 +95,31 @@ class Context:
         """Whether the managers are a file of commands that has no counterpart for this key of the configuration."""
         return isinstance(self.cluster, ManagersByCommand) and self.cluster.ignores(key)
 
-    def use(self, lab: Lab, configuration: str = DOCUMENTED, ray_environment: str = "") -> None:
+    def use(
+        self, lab: Lab, configuration: str = DOCUMENTED, ray_environment: str = "", workers: int | None = None
+    ) -> None:
         """Work with this lab from now on, from inside its network; ``configuration`` as `make_odd` has it.
 
-        ``ray_environment`` is a variable, ``NAME=value``, with which Ray is started on all nodes.
+        ``ray_environment`` is a variable, ``NAME=value``, with which Ray is started on all nodes. Of a lab with more
+        than ``workers`` workers, the others are left out of the cluster.
         """
         stay_outside()
         lab.enter()
         self._lab = lab
         set_slowdown(lab.slowdown)
+        self.lab_description = f"{lab.name} ({lab.summary()}): {', '.join(node.name for node in lab.nodes)}"
+        logger.info(f"lab {self.lab_description}", also_console=True)
         self._found = lab.config_path.read_bytes()
         self._cluster = cluster_manager(lab.config_path, self.timeline.record)
         make_odd(self._cluster.config, configuration)
+        if workers is not None:
+            for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
+                self._cluster.config.remove_worker_ssh_host(host, port)
         if ray_environment:
             name, _, value = ray_environment.partition("=")
             for section in ("head", "worker"):
-                self._cluster.config.set(f"{section}.env", {name: value})
+                key = f"{section}.env"
+                self._cluster.config.set(key, {**self._cluster.config.get(key), name: value})
         self._original = self._configuration = lab.config_path.read_bytes()
         port = int(self._cluster.config.get("head.dashboard_port"))
         names = {address: node.name for node in lab.nodes for address in (node.cluster_address, node.name)}

@@ -15,7 +15,7 @@ from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.node_name import Host, NodeName
-from SageLibrary.arguments.spare import need_spare
+from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import reader_of
@@ -44,6 +44,7 @@ from SageLibrary.listeners.dry_run_places import PlacesListener
 from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
+from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.live.listener import LiveListener
 from SageLibrary.recording.verdict import judged
 from SageLibrary.warnings_log import warnings_go_to_the_log
@@ -80,6 +81,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         warnings_go_to_the_log()
         self.context = context = Context()
         self.ROBOT_LIBRARY_LISTENER = [
+            TimeoutListener(context),
             EvidenceListener(context),
             LiveListener(context),
             PlacesListener(),
@@ -112,14 +114,14 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         )
 
     def run_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None) -> Any:  # noqa: ANN401
-        """Do what a word says, unless the lab has no such node to spare: then the test is skipped.
+        """Do what a word says, unless it names a node that the lab lacks: then the test is skipped.
 
         Raises what the word raises, but InfraError or InconclusiveError for what is not the cluster's failure.
         """
         began = time.monotonic()
         try:
             if self.context.has_lab:
-                need_spare(self.context.lab, [*args, *(kwargs or {}).values()])
+                need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.row_failed(began)

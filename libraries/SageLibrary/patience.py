@@ -19,6 +19,14 @@ WAITS = (
     "recovery.hung_after",
 )
 """What depends on how fast nodes work."""
+NODE_WAITS = {
+    "RAY_agent_register_timeout_ms": 30_000,
+    "RAY_worker_register_timeout_seconds": 60,
+    "RAY_health_check_timeout_ms": 10_000,
+    "RAY_health_check_period_ms": 3_000,
+    "RAY_gcs_rpc_server_reconnect_timeout_s": 60,
+}
+"""Ray's default timeouts on every node (2.60). Faults last longer on slow nodes, so Ray has to tolerate that too."""
 RAYS_WAITS = {"RAY_DASHBOARD_STARTUP_TIMEOUT_S": 60, "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": 30}
 """How many seconds Ray itself waits for its dashboard by default, configurable in its environment (Ray 2.60)."""
 
@@ -31,4 +39,5 @@ def be_patient(config_path: Path, slowdown: float) -> None:
     config = ConfigManager(config_path)
     for key in WAITS:
         config.set(key, round(float(config.get(key)) * slowdown, 1))
-    config.set("head.env", {name: str(round(seconds * slowdown)) for name, seconds in RAYS_WAITS.items()})
+    for section, waits in (("head", RAYS_WAITS | NODE_WAITS), ("worker", NODE_WAITS)):
+        config.set(f"{section}.env", {name: str(round(wait * slowdown)) for name, wait in waits.items()})

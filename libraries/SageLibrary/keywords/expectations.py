@@ -141,7 +141,7 @@ class ExpectationKeywords(Component):
         The test is skipped when the lab's configuration turns the dashboard off, as under software emulation.
         """
         if self.context.cluster.config.get("head.dashboard") is False:
-            raise SkipExecution("head.dashboard is false: under software emulation Ray's dashboard does not come up")
+            raise SkipExecution("head.dashboard is false, as on emulated machines, where it would take too much CPU")
         answer = self.context.cluster.head.dashboard()
         session = self.the_session()
         if answer["session"] != session:

@@ -10,9 +10,9 @@ from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
-from sage_lab import Capability, Lab, Topology
-from sage_lab.providers.registry import DEFAULT
-from SageLibrary import keep_lab
+from sage_lab import Capability, Topology
+from sage_lab.model import nodes_of
+from SageLibrary import keep_lab, lab_choice
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.context import Context
@@ -36,6 +36,9 @@ class LabKeywords(Component):
     @keyword
     def bring_the_lab_up(self, workers: int | None = None) -> None:
         """Bring up a head, so many workers and the spare ``new-worker``, unless they are up already.
+
+        A lab that somebody else brought up, with ``vagrant up`` in this directory or with ``sage-lab up``, is used as
+        it is and stays up. A test that needs a node that it lacks is skipped, with the command that adds the node.
 
         Without a number there are as many workers as the variable ``${WORKER COUNT}`` says: two, or what
         ``robot --variable WORKER_COUNT:3`` says.
@@ -61,12 +64,16 @@ class LabKeywords(Component):
             provider = os.environ.get("SAGE_LAB_PROVIDER")
             spares = () if provider == "static" else (SPARE,)
             workers = workers or int(BuiltIn().get_variable_value("${WORKER COUNT}", WORKERS))
-            lab = build(Topology.load(file) if file else Topology.of(workers, spares))
-            usual = DOCUMENTED if provider == "static" else ""  # machines that exist have the ports that they have
+            nodes = Topology.load(file) if file else Topology.of(workers, spares)
+            lab, self.context.owns_lab = lab_choice.obtain(nodes)
+            self.context.expected_nodes = [node.name for node in nodes_of(nodes)]
+            is_static = lab.provider == "static"
+            usual = DOCUMENTED if is_static else ""  # machines that exist have the ports that they have
             self.context.use(
                 lab,
                 str(BuiltIn().get_variable_value("${CONFIGURATION}", usual)),
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
+                None if is_static else nodes.workers,
             )
         self.context.reset_configuration()
         lab = self.context.lab
@@ -74,7 +81,7 @@ class LabKeywords(Component):
 
     @keyword
     def leave_the_lab(self) -> None:
-        """Stop the cluster and, when no outer suite uses it, take the lab down.
+        """Stop the cluster and, when no outer suite uses it, take the lab down, unless somebody else brought it up.
 
         With KEEP_LAB=1 in the environment the lab stays. With KEEP_LAB=on-fail it stays when a test failed, and its
         cluster runs on as the last test left it, without a supervisor; commands to look into it are shown.
@@ -89,7 +96,9 @@ class LabKeywords(Component):
             if self._users <= 0 and self.context.has_lab:
                 lab = self.context.lab
                 self.context.leave()
-                if keep_lab.when() == keep_lab.ALWAYS:
+                if not self.context.owns_lab:
+                    logger.info(f"lab {lab.name} stays up: this run did not build it")
+                elif keep_lab.when() == keep_lab.ALWAYS:
                     end = keep_lab.how_to_end(lab.name)
                     logger.warn(f"KEEP_LAB is set: lab {lab.name} stays up; take it down with: {end}")
                 else:
@@ -159,14 +168,3 @@ class LabKeywords(Component):
             return
         if not result.success:
             logger.warn(f"the cluster could not be stopped everywhere:\n{result.message}")
-
-
-def build(nodes: Topology, name: str | None = None) -> Lab:
-    """A lab of these nodes, of the kind and with the Ray that the environment asks for. Raises LabError."""
-    return Lab.up(
-        nodes.with_ray(os.environ.get("SAGE_LAB_RAY")),
-        name=name,
-        report=logger.info,
-        provider=os.environ.get("SAGE_LAB_PROVIDER", DEFAULT),
-        inventory=os.environ.get("SAGE_LAB_INVENTORY"),
-    )

@@ -5,10 +5,11 @@ from __future__ import annotations
 import time
 from datetime import timedelta
 
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_lab.waiting import Deadline
+from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
@@ -24,9 +25,7 @@ class ScalingKeywords(Component):
         """The test is skipped on a lab with fewer workers."""
         have = sum(node.role == "worker" for node in self.context.lab.nodes)
         if have < count:
-            raise SkipExecution(
-                f"this lab has {have} workers and the test needs {count}: 'make scaling' and 'make stress' have them"
-            )
+            skip_without(self.context.lab, [f"worker-{number}" for number in range(have + 1, count + 1)])
 
     @keyword
     def only_these_keep_running(self, *workers: str) -> None:

@@ -15,7 +15,7 @@ from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 from sage_lab.state import default_name
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.lab import build
+from SageLibrary.lab_choice import build
 from SageLibrary.recording.verdict import InconclusiveError
 
 REPRODUCTIONS = Path(__file__).parents[3] / "resources" / "track-record"

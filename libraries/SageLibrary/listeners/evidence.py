@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from robot import result, running
 from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn
-from robot.libraries.DateTime import convert_time
 from robot.utils import ErrorDetails
 
 from sage_cluster import SageError
@@ -36,7 +35,6 @@ from SageLibrary.report.failures import BEGIN, HEADING, LOG, evidence_name, writ
 from SageLibrary.report.lanes import draw
 from SageLibrary.report.moments import Moment, moments
 from SageLibrary.tags import BREAKS, OPERATION
-from SageLibrary.waiting import patient
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -74,16 +72,6 @@ class EvidenceListener:
         self._operations = OperationCheck(context)
         self._recording = False
         self._results: Path | None = None
-        self._suites: list[running.TestSuite] = []
-        self._stretched = False
-
-    def start_suite(self, data: running.TestSuite, _: result.TestSuite) -> None:
-        """Keep the outermost suite, whose tests get more time when the lab is slow."""
-        self._suites.append(data)
-
-    def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
-        """A suite ends."""
-        self._suites.pop()
 
     def start_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
         """Before an operation the nodes are looked at, unless it is known how they are."""
@@ -91,19 +79,11 @@ class EvidenceListener:
             self._operations.begin()
 
     def end_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
-        """Check what an operation did. As soon as a lab is there, give the tests to come as much time as it needs."""
+        """Check what an operation did."""
         if not self._context.has_lab:
             return
         broke = BREAKS in keyword.tags
         self._operations.end(broke=broke, changed=broke or not (OPERATION in keyword.tags or "Should" in keyword.name))
-        if not self._stretched:
-            self._stretched = True
-            for test in self._suites[0].all_tests:
-                test.timeout = _longer(test.timeout)
-
-    def start_user_keyword(self, _: running.Keyword, keyword: running.UserKeyword, __: result.Keyword) -> None:
-        """A keyword's own time limit, as long as the lab needs it."""
-        keyword.timeout = _longer(keyword.timeout)
 
     def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
         """Begin the test's recording."""
@@ -115,8 +95,7 @@ class EvidenceListener:
         if not BuiltIn().dry_run_active:
             self._recorder.start_test(data.name, data.parent.full_name)
             if self._recording:
-                lab = self._context.lab
-                self._recorder.use(f"{lab.name} ({lab.provider}): {', '.join(node.name for node in lab.nodes)}")
+                self._recorder.use(self._context.lab_description)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """End the test's recording; a test that leaves residue fails, and one that failed leaves a bundle.
@@ -197,7 +176,7 @@ class EvidenceListener:
 
     def close(self) -> None:
         """The run is over: write its page of timelines and figures, and name a lab that no suite has left."""
-        if self._context.has_lab:
+        if self._context.has_lab and self._context.owns_lab:
             end = how_to_end(self._context.lab.name)
             logger.console(f"The lab stays up: no suite said 'Leave The Lab' in its teardown. Take it down with: {end}")
         page = self._recorder.close(self._results) if self._results else None
@@ -231,14 +210,6 @@ def _failed_step(data: running.TestCase, result: result.TestCase) -> str:
 def _as_raised(error: AssertionError) -> str:
     """The message that a test has when a keyword raises this."""
     return str(ErrorDetails(error).message)
-
-
-def _longer(limit: str | None) -> str | None:
-    """A time limit as Robot Framework writes it, for this lab; NONE, or a variable, stays as it is."""
-    try:
-        return f"{patient(float(convert_time(limit))):g} s" if limit else limit  # type: ignore[arg-type]  # a number
-    except ValueError:
-        return limit
 
 
 def collect(lab: Lab, directory: Path, begin: float, names: Collection[str] = tuple(QUERIES)) -> None:

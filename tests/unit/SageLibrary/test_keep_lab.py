@@ -62,7 +62,7 @@ def test_a_lab_that_stays_is_named_in_the_command_that_ends_it(monkeypatch: pyte
     monkeypatch.setattr(logger, "warn", said.append)
     cluster = SimpleNamespace(stop_cluster=lambda **_: SimpleNamespace(success=True))
     lab = SimpleNamespace(name="lab-x-1")
-    context = SimpleNamespace(has_lab=True, lab=lab, cluster=cluster, failures=[], leave=lambda: None)
+    context = SimpleNamespace(has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], leave=lambda: None)
     LabKeywords(cast("Context", context)).leave_the_lab()
     assert said[0].endswith("sage-lab down --name lab-x-1")
 
@@ -70,7 +70,7 @@ def test_a_lab_that_stays_is_named_in_the_command_that_ends_it(monkeypatch: pyte
 def test_a_lab_that_no_suite_has_left_is_named_when_the_run_ends(monkeypatch: pytest.MonkeyPatch) -> None:
     said: list[str] = []
     monkeypatch.setattr(logger, "console", said.append)
-    context = SimpleNamespace(has_lab=True, lab=SimpleNamespace(name="lab-x-1"), timeline=None)
+    context = SimpleNamespace(has_lab=True, owns_lab=True, lab=SimpleNamespace(name="lab-x-1"), timeline=None)
     EvidenceListener(cast("Context", context)).close()
     assert said[0].endswith("sage-lab down --name lab-x-1")
 

@@ -29,3 +29,11 @@ def test_every_wait_of_the_managers_for_a_node_is_known() -> None:
         f"{name}.{key}" for name, section in sections.items() for key, value in section if isinstance(value, float)
     }
     assert waits - NOT_OF_THE_NODES == set(WAITS)
+
+
+def test_ray_tolerates_faults_for_as_much_longer_as_they_last(tmp_path: Path) -> None:
+    path = tmp_path / "config.yaml"
+    path.write_text("head: {host: head}\n")
+    be_patient(path, 10)
+    for section in ("head", "worker"):
+        assert ConfigManager(path).get(f"{section}.env")["RAY_health_check_period_ms"] == "30000"

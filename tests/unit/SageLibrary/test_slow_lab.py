@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -19,7 +20,7 @@ from SageLibrary.keywords import scaling
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.jobs import JobKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
-from SageLibrary.listeners.evidence import EvidenceListener
+from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.odd_configuration import odd_values
 from SageLibrary.waiting import set_slowdown
 
@@ -36,8 +37,27 @@ def slow_lab() -> Iterator[None]:
 )
 def test_a_keywords_limit_is_longer_and_what_is_no_time_stays(limit: str | None, here: str | None) -> None:
     keyword = running.UserKeyword("Wait For It", timeout=limit)
-    EvidenceListener(Context()).start_user_keyword(running.Keyword("Wait For It"), keyword, result.Keyword())
+    TimeoutListener(Context()).start_user_keyword(running.Keyword("Wait For It"), keyword, result.Keyword())
     assert keyword.timeout == here
+
+
+def test_wait_until_keyword_succeeds_waits_longer_each_time_and_a_number_of_retries_stays(tmp_path: Path) -> None:
+    suite = running.TestSuite.from_string("""*** Settings ***
+Library    SageLibrary
+*** Variables ***
+${LIMIT}    0.1 s
+*** Test Cases ***
+Waits
+    Retry    ${LIMIT}    300 milliseconds
+    Retry    ${LIMIT}    300 milliseconds
+    Retry    2x    2 times
+*** Keywords ***
+Retry
+    [Arguments]    ${limit}    ${expected}
+    Run Keyword And Expect Error    *retrying*${expected}*    Wait Until Keyword Succeeds    ${limit}    0.05 s    Fail
+""")
+    ended = suite.run(outputdir=tmp_path, stdout=io.StringIO())
+    assert ended.suite.tests[0].passed, ended.suite.tests[0].message
 
 
 def test_a_job_has_longer_until_its_answer() -> None:

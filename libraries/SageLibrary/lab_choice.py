@@ -1,0 +1,68 @@
+"""Which lab a run uses: the one that somebody has brought up, as it is, else one that the run builds."""
+
+from __future__ import annotations
+
+import os
+
+import psutil
+from robot.api import logger
+
+from sage_lab import Lab, Topology
+from sage_lab.errors import LabExistsError
+from sage_lab.provider_names import FULL_MACHINES, UML, VAGRANT
+from sage_lab.providers.registry import DEFAULT
+from sage_lab.state import directory_of, is_complete, vagrant_project_of
+
+_BUILDER = "built-by-suite"
+"""The file in a lab's directory with the pid of the run that built it."""
+
+
+def obtain(nodes: Topology) -> tuple[Lab, bool]:
+    """The lab for this run, and whether the run may take it down. Raises LabError.
+
+    A lab that an earlier run has left is reused or replaced; any other that is up is never changed.
+    """
+    name = directory_of(None).name
+    if vagrant_project_of(name) or (is_complete(name) and not _is_left_by_a_run(name)):
+        lab = Lab.attach(name)
+        _check_kind(lab, nodes)
+        lab.check_ready()
+        return lab, False
+    lab = build(nodes, name)
+    (lab.directory / _BUILDER).write_text(f"{os.getpid()}\n", encoding="utf-8")
+    return lab, True
+
+
+def build(nodes: Topology, name: str | None = None) -> Lab:
+    """A lab of these nodes, of the kind and with the Ray that the environment asks for. Raises LabError."""
+    return Lab.up(
+        nodes.with_ray(os.environ.get("SAGE_LAB_RAY")),
+        name=name,
+        report=logger.info,
+        provider=os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT,
+        inventory=os.environ.get("SAGE_LAB_INVENTORY"),
+    )
+
+
+def _is_left_by_a_run(name: str) -> bool:
+    try:
+        builder = int((directory_of(name) / _BUILDER).read_text(encoding="utf-8"))
+    except (OSError, ValueError):
+        return False
+    return builder == os.getpid() or not psutil.pid_exists(builder)
+
+
+def _check_kind(lab: Lab, nodes: Topology) -> None:
+    """Results on another provider or another Ray than the one asked for would mislead."""
+    provider, ray = os.environ.get("SAGE_LAB_PROVIDER"), os.environ.get("SAGE_LAB_RAY") or nodes.ray
+    if provider and lab.provider not in ({VAGRANT, UML} if provider == FULL_MACHINES else {provider}):
+        difference = f"its provider is {lab.provider}, not {provider}"
+    elif ray and ray != lab.topology.ray:
+        difference = f"it was not built with Ray {ray}"
+    else:
+        return
+    raise LabExistsError(
+        f"the lab {lab.name} is up, and {difference}",
+        where=str(lab.directory),
+        fix="take it down first, or let SAGE_LAB name another lab for this run",
+    )

@@ -1,0 +1,65 @@
+"""Multiplies Robot Framework's own time limits by the slowdown of the lab."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from robot import result, running
+from robot.libraries.BuiltIn import BuiltIn
+from robot.libraries.DateTime import convert_time
+
+from SageLibrary.waiting import patient
+
+if TYPE_CHECKING:
+    from SageLibrary.context import Context
+
+RETRYING = "BuiltIn.Wait Until Keyword Succeeds"
+
+
+class TimeoutListener:
+    """Scales the timeouts of tests and keywords, and the time for which `Wait Until Keyword Succeeds` retries."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._suites: list[running.TestSuite] = []
+        self._tests_are_scaled = False
+        self._written_arguments: list[Any] = []
+
+    def start_suite(self, data: running.TestSuite, _: result.TestSuite) -> None:
+        """Keep the outermost suite, which has all tests."""
+        self._suites.append(data)
+
+    def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
+        """A suite ends."""
+        self._suites.pop()
+
+    def start_user_keyword(self, _: running.Keyword, keyword: running.UserKeyword, __: result.Keyword) -> None:
+        """Scale the keyword's own timeout."""
+        keyword.timeout = _scaled(keyword.timeout)
+
+    def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
+        """Scale the time for retries; a number of retries stays."""
+        if keyword.full_name != RETRYING:
+            return
+        self._written_arguments.append(data.args)
+        if data.args and patient(1) != 1 and not str(data.args[0]).startswith("@"):
+            data.args = (_scaled(str(BuiltIn().replace_variables(str(data.args[0])))), *data.args[1:])
+
+    def end_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
+        """As soon as a lab is there, scale the timeouts of the tests to come."""
+        if keyword.full_name == RETRYING:  # the same step may run again
+            data.args = self._written_arguments.pop()
+        if self._context.has_lab and not self._tests_are_scaled:
+            self._tests_are_scaled = True
+            for test in self._suites[0].all_tests:
+                test.timeout = _scaled(test.timeout)
+
+
+def _scaled(limit: str | None) -> str | None:
+    """A time as Robot Framework writes it, for this lab; what is no time, such as NONE or a variable, stays."""
+    try:
+        return f"{patient(float(convert_time(limit))):g} s" if limit else limit  # type: ignore[arg-type]  # a number
+    except ValueError:
+        return limit

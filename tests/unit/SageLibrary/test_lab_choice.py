@@ -1,0 +1,61 @@
+"""A run uses a lab that somebody else brought up as it is, and replaces only what an earlier run has left."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from sage_lab import Lab, LabError, Topology
+from sage_lab.providers.registry import Choice
+from SageLibrary import lab_choice
+
+WANTED = Topology.of(2, ["new-worker"])
+
+
+@pytest.fixture
+def lab(tmp_path, monkeypatch):
+    """A lab without a spare that is up; building another one returns the same, and is recorded in ``built``."""
+    monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path))
+    monkeypatch.setenv("SAGE_LAB", "theirs")
+    for name in ("SAGE_LAB_PROVIDER", "SAGE_LAB_RAY"):
+        monkeypatch.delenv(name, raising=False)
+    choice = Choice(Topology.of(2), "container")
+    there = Lab("theirs", tmp_path / "theirs", choice)
+    there.directory.mkdir()
+    (there.directory / "lab.json").write_text(json.dumps(choice.as_dict()))
+    there.built = []
+    monkeypatch.setattr(Lab, "attach", lambda _: there)
+    monkeypatch.setattr(Lab, "check_ready", lambda _: None)
+    monkeypatch.setattr(lab_choice, "build", lambda nodes, _: there.built.append(nodes) or there)
+    return there
+
+
+def test_a_lab_without_the_spare_is_used_as_it_is(lab):
+    assert lab_choice.obtain(WANTED) == (lab, False)
+    assert lab.built == []
+
+
+def test_the_lab_of_a_run_that_goes_on_is_not_replaced(lab):
+    (lab.directory / "built-by-suite").write_text(str(os.getppid()))
+    assert lab_choice.obtain(WANTED) == (lab, False)
+
+
+def test_the_lab_that_an_earlier_run_has_left_is_this_runs(lab):
+    with subprocess.Popen(["true"]) as earlier:
+        (lab.directory / "built-by-suite").write_text(str(earlier.pid))
+    assert lab_choice.obtain(WANTED) == (lab, True)
+    assert lab.built == [WANTED]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "message"),
+    [("SAGE_LAB_PROVIDER", "uml", "its provider is container, not uml"), ("SAGE_LAB_RAY", "2.49.2", "Ray 2.49.2")],
+)
+def test_a_lab_of_another_kind_is_neither_used_nor_replaced(lab, monkeypatch, name, value, message):
+    monkeypatch.setenv(name, value)
+    with pytest.raises(LabError, match=message):
+        lab_choice.obtain(WANTED)
+    assert lab.built == []
