@@ -1,6 +1,7 @@
-# Pull requests: lint, types, unit tests, and the lifecycle suite on containers. Nightly: everything, and the lifecycle suite
-# under Docker Compose, on machines by User Mode Linux and, by a runner of our own, on virtual machines. The report, the JUnit
-# files and the coverage are artifacts, the verdict is on the job's page, and a failed night opens an issue.
+# Pull requests: lint, types, unit tests, and the lifecycle suite on containers. Nightly: everything, the newest versions of
+# all packages, the lifecycle suite under Docker Compose and on machines by User Mode Linux, and four suites on KVM by a
+# self-hosted runner (docs/vm-lab.md). The report, the JUnit files and the coverage are artifacts, the verdict is on the
+# job's page, and a failed night opens an issue.
 name: acceptance
 
 on:
@@ -26,11 +27,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: make lint
       - run: .venv/bin/pytest --numprocesses auto --dist loadgroup --junitxml results/unit.xml tests/unit
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: unit
           path: results/unit.xml
@@ -42,7 +43,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo timeout --signal=INT --kill-after=5m 30m make lifecycle
       - name: Summary
         if: always()
@@ -53,7 +54,7 @@ jobs:
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: lifecycle
           path: results
@@ -64,7 +65,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo timeout --signal=INT --kill-after=5m 165m make nightly
       - name: Summary
         if: always()
@@ -75,9 +76,29 @@ jobs:
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: everything
+          path: results
+
+  newest:
+    name: the newest versions of all packages
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    steps:
+      - uses: actions/checkout@v6
+      - run: sudo timeout --signal=INT --kill-after=5m 60m make test NEWEST=1
+      - name: Summary
+        if: always()
+        run: |
+          sudo chown -R "$USER" results
+          .venv/bin/pip freeze --exclude-editable >results/versions.txt
+          provision/controller/summary.sh results
+      - if: always()
+        uses: actions/upload-artifact@v6
+        with:
+          name: newest
           path: results
 
   fresh:
@@ -86,7 +107,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo timeout --signal=INT --kill-after=5m 285m make fresh
       - name: Summary
         if: always()
@@ -94,7 +115,7 @@ jobs:
           sudo chown -R "$USER" results
           cat results/fresh/table.md >>"$GITHUB_STEP_SUMMARY"
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: fresh
           path: results/fresh
@@ -105,7 +126,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo timeout --signal=INT --kill-after=5m 30m make lifecycle-compose
       - name: Summary
         if: always()
@@ -116,7 +137,7 @@ jobs:
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: lifecycle-compose
           path: results
@@ -127,7 +148,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: sudo timeout --signal=INT --kill-after=5m 45m make lifecycle-uml
       - name: Summary
         if: always()
@@ -138,51 +159,55 @@ jobs:
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: lifecycle-uml
           path: results/lifecycle-uml
 
-  machines:
-    name: lifecycle on virtual machines
+  kvm:
+    name: lifecycle, machines, failure and scaling on KVM
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: [self-hosted, linux, x64, kvm]
     timeout-minutes: 180
     # One at a time on a runner, whatever branch it is for: the machines share its libvirt.
     concurrency:
-      group: acceptance-machines
+      group: acceptance-kvm
       cancel-in-progress: false
+    env:
+      SAGE_ACCELERATION: kvm # fails where KVM does not work, instead of emulating
     steps:
-      - name: Take back what root left in the checkout, which could not be removed otherwise
-        run: sudo chown -R "$(id -u)" .
-      - uses: actions/checkout@v4
-      - run: provision/controller/install.sh vm
-      - name: Sweep what a run before left
-        # A lab of this checkout whatever its state, and every unfinished one.
+      - uses: actions/checkout@v6
+      - name: Keep the box and Vagrant's records outside of the checkout, which each run cleans
         run: |
-          sudo .venv/bin/sage-lab sweep
-          sudo .venv/bin/sage-lab sweep --all
-      - run: sudo timeout --signal=INT --kill-after=5m 150m make lifecycle-vm
+          echo "SAGE_BOX_DIRECTORY=$HOME/.cache/sage-lab/box" >>"$GITHUB_ENV"
+          echo "VAGRANT_DOTFILE_PATH=$HOME/.cache/sage-lab/vagrant" >>"$GITHUB_ENV"
+          echo "SAGE_CONSOLE=$PWD/results/kvm/console" >>"$GITHUB_ENV"
+          echo "$PWD/.venv/bin" >>"$GITHUB_PATH"
+      - run: provision/controller/install.sh vm
+      - name: Remove the machines of a run that was killed
+        run: vagrant destroy -f
+      - shell: bash # with pipefail
+        run: |
+          mkdir -p results/kvm
+          { vagrant up && vagrant up new-worker; } 2>&1 | tee results/kvm/vagrant.log
+      - run: >-
+          robot --outputdir results/kvm --exclude slow
+          robot/lifecycle.robot robot/machines.robot robot/failure.robot robot/scaling.robot
       - name: Summary
         if: always()
-        run: |
-          sudo chown -R "$USER" results
-          provision/controller/summary.sh results/lifecycle-vm
-          provision/controller/summary.sh results/machines-vm
+        run: provision/controller/summary.sh results/kvm
       - name: Sweep
         if: always()
-        run: sudo .venv/bin/sage-lab sweep
+        run: vagrant destroy -f
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
-          name: lifecycle-vm
-          path: |
-            results/lifecycle-vm
-            results/machines-vm
+          name: kvm
+          path: results/kvm
 
   notify:
     name: report a failed night
-    needs: [unit, everything, fresh, compose, full-machines, machines]
+    needs: [unit, everything, newest, fresh, compose, full-machines, kvm]
     # A job that runs into its time limit counts as cancelled, not as failed.
     if: >-
       always() && github.event_name == 'schedule' &&
