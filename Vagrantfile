@@ -74,7 +74,7 @@ Vagrant.configure("2") do |config|
         libvirt.uri = "qemu:///system"
         libvirt.default_prefix = "#{lab['name']}_"
         libvirt.driver = lab["driver"]
-        libvirt.cpus = machine["cpus"]
+        libvirt.cpus = lab["cpus"]
         libvirt.memory = lab["memory_mib"]
         if lab["driver"] == "qemu"
           libvirt.cpu_mode = "custom"

@@ -22,15 +22,22 @@ def measure(directory: Path, head: str, import_ray: Callable[[str, float], Compl
     machine does not make its containers slow; under software emulation the guest cannot tell the difference.
     Raises NodeNotReadyError when the head cannot import Ray.
     """
+    seconds = _import_seconds(head, import_ray)
+    if seconds > REFERENCE:  # the first import after a boot also fills the caches of the disk and of an emulator
+        seconds = min(seconds, _import_seconds(head, import_ray))
+    slowdown = round(max(1.0, seconds / REFERENCE), 1)
+    (directory / _FILE).write_text(f"{slowdown}\n", encoding="utf-8")
+    return slowdown
+
+
+def _import_seconds(head: str, import_ray: Callable[[str, float], Completed]) -> float:
     done = import_ray(QUESTION, _DEADLINE)
     found = [line.split() for line in done.stdout.splitlines() if line.startswith("slowdown ")]
     if done.returncode != 0 or not found:
         raise NodeNotReadyError(
             f"it cannot import Ray: {done.stderr.strip()[-500:]}", where=head, fix="see how its environment was made"
         )
-    slowdown = round(max(1.0, float(found[-1][1]) / REFERENCE), 1)
-    (directory / _FILE).write_text(f"{slowdown}\n", encoding="utf-8")
-    return slowdown
+    return float(found[-1][1])
 
 
 def of(directory: Path) -> float:

@@ -56,3 +56,10 @@ def test_a_node_that_cannot_import_ray_is_not_ready(lab: Lab, monkeypatch: pytes
     let_it_say(lab, monkeypatch, "", 1)
     with pytest.raises(NodeNotReadyError, match="no module named ray"):
         lab._measure_slowdown(SAID.append)
+
+
+def test_cold_caches_do_not_count(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers = iter(("slowdown 12\n", "slowdown 6\n"))
+    monkeypatch.setattr(lab, "run", lambda *_, **__: Completed((), 0, next(answers), ""))
+    lab._measure_slowdown(SAID.append)
+    assert lab.slowdown == 6

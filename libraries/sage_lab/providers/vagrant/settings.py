@@ -64,8 +64,6 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
             "name": node.name,
             "number": node.number,
             "link": link_of(node),
-            # Each emulated CPU is a thread that competes for the host's, and only the head has work for two.
-            "cpus": 2 if driver == "kvm" or node.role == "head" else 1,
             "autostart": node.name != SPARE or SPARE in (*topology.spares, *existing),
             "console": _console(consoles / f"{libvirt.name_of(name, node.name)}.console.log", saved, node, existing),
         }
@@ -82,6 +80,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
         "wheels": str(wheels) if wheels else saved.get("wheels"),
         "topology": topology.as_dict(),
         "machines": machines,
+        "cpus": 2 if driver == "kvm" else 1,  # keeping two emulated CPUs coherent costs more than the second one gives
         "memory_mib": topology.memory // MIB,
         "disk_mib": topology.disk // MIB,
         "lab_port": LAB_PORT,
