@@ -1,4 +1,4 @@
-"""What the three commands share: help, `--json`, errors, exit status, completion, tables."""
+"""What the three commands share: help, `--json`, errors, exit status, completion, tables, versions."""
 
 from sage_cli.command import DISTRIBUTION, VERSION, CommandLine, json_option, print_json, wants_json
 from sage_cli.table import print_table

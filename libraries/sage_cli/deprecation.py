@@ -1,0 +1,86 @@
+"""Lets calls that were written for an earlier release work, with a warning that names the replacement."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import warnings
+from collections.abc import Callable
+from pkgutil import resolve_name
+from typing import Any, ParamSpec, TypeVar
+
+Parameters = ParamSpec("Parameters")
+Result = TypeVar("Result")
+Class = TypeVar("Class", bound=type)
+Translate = Callable[[list[Any], dict[str, Any]], None]
+"""Changes the positional and the keyword arguments of a call, in place, to those of today."""
+
+
+def warn(former: str, replacement: str, *, depth: int = 1) -> None:
+    """Issue a DeprecationWarning at the line that is ``depth`` calls above the caller."""
+    warnings.warn(f"{former} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + depth)
+
+
+def formerly_positional(*names: str) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:
+    """Let a function take these keyword-only arguments by position too, in this order, after its positional ones."""
+
+    def decorate(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
+        signature = inspect.signature(function)
+        parameters = signature.parameters
+        positional = [one for one in parameters.values() if one.kind is one.POSITIONAL_OR_KEYWORD]
+        former = [parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names]
+        rest = [one for one in parameters.values() if one.kind is one.KEYWORD_ONLY and one.name not in names]
+        accepted = signature.replace(parameters=[*positional, *former, *rest])
+
+        @functools.wraps(function)
+        def call(*args: Any, **kwargs: Any) -> Result:  # noqa: ANN401 - the function's own
+            if len(args) > len(positional):
+                accepted.bind(*args, **kwargs)  # too many, or one given twice
+                moved = dict(zip(names, args[len(positional) :], strict=False))
+                warn(f"passing {', '.join(moved)} to {function.__qualname__} by position", "keyword arguments")
+                args, kwargs = args[: len(positional)], kwargs | moved
+            return function(*args, **kwargs)
+
+        call.__signature__ = accepted  # type: ignore[attr-defined]
+        return call
+
+    return decorate
+
+
+def former_arguments(translate: Translate, *, optional: str = "") -> Callable[[Class], Class]:
+    """Let a class be constructed with the arguments of an earlier release, which ``translate`` turns into today's.
+
+    ``optional`` is an argument that may be left out, since a former one can stand for it.
+    """
+
+    def decorate(cls: Class) -> Class:
+        initialise = cls.__init__  # type: ignore[misc]
+
+        @functools.wraps(initialise)
+        def call(self: object, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - the class's own
+            positional = list(args)
+            translate(positional, kwargs)
+            initialise(self, *positional, **kwargs)
+
+        signature = inspect.signature(initialise)
+        former = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
+        own = [one.replace(default=None) if one.name == optional else one for one in signature.parameters.values()]
+        call.__signature__ = signature.replace(parameters=[*own, former])  # type: ignore[attr-defined]
+        cls.__init__ = call  # type: ignore[misc]
+        return cls
+
+    return decorate
+
+
+def rename(kwargs: dict[str, Any], **names: str) -> None:
+    """Within a `Translate`: move each former keyword argument to its name of today."""
+    for former, name in names.items():
+        if former in kwargs and name not in kwargs:
+            warn(f"the argument {former}", name, depth=3)
+            kwargs[name] = kwargs.pop(former)
+
+
+def moved(former: str, place: str) -> object:
+    """For a module's ``__getattr__``: the thing that had the ``former`` name, and is at ``module:name`` today."""
+    warn(former, place.replace(":", "."), depth=2)
+    return resolve_name(place)
