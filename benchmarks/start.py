@@ -16,8 +16,8 @@ from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.protocol import NodeSpec
-from sage_cluster.on_node.sessions import COOKIE
 from sage_cluster.on_node.ray_arguments import AGENTS_OTHER_PORTS
+from sage_cluster.on_node.sessions import COOKIE
 from sage_cluster.on_node.start import ray_start_command
 from sage_lab import Lab
 

@@ -8,6 +8,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from sage_cli.deprecation import former_arguments, formerly_positional
+from sage_cluster import compat
 from sage_cluster.config.schema import parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
     from sage_cluster.deployment_manager import DeploymentManager
 
 
+@former_arguments(compat.cluster_arguments)
 class ClusterManager:
     """Manages the cluster of one configuration file.
 
@@ -38,8 +41,14 @@ class ClusterManager:
     With ``dry_run`` nothing is changed, and the results say what would be done, see `Plans`.
     """
 
-    def __init__(self, config_manager: ConfigManager | None = None, *, report: Report = log_progress) -> None:
-        self._context = ClusterContext.of(config_manager, report)
+    def __init__(
+        self,
+        config_manager: ConfigManager | None = None,
+        *,
+        report: Report = log_progress,
+        context: ClusterContext | None = None,
+    ) -> None:
+        self._context = context or ClusterContext.of(config_manager, report)
         self.config = self._context.config
         self.operations = self._context.operations
         self.supervision = SupervisorProcess(self.config.path)
@@ -54,6 +63,7 @@ class ClusterManager:
 
         return DeploymentManager(context=self._context)
 
+    @formerly_positional("wait")
     def start_cluster(self, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
         """Start what does not run yet: the head, then all workers at once, and the supervisor (see ``recovery``).
 
@@ -64,6 +74,7 @@ class ClusterManager:
             return self._planned("start cluster", self._plans.start)
         return self._operate("start cluster", wait, self._start)
 
+    @formerly_positional("force", "wait")
     def stop_cluster(self, *, force: bool = False, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
         """Stop all workers at once, then the head, and verify that no process is left.
 
@@ -78,6 +89,7 @@ class ClusterManager:
             _tried("end the supervisor", self.supervision.end)
         return self._operate("stop cluster", wait, lambda: self._stop(force))
 
+    @formerly_positional("wait")
     def restart_cluster(self, *, wait: float = 0.0, rolling: bool = False, dry_run: bool = False) -> OperationResult:
         """Stop everything, then start everything: a new Ray session with the same members.
 
@@ -131,10 +143,12 @@ class ClusterManager:
             elapsed=time.monotonic() - began,
         )
 
+    @formerly_positional("wait")
     def deploy_cluster(self, *, wait: float = 0.0) -> OperationResult:
         """Deploy the configured project (``deploy.project``) to the head and all workers at once."""
         return self.deployment.deploy(wait=wait)
 
+    @formerly_positional("wait")
     def scale_cluster(self, action: str, address: str, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
         """Add or remove the worker "host:port" while the cluster runs. ``action``: "add" or "remove".
 
@@ -223,6 +237,8 @@ class ClusterManager:
             died = self.supervision.died()
             killed = f" (process {died} was killed)" if died else ""
             warnings.append(f"no supervisor, though recovery is on{killed}: sage-cluster start begins one")
+        elif wanted and self.supervision.is_outdated():
+            warnings.append("the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on")
         return tuple(warnings)
 
     def _add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
@@ -240,6 +256,7 @@ class ClusterManager:
         return self.operations.run(f"add worker {address}", work, wait=wait)
 
     def _start(self) -> list[OperationResult]:
+        self.supervision.end_outdated()  # it may not understand what this start records
         head = self.head.start()
         # A restart leaves its nodes wanted: where the head does not start, the supervisor tries on.
         supervised = self._wants_supervisor()

@@ -11,13 +11,14 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import sage_cluster.config
+from sage_cli.formats import UPGRADE, newer_format
 from sage_cluster.config.check import check, shown
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import edit, plain, same
 from sage_cluster.config.foreign import converted
 from sage_cluster.config.schema import FORMER_KEYS, Config
 from sage_cluster.config.workers import SSH_PORT, Worker, add_to, make_worker, node_names, remove_from, with_names
-from sage_cluster.errors import ConfigError
+from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.state.writing import SavedMeanwhileError, identity, locked, replace_text
 
 LOCK_TIMEOUT_SECONDS = 10.0
@@ -244,6 +245,8 @@ class ConfigManager:
                 read = identity(target)
                 missing = make_missing and not os.path.lexists(target)
                 old = parse(self._path, "" if missing else read_text(self._path))
+                if problem := newer_format(old.data):
+                    raise NewerFormatError(problem, where=str(self._path), fix=UPGRADE)
                 data = self._own(old)
                 answer = change(data, old)
                 wanted = plain(data, self._path)

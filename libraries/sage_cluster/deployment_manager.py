@@ -7,6 +7,8 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
+from sage_cli.deprecation import former_arguments, formerly_positional
+from sage_cluster import compat
 from sage_cluster.config.schema import Worker
 from sage_cluster.config.workers import make_worker
 from sage_cluster.config_manager import ConfigManager
@@ -32,6 +34,7 @@ EXPECTED = (IGNORED, EXCLUDED)
 SHOWN = 20
 
 
+@former_arguments(compat.part_arguments)
 class DeploymentManager:
     """Deploys to the nodes of one configuration file. Managers that share a ``context`` are parts of one.
 
@@ -56,6 +59,7 @@ class DeploymentManager:
         head = head_node(self.config.load())
         return self._package(wheel, left_out, platform or NodePlatform.of(self._nodes.facts(head)))
 
+    @formerly_positional("names")
     def deploy(
         self,
         *,
@@ -74,16 +78,19 @@ class DeploymentManager:
         check_options(names=names, wait=wait, dry_run=dry_run)
         return self._deploy(self._chosen(names), project, dry_run, wait)
 
+    @formerly_positional("wait")
     def deploy_to_worker(self, host: str, port: int = 22, *, wait: float = 0.0) -> bool:
         """Deploy to one worker, configured or not. The journal has the reason when it is False."""
         return self.deploy_to([make_worker(host, port)], wait=wait).success
 
+    @formerly_positional("wait")
     def deploy_to(self, workers: Sequence[Worker], *, wait: float = 0.0) -> OperationResult:
         """Deploy to these workers at once, configured or not."""
         check_options(wait=wait)
         config = self.config.load()
         return self._deploy([worker_node(config, worker, beside=workers) for worker in workers], None, False, wait)
 
+    @formerly_positional("wait")
     def deploy_to_all_workers(self, *, wait: float = 0.0) -> tuple[int, int]:
         """Deploy to all workers at once: on how many it succeeded, and how many there are."""
         check_options(wait=wait)
@@ -91,6 +98,7 @@ class DeploymentManager:
         result = self._deploy(workers, None, False, wait)
         return sum(node.success for node in result.nodes), len(workers)
 
+    @formerly_positional("names", "wait")
     def rollback(self, *, names: Sequence[str] | None = None, wait: float = 0.0) -> OperationResult:
         """Let all nodes, or the named ones, go back to the release before, if it still works there.
 

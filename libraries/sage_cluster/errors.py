@@ -32,6 +32,10 @@ class ConfigNotFoundError(ConfigError, FileNotFoundError):
     """There is no configuration file at the path."""
 
 
+class NewerFormatError(ConfigError):
+    """A newer release of sage-cluster-lab wrote the file."""
+
+
 class ConfigBusyError(ConfigError):
     """Another writer held the configuration's lock until the deadline."""
 

@@ -6,6 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import PurePosixPath
 
+from sage_cli.deprecation import former_arguments, formerly_positional
+from sage_cluster import compat
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, RayStartError, SshError
@@ -19,6 +21,7 @@ from sage_cluster.on_node.protocol import Dashboard, HeadStarted, Stopped
 from sage_cluster.options import check_options
 
 
+@former_arguments(compat.part_arguments)
 class HeadManager:
     """Manages the head that the configuration names. Managers that share a ``context`` are parts of one."""
 
@@ -27,6 +30,7 @@ class HeadManager:
         self._config = self._context.config
         self._nodes = RayNodes(self._context.pool)
 
+    @formerly_positional("wait")
     def start(self, *, wait: float = 0.0, fence: bool = False, recover: bool = False) -> OperationResult:
         """Start the head unless it runs, with its dashboard, and return when Ray calls it ALIVE.
 
@@ -38,11 +42,13 @@ class HeadManager:
         check_options(wait=wait, fence=fence, recover=recover)
         return self._operate("start head", wait, lambda: self._start(fence, recover), "starting", "running")
 
+    @formerly_positional("force", "wait")
     def stop(self, *, force: bool = False, wait: float = 0.0) -> OperationResult:
         """Stop the head and verify that no process is left; ``force`` sends SIGKILL at once."""
         check_options(wait=wait, force=force)
         return self._operate("stop head", wait, lambda: self._stop(force), "stopping", "stopped")
 
+    @formerly_positional("wait")
     def restart(self, *, wait: float = 0.0) -> OperationResult:
         """Stop the head, then start it: a new session, which the workers have to join.
 

@@ -6,6 +6,9 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, TypedDict
 
+from sage_cli.deprecation import former_arguments
+from sage_cluster import compat
+
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ProcessRow
 
@@ -22,6 +25,7 @@ class NodeState(StrEnum):
     INCOMPLETE = "incomplete"  # processes of the cluster are left, but no raylet, or no GCS on the head
 
 
+@former_arguments(compat.node_status_arguments)
 @dataclass(frozen=True)
 class NodeStatus:
     """One node. ``name`` is the name as configured; ``ports`` are those its Ray processes listen on.
@@ -75,6 +79,7 @@ class Incident:
     seconds: float | None = None
 
 
+@former_arguments(compat.cluster_status_arguments)
 @dataclass(frozen=True)
 class ClusterStatus:
     """The whole cluster in one pass; ``elapsed`` in seconds.

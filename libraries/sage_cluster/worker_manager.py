@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from sage_cli.deprecation import former_arguments, formerly_positional
+from sage_cluster import compat
 from sage_cluster.config.schema import parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -21,6 +23,7 @@ from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
 
 
+@former_arguments(compat.part_arguments)
 class WorkerManager:
     """Manages the workers of the configuration. Managers that share a ``context`` are parts of one."""
 
@@ -36,6 +39,7 @@ class WorkerManager:
         """The names of the configured workers, in the order of the file. Raises ConfigError."""
         return [node.name for node in worker_nodes(self._config.load())]
 
+    @formerly_positional("names", "wait")
     def start_workers(
         self, *, names: Sequence[str] | None = None, wait: float = 0.0, fence: bool = False
     ) -> OperationResult:
@@ -48,6 +52,7 @@ class WorkerManager:
         check_options(names=names, wait=wait, fence=fence)
         return self._operate_on(names, "start workers", lambda nodes: self._start(nodes, fence), wait)
 
+    @formerly_positional("names", "wait")
     def stop_workers(
         self, force: bool = False, *, names: Sequence[str] | None = None, wait: float = 0.0
     ) -> OperationResult:
@@ -55,6 +60,7 @@ class WorkerManager:
         check_options(names=names, wait=wait, force=force)
         return self._operate_on(names, "stop workers", lambda nodes: self._stop(nodes, force), wait)
 
+    @formerly_positional("names", "wait")
     def restart_workers(
         self, *, names: Sequence[str] | None = None, wait: float = 0.0, rolling: bool = False
     ) -> OperationResult:
@@ -92,6 +98,7 @@ class WorkerManager:
         """Every worker's status, from its own view and Ray's; all nodes are queried at once."""
         return list(query_all(self._nodes, self._config.load())[1])
 
+    @formerly_positional("wait")
     def add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
         """Start a worker given as "host:port" and add it to the configuration once it has joined.
 
@@ -117,6 +124,7 @@ class WorkerManager:
 
         return self._operate(operation, add, wait=wait)
 
+    @formerly_positional("wait")
     def remove_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
         """Drain a worker given as "host:port" or by its name, stop it, and unconfigure it once it has left.
 

@@ -19,8 +19,8 @@
   caught_by: command-line / Operations Touch What They Name
 - name: a misspelt key is written
   file: cli/config.py
-  find: "    if not force and not is_known(key):"
-  put: "    if force and not is_known(key):"
+  find: "    if not force and not is_known(key) and is_near_miss(key):"
+  put: "    if force and not is_known(key) and is_near_miss(key):"
   harm: The setting has no effect, without a warning.
   caught_by: command-line / What Cannot Be Done Says Why
   subtle: true

@@ -8,8 +8,8 @@
   subtle: true
 - name: a taken port is not seen
   file: on_node/start.py
-  find: "    preflight.check_ports(spec, found.environment)\n    address = preflight.address_here(spec)\n    command = [*ray"
-  put: "    address = preflight.address_here(spec)\n    command = [*ray"
+  find: "    preflight.check_ports(spec, found.environment)\n    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    keep"
+  put: "    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    keep"
   harm: Ray fails late, and does not say which program has its port.
   caught_by: lifecycle / A Taken Head Port Is Named
 - name: what runs is started again
@@ -179,8 +179,8 @@
   subtle: true
 - name: what a failed `ray start` left runs on
   file: on_node/start.py
-  find: "    tails = _log_tails(spec[\"temp_dir\"])\n    force_stop(spec[\"temp_dir\"])\n"
-  put: "    tails = _log_tails(spec[\"temp_dir\"])\n"
+  find: ".strip()\n    causes, tails = _causes(temp_dir), _log_tails(temp_dir)\n    force_stop(temp_dir)\n"
+  put: ".strip()\n    causes, tails = _causes(temp_dir), _log_tails(temp_dir)\n"
   harm: The second try takes half a Ray for a whole one, and says 'already running'.
   caught_by: scaling / A Stale Session Keeps Nobody Out
   subtle: true
@@ -296,17 +296,15 @@
   subtle: true
 - name: the token stays on a node where Ray did not start
   file: on_node/start.py
-  find: "    force_stop(spec[\"temp_dir\"])\n    remove_token(spec[\"temp_dir\"])\n"
-  put: '    force_stop(spec["temp_dir"])
-
-    '
+  find: "    remove_token(temp_dir)\n    raise RayStartFailedError(f\"'ray start' {problem}"
+  put: "    raise RayStartFailedError(f\"'ray start' {problem}"
   harm: The cluster's secret lies on machines that never were in it.
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true
 - name: what setup_commands set wins over env
   file: on_node/start.py
-  find: '{**os.environ, **environment.environ, **spec["env"], **more}'
-  put: '{**os.environ, **spec["env"], **environment.environ, **more}'
+  find: '{**os.environ, **found.environment.environ, **spec["env"]}'
+  put: '{**os.environ, **spec["env"], **found.environment.environ}'
   harm: With setup_commands every variable of `env` that a login shell has too, such as LANG or OMP_NUM_THREADS, is ignored.
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true
@@ -493,7 +491,7 @@
   subtle: true
 - name: two workers of one machine are taken for one
   file: on_node/preflight.py
-  find: "if names and spec[\"name\"] not in names:"
+  find: "if names and not any(is_node(name, spec) for name in names):"
   put: "if len(names) > 1:"
   harm: A machine that is configured twice counts as two workers that run, and the stop of one ends the other.
   caught_by: command-line / One Machine Is Not Taken For Two

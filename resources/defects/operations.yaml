@@ -141,7 +141,7 @@
   subtle: true
 - name: the older half of the journal is not read
   file: operations/journal.py
-  find: "for path in (self.path, self._older):"
+  find: "for path in (self.path, self._older, *self._former):"
   put: "for path in (self.path,):"
   harm: From one moment to the next the status has no incidents, and the journal no past.
   caught_by: configuration / Commands Do Right By Any File
@@ -231,8 +231,8 @@
   subtle: true
 - name: config.yaml and config.yml beside it share their journal and states
   file: state/paths.py
-  find: "base = config.stem if config.suffix == \".yaml\" else f\".{config.name}\""
-  put: "base = config.stem"
+  find: "config.stem if config.suffix == \".yaml\" else f\".{config.name}\""
+  put: "config.stem"
   harm: The status and the history of one cluster show the failures of the other.
   caught_by: configuration / Commands Do Right By Any File
   subtle: true

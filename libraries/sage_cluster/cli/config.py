@@ -38,6 +38,9 @@ def _keys(_context: click.Context, _parameter: click.Parameter, begun: str) -> l
 
 key_argument = click.argument("key", shell_complete=_keys)
 
+NEAR_MISS = 0.75
+"""How alike two keys are, from 0 to 1, when one is taken for a misspelling of the other."""
+
 
 @click.group(cls=Group)
 def config() -> None:
@@ -106,13 +109,13 @@ def config_get(call: Call, key: str) -> None:
 @config.command("set")
 @key_argument
 @click.argument("value")
-@click.option("--force", is_flag=True, help="Also a key that nothing reads.")
+@click.option("--force", is_flag=True, help="Allow a key that looks like a misspelling of a known one.")
 @click.pass_obj
 def config_set(call: Call, key: str, value: str, force: bool) -> None:
     """Set one value, read as YAML: `sage-cluster config set head.head_port 6380`."""
     from sage_cluster.config.document import parse_value
 
-    if not force and not is_known(key):
+    if not force and not is_known(key) and is_near_miss(key):
         raise unknown_key(key, "; --force writes it anyway")
     manager = call.config
     before = _before(manager, key)
@@ -206,6 +209,19 @@ def is_known(key: str) -> bool:
 
     key = FORMER_KEYS.get(key, key)
     return any(f"{key}.".startswith(f"{one}.") or one.startswith(f"{key}.") for one in defaults())
+
+
+def is_near_miss(key: str) -> bool:
+    """Whether an unknown key is likelier a misspelt known one than a key of the user's own."""
+    import difflib
+
+    from sage_cluster.config.reference import defaults
+
+    known = defaults()
+    is_misplaced = (
+        key.rpartition(".")[2] in {name.rpartition(".")[2] for name in known if "_" in name} and "." not in key
+    )
+    return is_misplaced or bool(difflib.get_close_matches(key, known, n=1, cutoff=NEAR_MISS))
 
 
 def unknown_key(key: str, more: str = "") -> ConfigError:

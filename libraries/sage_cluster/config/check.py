@@ -13,10 +13,12 @@ from typing import Any, get_args, get_origin
 from pydantic import BaseModel, ValidationError
 from pydantic.fields import FieldInfo
 
+from sage_cli.formats import UPGRADE, newer_format
 from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import LAUNCHERS, format_of
+from sage_cluster.config.migration import migrated
 from sage_cluster.config.schema import FORMER_KEYS, Config, is_loopback
-from sage_cluster.errors import ConfigError
+from sage_cluster.errors import ConfigError, NewerFormatError
 
 VALUE_CHARACTERS = 80
 NAME = "[key]"
@@ -27,7 +29,7 @@ _warned_lock = threading.Lock()
 
 
 class ConfigWarning(UserWarning):
-    """The configuration file has a key that nothing reads."""
+    """The configuration file has a key that nothing reads, or a setting in a form of an earlier release."""
 
 
 def check(path: Path, document: Document) -> Config:
@@ -38,8 +40,11 @@ def check(path: Path, document: Document) -> Config:
             where=str(path),
             fix=f"make a configuration of it: sage-cluster --config NEW.yaml config import {path}",
         )
+    if problem := newer_format(document.data):
+        raise NewerFormatError(problem, where=str(path), fix=UPGRADE)
+    data, notes = migrated(document.data)
     try:
-        config = Config.model_validate(document.data)
+        config = Config.model_validate(data)
     except ValidationError as error:
         problems = [_problem(path, document, tuple(item["loc"]), item) for item in error.errors(include_url=False)]
         raise ConfigError(
@@ -47,6 +52,8 @@ def check(path: Path, document: Document) -> Config:
             where=str(path),
             fix="correct the file; nothing was changed",
         ) from error
+    for section, note in notes:
+        _warn_once(path, note, f"{path}:{document.line_of((section, 'ray_args'))}: in {section}.ray_args, {note}")
     _warn_about_unknown_keys(path, document)
     return config
 
@@ -156,10 +163,14 @@ def _unknown_keys(annotation: Any, data: object, key: KeyPath = ()) -> Iterator[
 def _warn_about_unknown_keys(path: Path, document: Document) -> None:
     for key, near in _unknown_keys(Config, document.data):
         name = dotted(key)
-        with _warned_lock:
-            if (str(path), name) in _warned:
-                continue
-            _warned.add((str(path), name))
         hint = f"; did you mean {near}?" if near else ""
         text = f"{path}:{document.line_of(key)}: {name} is not a known key, it is kept and not used{hint}"
-        warnings.warn(text, ConfigWarning, stacklevel=2)
+        _warn_once(path, name, text)
+
+
+def _warn_once(path: Path, subject: str, text: str) -> None:
+    with _warned_lock:
+        if (str(path), subject) in _warned:
+            return
+        _warned.add((str(path), subject))
+    warnings.warn(text, ConfigWarning, stacklevel=3)

@@ -1,5 +1,7 @@
 # One Ray cluster: a head, and workers reached over SSH. Every key has a default; times are in seconds.
 
+format_version: 3
+
 head:
   host: localhost
   ssh_port: 22

@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from sage_cli.formats import STAMP
 from sage_cluster.config.schema import Config, WorkerConfig
 from sage_cluster.config.values import OWN_ARGUMENTS, OWN_WHERE_SET
 from sage_cluster.errors import ConfigError
@@ -72,7 +73,7 @@ def converted(where: str, data: Mapping[Any, Any], pool: str = "") -> str:
     comments = [f"{key}: {reason}" for key, reason in left_out.items()]
     lines = [f"Made of {where} by 'sage-cluster config import'.", *(["Left out:", *comments] if comments else [])]
     header = "".join(f"# {line}\n" for line in lines)
-    return header + "\n" + yaml.safe_dump(ours, sort_keys=False, allow_unicode=True)
+    return header + "\n" + yaml.safe_dump({**STAMP, **ours}, sort_keys=False, allow_unicode=True)
 
 
 def _from_ray(where: str, data: Mapping[Any, Any], left_out: dict[str, str]) -> Data:

@@ -15,6 +15,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AliasChoices, BeforeValidator, Field, ValidationInfo, field_validator, model_validator
 
+from sage_cli.deprecation import warn
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import NodeSettings, Section, nearest
 from sage_cluster.config.workers import (
@@ -223,6 +224,12 @@ class RecoveryConfig(Section):
     stable_after: Seconds = 60.0
     """A node that ran this long is healthy again: its earlier repairs no longer count."""
 
+    @property
+    def beat(self) -> float:
+        """Deprecated: ``heartbeat_interval``."""
+        warn("recovery.beat", "recovery.heartbeat_interval")
+        return self.heartbeat_interval
+
 
 class DeployConfig(Section):
     """What `deploy` sends to the nodes: paths on this machine; how many releases a node keeps; seconds per node."""
@@ -298,6 +305,9 @@ class Config(Section):
 
     worker_groups: WorkerGroups = {}  # noqa: RUF012 - pydantic copies it
     """Workers with settings in common, beside those of the list: `{gpu: {hosts: [a, b], num_gpus: 4}}`."""
+
+    format_version: Annotated[int | None, Field(strict=True, ge=1, description="a whole number from 1")] = None
+    """The format of this file, written by `config init` and `config import`. A file of a newer format is refused."""
 
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:

@@ -16,6 +16,8 @@ KEPT_LOGS = 12
 """Sessions. A repair that fails leaves two, and five are tried: those of the crash itself have to outlive them."""
 SAGE_HOME = "~/.sage"
 PEERS = 5
+FORMER_TEMP_DIRS = {"head": "/tmp/ray_head", "worker": "/tmp/ray_worker"}  # noqa: S108 - on the nodes
+"""The defaults of the first release, in which its clusters may still run."""
 
 
 @dataclass(frozen=True)
@@ -76,6 +78,7 @@ def _node(
         "role": role,
         "name": name,
         "temp_dir": temp_dir,
+        "former_temp_dir": _former_temp_dir(role, name, place, settings),
         "log_dir": f"{settings.log_dir}/{name}",  # homes may be shared
         "sage_home": (settings.sage_home or SAGE_HOME).replace("{name}", short_name(name)),
         "ray_command": settings.ray_command or "",
@@ -108,6 +111,12 @@ def _node(
     node = "" if name == place[0] else name
     target = Target(*place, user=settings.user, key_path=settings.key_path, node=node)
     return RayNode(name, role, target, spec, config.cluster.auth_token_path)
+
+
+def _former_temp_dir(role: Role, name: str, place: tuple[str, int], settings: NodeSettings) -> str:
+    """Empty for a node with a directory or a name of its own, which the first release could not give."""
+    is_named_by_place = name in (place[0], f"{place[0]}:{place[1]}")
+    return FORMER_TEMP_DIRS[role] if is_named_by_place and "temp_dir" not in settings.model_fields_set else ""
 
 
 def _pythons(settings: NodeSettings) -> list[str]:

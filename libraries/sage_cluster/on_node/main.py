@@ -10,6 +10,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.former_directory import with_directory_in_use
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,8 +19,9 @@ if TYPE_CHECKING:
 
 def answer(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - the types of the wire are the command's
     """Run one command. A CannotError becomes ``{"problem": text, "kind": name}``; any other error is raised."""
+    spec = {**spec, "temp_dir": spec["temp_dir"].replace("{user}", _user())}
     try:
-        return command({**spec, "temp_dir": spec["temp_dir"].replace("{user}", _user())})
+        return command(with_directory_in_use(spec))
     except CannotError as error:
         return {"problem": str(error), "kind": type(error).__name__}
 

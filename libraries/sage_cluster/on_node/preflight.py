@@ -15,6 +15,7 @@ from sage_cluster.on_node import ports
 from sage_cluster.on_node.authentication import check_environment, check_running
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.former_directory import is_node
 from sage_cluster.on_node.gcs_storage import storage_environ
 from sage_cluster.on_node.node_lock import is_used_by_another
 from sage_cluster.on_node.ray_arguments import ALL_PORTS, CLIENT_PORT, RAYS_PORTS, argument, given_port
@@ -198,7 +199,7 @@ def _refuse_namesake(spec: StartSpec, running: list[Process]) -> None:
     """Two configured nodes on one machine would mistake each other's Ray for their own, and end it."""
     names = {text.removeprefix("--node-name=") for p in running for text in p.argv if text.startswith("--node-name=")}
     temp_dir = spec["temp_dir"]
-    if names and spec["name"] not in names:
+    if names and not any(is_node(name, spec) for name in names):
         raise StartError(
             f"the Ray of another node, '{names.pop()}', runs on this machine in temp_dir {temp_dir}; "
             "put {name} into temp_dir, or stop that one first if it was renamed"

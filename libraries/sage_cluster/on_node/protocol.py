@@ -29,11 +29,13 @@ class NodeSpec(TypedDict):
     """The specification of a node. An empty string means "not configured". Times are in seconds.
 
     ``cluster`` is the head as configured, which tells this cluster from another one of the same user.
+    ``former_temp_dir`` takes the place of ``temp_dir`` while a session of the node lies there.
     """
 
     role: Role
     name: str
     temp_dir: str
+    former_temp_dir: str
     log_dir: str
     sage_home: str
     ray_command: str

@@ -19,6 +19,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
+from sage_cluster.on_node.former_directory import with_directory_in_use
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.probe import raylet_health
 from sage_cluster.on_node.processes import is_alive, open_process, read_process
@@ -43,11 +44,14 @@ class Watch:
 
     def __init__(self, spec: WatchSpec) -> None:
         self._spec = spec
-        self._dashboard_file = f"{spec['temp_dir']}/{DASHBOARD_COMMAND}"
         self._poll = select.poll()
         self._known: dict[int, Process] = {}
         self._health = "none"
         self._nodes: list[RayRow] | None = None
+
+    @property
+    def _dashboard_file(self) -> str:
+        return f"{self._spec['temp_dir']}/{DASHBOARD_COMMAND}"
 
     def run(self) -> None:
         """Watch; ends when the controller is gone."""
@@ -87,6 +91,7 @@ class Watch:
             wanted |= {"gcs", "dashboard"} if self._spec["dashboard"] else {"gcs"}
         if wanted <= {process.role for process in self._known.values()}:
             return
+        self._spec = with_directory_in_use(self._spec)  # a node may come back in the other directory
         pids = {process.pid for process in self._known.values()}
         for process in session_processes(self._spec["temp_dir"]):
             if process.role in WATCHED and process.pid not in pids:

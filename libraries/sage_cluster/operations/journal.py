@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import os
+import re
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -13,6 +14,8 @@ from typing import Any, BinaryIO, NotRequired
 from pydantic import TypeAdapter
 from typing_extensions import TypedDict  # pydantic needs it before Python 3.12
 
+from sage_cli.formats import KEY, STAMP, newer_format
+from sage_cluster.compat import CallableJournal
 from sage_cluster.state.holder import now
 from sage_cluster.state.lock import Lock, NotFreeError, open_private
 from sage_cluster.state.paths import StatePaths
@@ -20,6 +23,8 @@ from sage_cluster.state.paths import StatePaths
 ROTATE_BYTES = 5_000_000
 BLOCK_BYTES = 65536
 LOCK_SECONDS = 2.0
+TAIL_BYTES = 64
+VERSION_AT_END = re.compile(rb'"%s": (\d+)}\n$' % KEY.encode())
 log = logging.getLogger(__name__)
 
 
@@ -42,20 +47,24 @@ class JournalEvent(TypedDict):
 _EVENT = TypeAdapter(JournalEvent)
 
 
-class Journal:
+class Journal(CallableJournal):
     """The journal beside a configuration file: lines of JSON, the older half in ``.old.jsonl``."""
 
     def __init__(self, config_path: Path) -> None:
         paths = StatePaths.beside(config_path)
         self.path = paths.journal
         self._older = paths.older_journal
+        self._former = [paths.former_journal] if paths.former_journal else []
         self._lock = Lock(paths.journal_lock)
         self._warned = False
 
     def record(self, event: str, **details: Any) -> None:  # noqa: ANN401
         """Append one event. A failure to write is only a warning: the operation goes on."""
-        entry = {"time": now(), "monotonic": time.monotonic(), "pid": os.getpid(), "event": event, **details}
+        entry = {"time": now(), "monotonic": time.monotonic(), "pid": os.getpid(), "event": event, **details, **STAMP}
         try:
+            if problem := self._newer_format():
+                log.warning("%s: '%s' is not recorded, as %s; upgrade sage-cluster-lab", self.path, event, problem)
+                return
             self._append(json.dumps(entry, default=str).encode() + b"\n")
         except OSError as error:
             log.warning("%s: '%s' cannot be written into the journal: %s", self.path, event, error.strerror)
@@ -64,7 +73,7 @@ class Journal:
         """The newest ``count`` events, oldest first. Lines that are not events, such as truncated ones, are skipped."""
         lines: list[bytes] = []
         newer: os.stat_result | None = None
-        for path in (self.path, self._older):
+        for path in (self.path, self._older, *self._former):
             if len(lines) == count:
                 break
             try:
@@ -82,8 +91,19 @@ class Journal:
         events = [event for line in lines if (event := _event_in(line))]
         if len(events) < len(lines) and not self._warned:
             self._warned = True
-            log.warning("%s: %d lines are not events and are skipped", self.path, len(lines) - len(events))
+            why = f", as {problem}; upgrade sage-cluster-lab" if (problem := self._newer_format()) else ""
+            log.warning("%s: %d lines are not events and are skipped%s", self.path, len(lines) - len(events), why)
         return events
+
+    def _newer_format(self) -> str:
+        """Why the journal is not for this release, by its last line; empty when it is."""
+        try:
+            with os.fdopen(os.open(self.path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
+                file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
+                version = VERSION_AT_END.search(file.read(TAIL_BYTES))
+        except OSError:  # reading or writing it reports that
+            return ""
+        return newer_format({KEY: int(version[1])}) if version else ""
 
     def _append(self, line: bytes) -> None:
         with ExitStack() as held:
@@ -117,16 +137,19 @@ def _event_in(line: bytes) -> JournalEvent | None:
         _EVENT.validate_python(event, strict=True)
     except (ValueError, RecursionError):
         return None
-    return event
+    if event["event"] == "torn":  # as the first release called it
+        event["event"] = "interrupted"
+    return None if newer_format(event) else event
 
 
 def _last_lines(file: BinaryIO, count: int) -> list[bytes]:
-    text = b""
-    at = file.seek(0, os.SEEK_END)
-    while at and text.count(b"\n") <= count:
+    blocks: list[bytes] = []
+    at, newlines = file.seek(0, os.SEEK_END), 0
+    while at and newlines <= count:
         size = min(at, BLOCK_BYTES)
         at -= size
         file.seek(at)
-        text = file.read(size) + text
-    lines = text.splitlines()
+        blocks.append(file.read(size))
+        newlines += blocks[-1].count(b"\n")
+    lines = b"".join(reversed(blocks)).splitlines()
     return lines[max(0, len(lines) - count) :]

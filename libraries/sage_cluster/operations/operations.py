@@ -135,6 +135,8 @@ class Operations:
         """Whether it is a supervisor's repair, which is asked to let this operation go first."""
         if not holder or not holder["operation"].startswith(REPAIR) or holder["pid"] == os.getpid():
             return False
+        if "format_version" not in holder:  # the signal would kill the supervisor of the first release
+            return is_here(holder)
         try:
             send_signal(holder, GIVE_WAY, {self._lock.owner(), os.geteuid()})
         except PermissionError:

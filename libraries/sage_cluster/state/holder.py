@@ -9,8 +9,10 @@ import signal
 import socket
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import TypedDict, cast
+from pathlib import Path
+from typing import NotRequired, TypedDict, cast
 
+from sage_cli.formats import FORMAT_VERSION, KEY
 from sage_cluster.on_node.processes import open_process, owner, read_process, send_to_open
 
 MAX_PID = 1 << 22
@@ -24,11 +26,19 @@ class Holder(TypedDict):
     start: int
     host: str
     since: str
+    format_version: NotRequired[int]
 
 
 def myself(operation: str) -> Holder:
     pid = os.getpid()
-    return {"operation": operation, "pid": pid, "start": start_of(pid), "host": socket.gethostname(), "since": now()}
+    return {
+        "operation": operation,
+        "pid": pid,
+        "start": start_of(pid),
+        "host": socket.gethostname(),
+        "since": now(),
+        "format_version": FORMAT_VERSION,
+    }
 
 
 def parse_holder(text: str) -> Holder | None:
@@ -37,11 +47,38 @@ def parse_holder(text: str) -> Holder | None:
         fields = json.loads(text)
     except (ValueError, RecursionError):
         return None
-    if not isinstance(fields, dict) or set(fields) != set(Holder.__annotations__):
+    if not isinstance(fields, dict) or not fields.keys() >= Holder.__annotations__.keys() - {KEY}:
         return None
     numbers = all(type(fields[name]) is int for name in ("pid", "start")) and 0 < fields["pid"] <= MAX_PID
     texts = all(isinstance(fields[name], str) for name in ("operation", "host", "since"))
     return cast(Holder, fields) if numbers and texts else None
+
+
+def holder_by_pid(pid: int, lock: os.stat_result) -> Holder | None:
+    """The supervisor of the first release, which wrote only its pid into its ``lock``.
+
+    The pid may be another process's by now, so that one counts as alive only if the kernel shows it to hold the lock.
+    """
+    if not 0 < pid <= MAX_PID:
+        return None
+    start = start_of(pid)
+    return {
+        "operation": "supervise",
+        "pid": pid,
+        "start": start if start and _holds(pid, lock) else -1,
+        "host": socket.gethostname(),
+        "since": datetime.fromtimestamp(lock.st_mtime, UTC).isoformat(timespec="milliseconds"),
+    }
+
+
+def _holds(pid: int, lock: os.stat_result) -> bool:
+    with suppress(OSError):
+        for link in Path(f"/proc/{pid}/fd").iterdir():
+            with suppress(OSError):  # it was closed meanwhile
+                details = Path(f"/proc/{pid}/fdinfo/{link.name}")
+                if os.path.samestat(link.stat(), lock) and " WRITE " in details.read_text(encoding="utf-8"):
+                    return True
+    return False
 
 
 def describe(holder: Holder) -> str:

@@ -6,22 +6,27 @@ import json
 import logging
 import os
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from sage_cluster.errors import ConfigError
+from sage_cli.formats import FORMAT_VERSION, KEY, UPGRADE, newer_format
+from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.state.writing import locked, remove, replace_text
 
 LOCK_SECONDS = 10.0
 MAX_BYTES = 1 << 24
-Value = TypeVar("Value")
+VERSION_ENTRY = "format version"
+"""No node has this name. Its value has the form of a wanted node's, which a running earlier supervisor can read."""
+Value = TypeVar("Value", bound=Mapping[str, object])
 log = logging.getLogger(__name__)
 
 
 class JsonFile(Generic[Value]):
-    """One value in a file; several threads and processes may change it at once.
+    """One mapping by nodes' names in a file; several threads and processes may change it at once.
+
+    A file of a newer release raises NewerFormatError, and stays as it is.
 
     ``parse`` makes the value of what JSON says, and raises ValueError for anything else. ``empty`` is the
     value without a file, ``then`` the consequence of assuming it, for the warning about an unreadable file.
@@ -34,9 +39,11 @@ class JsonFile(Generic[Value]):
         self._then = then
 
     def read(self) -> Value:
-        """The value. An unreadable file is moved aside."""
+        """The value. An unreadable file is moved aside; one of a newer release raises NewerFormatError."""
         try:
             return self._value()
+        except NewerFormatError:
+            raise
         except (OSError, ValueError, RecursionError):
             pass
         try:
@@ -57,16 +64,18 @@ class JsonFile(Generic[Value]):
             if new == self._empty:
                 remove(target)
             elif new != old:
-                replace_text(target, json.dumps(new, sort_keys=True), private=True)
+                replace_text(target, json.dumps(_stamped(new), sort_keys=True), private=True)
         return new
 
     def publish(self, value: Value) -> None:
         """Replace the value, for the only process that writes it, as long as that runs. Raises ConfigError."""
-        replace_text(self.path, json.dumps(value), private=True, durable=False)
+        replace_text(self.path, json.dumps(_stamped(value)), private=True, durable=False)
 
     def _value_or_aside(self) -> Value:
         try:
             return self._value()
+        except NewerFormatError:
+            raise
         except (OSError, ValueError, RecursionError) as error:
             aside = self.path.with_name(f"{self.path.name}.unreadable")
             with suppress(OSError):  # it stays, and is reported again
@@ -83,4 +92,12 @@ class JsonFile(Generic[Value]):
         with os.fdopen(descriptor, "rb") as file:
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 raise ValueError("it is not a regular file")
-            return self._parse(json.loads(file.read(MAX_BYTES)))
+            content = json.loads(file.read(MAX_BYTES))
+        version = content.pop(VERSION_ENTRY, None) if isinstance(content, dict) else None
+        if isinstance(version, list) and version and (problem := newer_format({KEY: version[0]})):
+            raise NewerFormatError(problem, where=str(self.path), fix=UPGRADE)
+        return self._parse(content)
+
+
+def _stamped(value: Mapping[str, object]) -> dict[str, object]:
+    return {**value, VERSION_ENTRY: [FORMAT_VERSION, 0]}

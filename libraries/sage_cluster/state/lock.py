@@ -7,6 +7,7 @@ import fcntl
 import json
 import logging
 import os
+import re
 import socket
 import stat
 import time
@@ -15,7 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from sage_cluster.errors import SageError
-from sage_cluster.state.holder import Holder, is_alive, is_here, myself, parse_holder
+from sage_cluster.state.holder import Holder, holder_by_pid, is_alive, is_here, myself, parse_holder
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 FILE_MODE = 0o600
@@ -196,7 +197,9 @@ def cannot_open(whose: str, path: Path, error: OSError) -> SageError:
 
 def _holder_in(descriptor: int) -> Holder | None:
     try:
-        return parse_holder(os.pread(descriptor, HOLDER_BYTES, 0).decode("utf-8", "replace"))
+        text = os.pread(descriptor, HOLDER_BYTES, 0).decode("utf-8", "replace")
+        is_pid = re.fullmatch(r"[0-9]{1,7} *", text)
+        return holder_by_pid(int(text), os.fstat(descriptor)) if is_pid else parse_holder(text)
     except OSError:  # a directory or a pipe
         return None
 

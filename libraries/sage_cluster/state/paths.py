@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 
@@ -18,13 +18,26 @@ class StatePaths:
     supervisor_lock: Path
     supervisor_states: Path
     supervisor_log: Path
+    former_journal: Path | None = None
+    """Where the first release had the journal, if that is elsewhere."""
 
     @classmethod
     def beside(cls, config_path: Path) -> StatePaths:
         """Those of a configuration file, which need not exist."""
         config = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` side by side are two clusters.
-        base = config.stem if config.suffix == ".yaml" else f".{config.name}"
+        present = cls._named(config, config.stem if config.suffix == ".yaml" else f".{config.name}")
+        # The first release named the files by the stem, and followed no link.
+        given = Path(os.path.realpath(config_path.parent), config_path.name)
+        former = cls._named(given, given.stem)
+        is_anothers = given.suffix != ".yaml" and os.path.lexists(given.with_suffix(".yaml"))
+        if former == present or is_anothers or not former._has_journal():
+            return present
+        # Its supervisor may still hold the lock there, so that cluster keeps its files where they are.
+        return replace(present, former_journal=former.journal) if present._has_journal() else former
+
+    @classmethod
+    def _named(cls, config: Path, base: str) -> StatePaths:
         return cls(
             journal=config.with_name(f"{base}.journal.jsonl"),
             journal_lock=config.with_name(f".{config.name}.journal"),
@@ -38,3 +51,10 @@ class StatePaths:
     @property
     def older_journal(self) -> Path:
         return self.journal.with_suffix(".old.jsonl")
+
+    def files(self) -> list[Path]:
+        """All paths, whether or not a file is there."""
+        return [self.older_journal, *filter(None, vars(self).values())]
+
+    def _has_journal(self) -> bool:
+        return os.path.lexists(self.journal) or os.path.lexists(self.older_journal)

@@ -12,6 +12,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, BinaryIO, cast
 
+from sage_cli.formats import FORMAT_VERSION
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
@@ -76,17 +77,31 @@ class SupervisorProcess:
     def is_running(self) -> bool:
         return self._lock.is_held()
 
+    def is_outdated(self) -> bool:
+        """Whether a supervisor that an earlier release started runs on this machine."""
+        holder = self._lock.current()
+        return holder is not None and holder.get("format_version", 0) < FORMAT_VERSION and self.is_running()
+
+    def end_outdated(self) -> None:
+        """End a supervisor of an earlier release, for `begin` to replace it; one that cannot be ended is a warning."""
+        try:
+            if self.is_outdated():
+                self.end()
+        except SageError as error:
+            log.warning("the supervisor of an earlier release runs on: %s", error)
+
     def died(self) -> int:
         """The pid of a supervisor that was killed and not replaced; 0 without one."""
         holder = self._lock.named()
         return holder["pid"] if holder and not self.is_running() else 0
 
     def begin(self) -> subprocess.Popen[bytes] | None:
-        """Start a process that supervises, detached from this one; None when one runs already.
+        """Start a process that supervises, detached from this one; None when one of this release runs already.
 
         It runs in the configuration's directory, as the current one may contain another user's modules. It is
         sent the keys that were decrypted here, by a pipe.
         """
+        self.end_outdated()
         if self.is_running():
             return None
         argv = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(self._config_path), "supervise"]
@@ -177,7 +192,12 @@ class SupervisorProcess:
 
         holder = wait_until(alive, HOLDER_SECONDS)
         if holder is None:
-            raise SageError("an unnamed process holds the supervisor's lock", where=str(self._lock.path))
+            raise SageError(
+                "an unnamed process holds the supervisor's lock",
+                where=str(self._lock.path),
+                fix="run the command as the user who started the cluster; else find the process by 'fuser' on that "
+                "file, and end it",
+            )
         return holder
 
 

@@ -58,6 +58,7 @@ def imported(tmp_path: Path, text: str, pool: str = "") -> tuple[dict[str, objec
 def test_a_file_of_ray_up(tmp_path: Path) -> None:
     config, comments = imported(tmp_path, RAY)
     assert config == {
+        "format_version": 3,
         "head": {
             "host": "10.0.0.1",
             "conda_env": "sage",
@@ -82,6 +83,7 @@ def test_a_pool_of_skypilot(tmp_path: Path) -> None:
         imported(tmp_path, POOLS)
     config, comments = imported(tmp_path, POOLS, "two")
     assert config == {
+        "format_version": 3,
         "head": {"host": "h0"},
         "ssh": {"user": "u", "key_path": "~/.ssh/x"},
         "workers_ssh_hosts": [{"host": "192.168.1.1", "user": "v"}],

@@ -60,7 +60,7 @@ def test_without_a_dashboard_the_heads_temp_dir_may_be_longer(tmp_path: Path) ->
 )
 @pytest.mark.parametrize("section", ["head", "worker"])
 def test_an_argument_that_the_managers_give_is_refused_by_name(tmp_path: Path, section: str, argument: str) -> None:
-    output = check(tmp_path, f'{section}:\n  ray_args: ["-v", "{argument}"]\n')
+    output = check(tmp_path, f'{section}:\n  ray_args: ["-v", "{argument}"]\nformat_version: 3\n')
     assert f"config.yaml:2: {section}.ray_args is " in output
     assert f"no {argument.partition('=')[0]}, which the managers decide" in output
 

@@ -27,7 +27,7 @@ def operations() -> list[tuple[str, inspect.Signature]]:
     found = []
     for manager in MANAGERS:
         for name, method in inspect.getmembers(manager, inspect.isfunction):
-            signature = inspect.signature(method, eval_str=True)
+            signature = inspect.signature(inspect.unwrap(method), eval_str=True)  # without deprecated positions
             if not name.startswith("_") and signature.return_annotation is OperationResult:
                 found.append((f"{manager.__name__}.{name}", signature))
     return found
@@ -60,7 +60,7 @@ def test_there_are_such_operations() -> None:
         (lambda c: c.stop_cluster(wait=True), "wait was True, should be seconds"),
         (lambda c: c.restart_cluster(rolling=1), "rolling was 1, should be True or False"),
         (lambda c: c.deployment.deploy(names="head"), "names was 'head', should be a list of workers' names"),
-        (lambda c: c.head.stop(60), "positional argument"),
+        (lambda c: c.head.stop(60), "force was 60, should be True or False"),
     ],
 )
 def test_a_wrong_type_is_refused_before_anything_is_done(

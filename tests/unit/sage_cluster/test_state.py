@@ -112,7 +112,7 @@ def test_two_names_of_one_file_are_one_cluster(config: Path, tmp_path: Path) -> 
 
 def test_configurations_side_by_side_share_no_file(tmp_path: Path) -> None:
     names = ("config.yaml", "config.yml", "config", "config.json")
-    paths = [path for name in names for path in vars(StatePaths.beside(tmp_path / name)).values()]
+    paths = [path for name in names for path in StatePaths.beside(tmp_path / name).files()]
     assert len(set(paths)) == len(paths)
     assert StatePaths.beside(tmp_path / "config.yaml").journal == tmp_path / "config.journal.jsonl"
 
@@ -126,7 +126,7 @@ def test_a_holder_is_distinguished_from_another_process_with_its_number() -> Non
 
 
 @pytest.mark.parametrize(
-    "text", ["", "12", "null", "{", '{"pid": 1}', "[" * 100_000, json.dumps({**myself("x"), "pid": -1}), "\x00" * 40]
+    "text", ["", "-12", "null", "{", '{"pid": 1}', "[" * 100_000, json.dumps({**myself("x"), "pid": -1}), "\x00" * 40]
 )
 def test_what_names_no_holder_names_none(tmp_path: Path, text: str) -> None:
     lock = Lock(tmp_path / "lock")
@@ -318,7 +318,7 @@ def test_a_supervisor_ends_though_its_lock_was_damaged_or_removed(config: Path) 
         assert process.wait(10) == 0
 
 
-STATE_FILES = [name for name in StatePaths.__dataclass_fields__ if name != "supervisor_log"]
+STATE_FILES = [name for name in StatePaths.__dataclass_fields__ if name not in {"supervisor_log", "former_journal"}]
 
 
 @pytest.mark.parametrize("text", ["", "123", "{", '{"head": {"x": 1}}', "[" * 100_000, "\x00" * 100])

@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import DEPLOY
-from sage_cluster.on_node.deploy.store import MANIFEST, DeployError, Store
+from sage_cluster.on_node.deploy.store import FORMAT_VERSION, MANIFEST, DeployError, Store
 from sage_cluster.on_node.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
@@ -126,7 +126,7 @@ def try_out(directory: Path, manifest: Manifest, environment: RayEnvironment, ti
 
 def finish(directory: Path, manifest: Manifest) -> None:
     half = directory / f".{MANIFEST}"
-    half.write_text(json.dumps(manifest))
+    half.write_text(json.dumps({**manifest, "format_version": FORMAT_VERSION}))
     half.replace(directory / MANIFEST)
 
 

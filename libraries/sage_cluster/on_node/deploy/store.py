@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Manifest
 
 MANIFEST = "manifest.json"
+FORMAT_VERSION = 3
+"""Of a manifest, as in `sage_cli.formats`, which is not sent to nodes."""
 BEFORE = "before"
 """In each release, the name of the one that it replaced, with another content than the configuration."""
 NODE = "node"
@@ -55,7 +57,10 @@ class Store:
 
     @contextmanager
     def locked(self, wait: float) -> Iterator[None]:
-        """Hold the store, at most until this process ends. Raises DeployError after ``wait`` seconds."""
+        """Hold the store, at most until this process ends.
+
+        Raises DeployError after ``wait`` seconds, or when it has a release of a newer format.
+        """
         for directory in (self.blobs, self.releases):
             directory.mkdir(parents=True, exist_ok=True)
         self.root.chmod(0o700)
@@ -68,6 +73,9 @@ class Store:
             since = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime())
             with suppress(OSError):  # a full disk must not prevent a rollback
                 os.pwrite(lock, f"process {os.getpid()} since {since}".encode(), 0)
+            for release in self.complete():
+                with suppress(OSError, ValueError):  # a damaged one matters only where it is needed
+                    self.manifest(release)
             yield
         finally:
             os.close(lock)
@@ -106,7 +114,14 @@ class Store:
         return {file.read_text("utf-8") for file in files if file.is_file()}
 
     def manifest(self, release: str) -> Manifest:
-        manifest: Manifest = json.loads((self.releases / release / MANIFEST).read_text("utf-8"))
+        """What a release consists of. Raises DeployError when a newer release of the managers deployed it."""
+        path = self.releases / release / MANIFEST
+        content = json.loads(path.read_text("utf-8"))
+        if content.pop("format_version", 0) > FORMAT_VERSION:
+            raise DeployError(
+                f"a newer release of sage-cluster-lab wrote {path}; upgrade this one; nothing was changed"
+            )
+        manifest: Manifest = content
         return manifest
 
     def new_release(self, name: str) -> Path:

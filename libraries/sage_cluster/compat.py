@@ -1,0 +1,57 @@
+"""What the first release offered and today's code does differently. Each use warns, and names the replacement."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pkgutil import resolve_name
+from typing import Any
+
+from sage_cli.deprecation import rename, warn
+
+_PORTS = 12
+"""How many fields of NodeStatus stand before ``resources``."""
+
+
+def cluster_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
+    """Turn the ``pool`` and ``operations`` of a ClusterManager into its context."""
+    if kwargs.keys() & {"pool", "operations"}:
+        _into_context(args, kwargs)
+
+
+def part_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
+    """Turn the ``pool``, ``operations`` and ``report`` of a manager of a part of the cluster into its context."""
+    if kwargs.keys() & {"pool", "operations", "report"}:
+        _into_context(args, kwargs)
+
+
+def cluster_status_arguments(_: list[Any], kwargs: dict[str, Any]) -> None:
+    """Two fields of ClusterStatus had other names."""
+    rename(kwargs, strangers="unknown_nodes", troubles="incidents")
+
+
+def node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
+    """In NodeStatus, ``load`` followed ``ports``."""
+    if len(args) > _PORTS and not isinstance(args[_PORTS], Mapping):
+        warn("passing load to NodeStatus by position", "keyword arguments", depth=2)
+        args.insert(_PORTS, {})
+
+
+class CallableJournal:
+    """``operations.journal`` was a method."""
+
+    def __call__(self, last: int = 100) -> list[dict[str, Any]]:
+        """The newest events, oldest first."""
+        warn("operations.journal(count)", "operations.journal.last(count)")
+        events = self.last(last)  # type: ignore[attr-defined]
+        return [{**event, "event": "torn"} if event["event"] == "interrupted" else event for event in events]
+
+
+def _into_context(args: list[Any], kwargs: dict[str, Any]) -> None:
+    warn("passing pool, operations or report to a manager", "context=, or the parts of one ClusterManager", depth=3)
+    config_manager = args[0] if args else kwargs.get("config_manager")
+    report = {"report": kwargs.pop("report")} if "report" in kwargs else {}
+    shared = {name: given for name in ("pool", "operations") if (given := kwargs.pop(name, None))}
+    # By name, since the context imports this module.
+    context = resolve_name("sage_cluster.context:ClusterContext").of(config_manager, **report)
+    kwargs["context"] = replace(context, **shared)

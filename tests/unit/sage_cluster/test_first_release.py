@@ -1,0 +1,153 @@
+"""A cluster, a supervisor and files of the first release are found, and stay manageable."""
+
+from __future__ import annotations
+
+import io
+import os
+import subprocess
+import sys
+
+import pytest
+
+from sage_cluster import ConfigManager
+from sage_cluster.config.check import ConfigWarning
+from sage_cluster.config.schema import Config
+from sage_cluster.errors import ConfigError, SageError
+from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.on_node.former_directory import with_directory_in_use
+from sage_cluster.on_node.main import answer
+from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.start import start
+from sage_cluster.on_node.stop import stop
+from sage_cluster.operations import journal
+from sage_cluster.state.paths import StatePaths
+from sage_cluster.supervision.process import SupervisorProcess
+from tests.support.ray_program import fake_ray, head_spec
+
+HOLDS_THE_LOCK = """
+import fcntl, os, sys
+lock = open(sys.argv[1], "a+")
+fcntl.flock(lock, fcntl.LOCK_EX)
+lock.write(sys.argv[2] or str(os.getpid()))
+lock.flush()
+print(flush=True)
+sys.stdin.read()
+"""
+AS_RAY_DOES = """
+ln -s "$(ls -d "$temp"/session_2*)" "$temp/session_latest"
+begin raylet "--raylet_socket_name=$(ls -d "$temp"/session_2*)/sockets/raylet" --node-id=abc \\
+    --node-name=head --node-ip-address=127.0.0.1 --gcs-address=127.0.0.1:@PORT@; gcs
+"""
+
+
+@pytest.fixture
+def old_supervisor(tmp_path):
+    """Starts a process that holds the supervisor's lock, and writes a pid there: its own by default."""
+    processes = []
+
+    def begin(pid=""):
+        command = [sys.executable, "-c", HOLDS_THE_LOCK, tmp_path / ".config.yaml.supervisor", pid]
+        processes.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        processes[-1].stdout.readline()
+        return processes[-1]
+
+    yield begin
+    for process in processes:
+        process.communicate()
+
+
+def test_its_supervisor_is_identified_and_ended(tmp_path, old_supervisor):
+    process, supervision = old_supervisor(), SupervisorProcess(tmp_path / "config.yaml")
+    assert (supervision.pid(), supervision.is_outdated()) == (process.pid, True)
+    supervision.end_outdated()
+    assert process.wait(10) < 0
+    assert not supervision.died()
+
+
+def test_a_process_that_only_has_the_pid_in_the_lock_is_not_signalled(tmp_path, old_supervisor):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as bystander:
+        old_supervisor(str(bystander.pid))
+        with pytest.raises(SageError, match="an unnamed process") as raised:
+            SupervisorProcess(tmp_path / "config.yaml").end()
+        assert raised.value.fix
+        assert bystander.poll() is None
+
+
+def test_only_a_node_without_a_directory_and_a_name_of_its_own_has_a_former_directory():
+    workers = [{"host": "a"}, {"host": "a", "port": 23}, {"host": "b", "name": "x"}, {"host": "c", "temp_dir": "/d/c"}]
+    config = Config.model_validate({"workers_ssh_hosts": workers})
+    found = [node.spec["former_temp_dir"] for node in (head_node(config), *worker_nodes(config))]
+    assert found == ["/tmp/ray_head", "/tmp/ray_worker", "/tmp/ray_worker", "", ""]
+    assert head_node(Config.model_validate({"head": {"temp_dir": "/d/h"}})).spec["former_temp_dir"] == ""
+
+
+def test_a_ray_in_the_former_directory_is_found_and_stopped_but_not_another_clusters(tmp_path, temp_dir):
+    old = head_spec(temp_dir, "")
+    old["ray_command"] = fake_ray(tmp_path, AS_RAY_DOES.replace("@PORT@", str(old["head_port"])))
+    start(old)
+    new = {**old, "temp_dir": str(tmp_path / "new"), "former_temp_dir": str(temp_dir), "grace": 5.0}
+    for another in ({"head_port": 1}, {"name": "other"}):
+        assert not answer(stop, new | another)["was_running"]
+    assert answer(start, new)["already_running"]
+    in_use = with_directory_in_use(new)
+    assert answer(stop, new)["was_running"]
+    assert session_processes(str(temp_dir)) == []
+    assert with_directory_in_use(in_use)["temp_dir"] == new["temp_dir"]
+
+
+def test_arguments_that_have_keys_today_are_read_as_those(tmp_path):
+    path = tmp_path / "config.yaml"
+    text = """head:
+  dashboard_host: 127.0.0.1
+  ray_args: [--port, "6400", --dashboard-host=0.0.0.0, --dashboard-port=8300, -v, --node-name=x,
+    --include-dashboard=False, --ray-client-server-port=10000]
+worker: {ray_args: [--node-ip-address=10.0.0.2]}
+"""
+    path.write_text(text)
+    with pytest.warns(ConfigWarning) as caught:
+        config = ConfigManager(path).load()
+    head = config.head
+    assert (head.head_port, head.dashboard_host, head.dashboard_port, head.dashboard) == (6400, "0.0.0.0", 8300, False)
+    assert (head.ray_args, config.worker.bind_host) == (("-v", "--ray-client-server-port=10000"), "10.0.0.2")
+    assert "config.yaml:3: in head.ray_args, --port is read as head.head_port" in str(caught[0].message)
+    assert path.read_text() == text
+    path.write_text(f"{text}format_version: 3\n")
+    with pytest.raises(ConfigError, match="which the managers decide"):
+        ConfigManager(path).load()
+
+
+@pytest.mark.parametrize("name", ["config.yml", "link.yaml"])
+def test_files_that_it_named_otherwise_are_found(tmp_path, name):
+    (tmp_path / "real").mkdir()
+    (tmp_path / "link.yaml").symlink_to(tmp_path / "real" / "config.yaml")
+    path, event = tmp_path / name, '{"time": "t", "monotonic": 1.0, "pid": 1, "event": "%s"}\n'
+    present = StatePaths.beside(path).journal
+    path.with_name(f"{path.stem}.journal.jsonl").write_text(event % "first")
+    assert StatePaths.beside(path).supervisor_lock == tmp_path / f".{name}.supervisor"
+    assert [one["event"] for one in journal.Journal(path).last()] == ["first"]
+    present.write_text(event % "second")
+    assert [one["event"] for one in journal.Journal(path).last()] == ["first", "second"]
+
+
+def test_the_journal_of_a_yaml_file_is_not_that_of_the_yml_file_beside_it(tmp_path):
+    for name in ("config.yaml", "config.journal.jsonl"):
+        (tmp_path / name).touch()
+    assert StatePaths.beside(tmp_path / "config.yml").journal.name == ".config.yml.journal.jsonl"
+
+
+def test_each_block_of_a_journal_without_newlines_is_searched_once(monkeypatch):
+    searched = []
+
+    class Block(bytes):
+        def count(self, part):
+            searched.append(len(self))
+            return super().count(part)
+
+    class File(io.BytesIO):
+        def read(self, size):
+            return Block(super().read(size))
+
+    monkeypatch.setattr(journal, "BLOCK_BYTES", 10)
+    content = os.urandom(500).hex().encode()
+    assert journal._last_lines(File(content), 5) == [content]
+    assert sum(searched) == len(content)
