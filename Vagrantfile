@@ -109,7 +109,7 @@ Vagrant.configure("2") do |config|
 
       node.trigger.after :destroy do |trigger|
         trigger.name = "forget the lab"
-        trigger.ruby { system(python, "-m", "sage_lab.cli.main", "sweep", "--name", lab["name"], out: File::NULL) }
+        trigger.ruby { system(python, "-m", "sage_lab.cli", "sweep", "--name", lab["name"], out: File::NULL) }
       end
     end
   end

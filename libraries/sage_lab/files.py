@@ -9,6 +9,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from sage_cli.formats import STAMP
 from sage_lab.inventory import Inventory
 from sage_lab.machine import commands
 from sage_lab.machine.namespaces import HOSTS
@@ -213,4 +214,4 @@ def _yaml(config: Mapping[str, object]) -> str:
         def ignore_aliases(self, data: object) -> bool:  # noqa: ARG002 - the name is PyYAML's
             return True
 
-    return yaml.dump(config, Dumper=Plain, sort_keys=False)
+    return yaml.dump({**config, **STAMP}, Dumper=Plain, sort_keys=False)

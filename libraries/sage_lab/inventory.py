@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
+from sage_lab.compat import FormerInventory
 from sage_lab.errors import InventoryError
 from sage_lab.model import Become, Role
 from sage_lab.topology import NODE_NAME, Topology
@@ -36,7 +37,7 @@ class ListedMachine:
 
 
 @dataclass(frozen=True)
-class Inventory:
+class Inventory(FormerInventory):
     """The machines, the head first and the spares last, and Ray's settings for all of them.
 
     Paths of this machine (``key``, ``known_hosts``) are absolute, those of the machines as they were written.

@@ -6,10 +6,13 @@ import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import TypeVar
 
-from sage_lab import failure_logs, files, fingerprint, slowdown
+from sage_cli.deprecation import former_arguments
+from sage_cli.formats import STAMP
+from sage_lab import compat, failure_logs, files, fingerprint, slowdown
 from sage_lab.errors import LabError, LabExistsError, LabNotUpError, UnknownNodeError
 from sage_lab.ledger import Ledger
 from sage_lab.machine.commands import usual_umask
@@ -26,6 +29,7 @@ from sage_lab.state import (
     locked,
     names,
     read_description,
+    refuse_newer,
     replace_json,
     sweep,
     undo_all,
@@ -38,7 +42,8 @@ Result = TypeVar("Result")
 _VERSIONS = "import os; from importlib.metadata import version; print(os.uname().release, version('ray'))"
 
 
-class Lab:
+@former_arguments(compat.lab_arguments, optional="choice")
+class Lab(compat.FormerLab):
     """A complete lab. Made by ``up`` or ``attach``; every method may be used from any thread."""
 
     def __init__(self, name: str, directory: Path, choice: Choice) -> None:
@@ -74,6 +79,7 @@ class Lab:
         with its time. Raises LabError; what was made until then is removed.
         """
         directory = directory_of(default_name(provider) if name is None else name)
+        refuse_newer(directory)
         if project := vagrant_project_of(directory.name):
             return cls._adopt_for(Choice.of(topology, VAGRANT, inventory).topology, provider, project, report)
         if provider == FULL_MACHINES:
@@ -96,6 +102,7 @@ class Lab:
         Raises LabNotUpError when there is none, or only a part of one.
         """
         directory = directory_of(name)
+        refuse_newer(directory)
         if project := vagrant_project_of(directory.name):
             return cls._adopt(project, silent)
         description = read_description(directory) if is_complete(directory.name) else None
@@ -148,11 +155,21 @@ class Lab:
 
     def summary(self) -> str:
         """The provider, the acceleration, and the kernel and the Ray of the head, which is asked. Raises LabError."""
+        kernel, ray = self._versions
+        return f"{self.provider}, {self._provider.acceleration}, Linux {kernel or 'unknown'}, Ray {ray or 'unknown'}"
+
+    @property
+    def ray_version(self) -> str:
+        """The release of Ray on the head, such as 2.49.2; empty when it has none. Raises LabError."""
+        return self._versions[1]
+
+    @cached_property
+    def _versions(self) -> tuple[str, str]:
         head = self.nodes[0]
         # The configuration has the nodes' Ray where it is not the one beside the lab's own Python.
         python = f"{self.offer_ray(self.topology.ray)}/bin/python" if self.topology.ray else head.python
         kernel, _, ray = head.run([python, "-c", _VERSIONS], user="sage").stdout.strip().partition(" ")
-        return f"{self.provider}, {self._provider.acceleration}, Linux {kernel or 'unknown'}, Ray {ray or 'unknown'}"
+        return kernel, ray
 
     def check_ready(self) -> None:
         """Raise LabNotUpError, with the fix, unless every node runs without a fault and answers over SSH."""
@@ -318,13 +335,16 @@ class Lab:
         there, wanted = read_description(self.directory) or {}, self._description()
         if there == wanted:
             return "a node of it does not run, or has a fault"
-        was, should = ({"provider": one["provider"], **one["topology"]} for one in (there, self._choice.as_dict()))
+        # With the defaults of keys that an earlier release did not write.
+        choices = (Choice.from_mapping(there, where=str(self.directory / DESCRIPTION)), self._choice)
+        was, should = ({"provider": one.provider, **one.topology.as_dict()} for one in choices)
         other = [f"its {key} is {was.get(key)}, not {value}" for key, value in should.items() if was.get(key) != value]
         return ", ".join(other) or "it was made by other code"
 
     def _description(self) -> dict[str, object]:
         made_of = {**self._provider.describe(), **({} if self.is_adopted else {"code": fingerprint.of_code()})}
         return {
+            **STAMP,
             "name": self.name,
             "lifetime": self._provider.lifetime,
             **self._choice.as_dict(),

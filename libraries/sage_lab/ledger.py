@@ -20,6 +20,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from sage_cli.formats import STAMP, UPGRADE, newer_format
 from sage_lab.errors import LabError, LedgerError, SweepError
 
 
@@ -81,7 +82,7 @@ class Ledger:
 
     def record(self, kind: str, target: str | Path) -> None:
         """Write the intent to disk; make the thing only after this has returned. Raises LedgerError and OSError."""
-        line = json.dumps({"kind": kind, "target": str(target)}) + "\n"
+        line = json.dumps({"kind": kind, "target": str(target), **STAMP}) + "\n"
         with self._lock, self._open(os.O_RDWR | os.O_CREAT) as descriptor:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
             # A partial line of an interrupted writer (killed, or a full disk) would spoil the next one.
@@ -179,6 +180,8 @@ class Ledger:
     def _parse(self, number: int, line: bytes) -> Entry:
         try:
             content = json.loads(line)
+            if problem := newer_format(content):
+                raise LedgerError(problem, where=str(self.path), fix=UPGRADE)
             kind, target = content["kind"], content["target"]
             usable = isinstance(kind, str) and b"\0" not in os.fsencode(target)
         except (ValueError, KeyError, TypeError, RecursionError):

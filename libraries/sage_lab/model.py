@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
+from sage_lab.compat import FormerNodeHealth
 from sage_lab.topology import Topology
 
 Role = Literal["head", "worker", "spare"]
@@ -53,7 +54,7 @@ class Completed:
 
 
 @dataclass(frozen=True)
-class NodeHealth:
+class NodeHealth(FormerNodeHealth):
     """How a node is, seen over the control link and from this machine. Sizes are in bytes."""
 
     name: str

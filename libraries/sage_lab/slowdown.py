@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from pathlib import Path
 
@@ -12,6 +13,7 @@ REFERENCE = 1.0
 """CPU seconds in which a node with slowdown 1 imports Ray; a fast machine needs about half."""
 QUESTION = "import os, ray; print('slowdown', sum(os.times()[:2]))"
 _FILE = "slowdown"
+_FORMER_FILE = "pace"
 _DEADLINE = 300.0
 
 
@@ -42,7 +44,7 @@ def _import_seconds(head: str, import_ray: Callable[[str, float], Completed]) ->
 
 def of(directory: Path) -> float:
     """The slowdown that was measured when the lab was built; 1 for a lab that is not built."""
-    try:
-        return float((directory / _FILE).read_text(encoding="utf-8"))
-    except FileNotFoundError:
-        return 1.0
+    for name in (_FILE, _FORMER_FILE):
+        with contextlib.suppress(FileNotFoundError):
+            return float((directory / name).read_text(encoding="utf-8"))
+    return 1.0

@@ -14,7 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from sage_lab.errors import LabNameError, SweepError
+from sage_cli.formats import UPGRADE, newer_format
+from sage_lab.errors import LabError, LabNameError, SweepError
 from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import kernel, lock, user_namespace
 from sage_lab.machine.namespaces import NETWORKS, on_host
@@ -25,6 +26,8 @@ HOME = Path("/var/lib/sage-lab")
 DESCRIPTION = "lab.json"
 REMOVALS = 20
 """How often a lab's directory is emptied at most: a cluster's managers write there until they see that it is gone."""
+_FORMER_LIFETIMES = {"container": "boot", "static": "own"}
+"""By provider, for the first release, which did not write a lab's lifetime."""
 _NAME = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?")
 
 
@@ -72,6 +75,7 @@ def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
             where=str(directory),
             fix="run the command as the user who made the lab",
         )
+    refuse_newer(directory)
     with locked(directory):
         if unfinished and is_complete(directory.name):
             return []
@@ -103,6 +107,8 @@ def is_complete(name: str) -> bool:
     description = read_description(home() / name)
     if description is None:
         return False
+    if newer_format(description):
+        return True
     if adopted := description.get("adopted"):
         return bool(VagrantProject(Path(adopted)).machines().get("head") == description["made_of"]["machines"]["head"])
     if description.get("lifetime") != "boot":
@@ -173,7 +179,15 @@ def read_description(directory: Path) -> dict[str, Any] | None:
         content = json.loads((directory / DESCRIPTION).read_text(encoding="utf-8"))
     except (OSError, ValueError, RecursionError):
         return None
-    return content if isinstance(content, dict) and "topology" in content else None
+    if not isinstance(content, dict) or not ("topology" in content or newer_format(content)):
+        return None
+    return {"lifetime": _FORMER_LIFETIMES.get(str(content.get("provider", "container")), "lab"), **content}
+
+
+def refuse_newer(directory: Path) -> None:
+    """Raise LabError for a lab that a newer release has built."""
+    if problem := newer_format(read_description(directory)):
+        raise LabError(problem, where=str(directory / DESCRIPTION), fix=UPGRADE)
 
 
 def replace_json(path: Path, content: object) -> None:

@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from sage_cli.formats import KEY, UPGRADE, newer_format
 from sage_lab.errors import LabError
 
-VERSION = 1
-"""Of the format of the settings."""
 FORMER_NAME = "lab-by-hand"
 """The lab's name in Vagrantfiles that saved no settings."""
 
@@ -59,7 +58,7 @@ class VagrantProject:
         """What the last ``vagrant up`` chose; empty before the first. Raises LabError when it cannot be read."""
         try:
             settings: dict[str, Any] = json.loads(self.settings_path.read_text(encoding="utf-8"))
-            is_newer = settings["version"] > VERSION
+            problem = newer_format({KEY: settings[KEY]})
         except FileNotFoundError:
             return {}
         except (OSError, ValueError, KeyError, TypeError) as error:
@@ -69,12 +68,8 @@ class VagrantProject:
                 fix="run the command as the user who ran 'vagrant up'; if the file is damaged, remove it, "
                 "then run 'vagrant destroy -f'",
             ) from error
-        if is_newer:
-            raise LabError(
-                "a newer release of sage-cluster-lab made these machines",
-                where=str(self.settings_path),
-                fix="upgrade sage-cluster-lab",
-            )
+        if problem:
+            raise LabError(problem, where=str(self.settings_path), fix=UPGRADE)
         return settings
 
 

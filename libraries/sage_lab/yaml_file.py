@@ -18,6 +18,8 @@ MAX_CHARACTERS = 1000
 
 _TAG = "tag:yaml.org,2002:"
 _PLAIN_TAGS = frozenset(_TAG + name for name in ("str", "int", "float", "bool", "null", "seq", "map", "timestamp"))
+_MERGE = f"{_TAG}merge"
+"""Of the key ``<<``."""
 
 
 def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
@@ -99,7 +101,8 @@ def _check(node: yaml.Node, around: set[int], seen: list[int]) -> None:
     elif isinstance(node, yaml.MappingNode):
         _check_keys(node)
         for key, value in node.value:
-            _check(key, around, seen)
+            if key.tag != _MERGE:
+                _check(key, around, seen)
             _check(value, around, seen)
 
 

@@ -252,7 +252,3 @@ def _replace_by(argv: list[str]) -> NoReturn:
         sys.exit(NOT_EXECUTABLE if there else NO_SUCH_PROGRAM)
     sys.stdout.flush()
     os.execv(path, argv)  # noqa: S606 - without a shell on purpose
-
-
-if __name__ == "__main__":
-    main()

@@ -26,6 +26,7 @@ class FaultKind(StrEnum, metaclass=_Catalogued):
     member = vars()
     for kind in _ALL:
         member[kind.name.upper().replace(" ", "_").replace("-", "_")] = kind.name
+    STALE_SESSION = "stale session directory"  # an alias: its name in the first release
 
 
 def catalogue() -> tuple[Kind, ...]:

@@ -9,6 +9,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Literal
 
+from sage_cli.formats import STAMP
+
 Event = Literal["inject", "effective", "heal", "healed", "ineffective"]
 FILE = "faults.jsonl"
 
@@ -16,8 +18,8 @@ FILE = "faults.jsonl"
 def write(directory: Path, event: Event, fault: str, kind: str, targets: tuple[str, ...], **more: object) -> float:
     """Append one event and return its time in seconds of this machine's monotonic clock.
 
-    ``more`` may hold ``seconds`` (how long it took), ``injected_at`` (for each node, by the same
-    clock; the nodes of a container lab share it) and ``reason``.
+    ``more`` may hold ``seconds`` (how long it took), ``reason``, and ``injected_at`` (for each node, by the same
+    clock; the nodes of a container lab share it), which readers of the first release know as ``acted``.
     """
     now = time.monotonic()
     line = {
@@ -28,6 +30,7 @@ def write(directory: Path, event: Event, fault: str, kind: str, targets: tuple[s
         "kind": kind,
         "targets": list(targets),
         **more,
+        **STAMP,
     }
     # One write to a file opened for appending: lines of several writers do not mix.
     descriptor = os.open(directory / FILE, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)

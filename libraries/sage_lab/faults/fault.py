@@ -10,6 +10,7 @@ from enum import StrEnum
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
+from sage_lab.compat import FormerFault
 from sage_lab.errors import LabError, NodeStateError
 from sage_lab.faults import events, record
 from sage_lab.faults.catalogue import FaultKind, kind_of
@@ -38,7 +39,7 @@ class FaultState(StrEnum):
     """Undone, seen to be over, and forgotten."""
 
 
-class Fault:
+class Fault(FormerFault):
     """One fault on its targets. Leaving its context heals it.
 
     ::
@@ -158,7 +159,7 @@ class Fault:
                 raise self._not_effective(", ".join(self.targets), str(error)) from error
             raise
         self._state = FaultState.EFFECTIVE
-        self._event("effective", seconds=time.monotonic() - began, injected_at=self.injected_at)
+        self._event("effective", seconds=time.monotonic() - began, injected_at=self.injected_at, acted=self.injected_at)
 
     def heal(self, timeout: float = 30.0) -> float:
         """Undo the fault, wait until that is seen, and return how many seconds it took; 0 when healed already.

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Literal, Protocol
 
+from sage_cli.deprecation import former_arguments, moved
+from sage_lab.compat import FormerKind, kind_arguments
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
@@ -89,8 +91,9 @@ def anywhere(_: Lab) -> str:
     return ""
 
 
+@former_arguments(kind_arguments)
 @dataclass(frozen=True)
-class Kind:
+class Kind(FormerKind):
     """One row of the catalogue: all that is known of one kind of fault."""
 
     name: str
@@ -116,3 +119,9 @@ class Kind:
         """Empty when the lab supports the fault, else the reason why not."""
         reason = lab.unsupported_reason(self.needs) if self.needs else ""
         return reason or ("" if self.means_in(lab) is self.at_port else self.besides(lab))
+
+
+def __getattr__(name: str) -> object:
+    if name != "FaultKind":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return moved(f"{__name__}.{name}", "sage_lab.faults:FaultKind")

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from sage_cli.formats import KEY, STAMP, UPGRADE, newer_format
 from sage_lab.faults.catalogue import FaultKind
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.kinds import Plan
@@ -34,7 +35,7 @@ def write(directory: Path, record: Record) -> None:
     path = path_of(directory, record.id)
     path.parent.mkdir(mode=0o700, exist_ok=True)
     Ledger(directory).record(LEDGER_KIND, path)
-    replace_json(path, asdict(record))
+    replace_json(path, {**asdict(record), **STAMP})
 
 
 def remove(directory: Path, fault: str) -> None:
@@ -63,10 +64,13 @@ def path_of(directory: Path, fault: str) -> Path:
 def _read(path: Path) -> Record | None:
     try:
         content = json.loads(path.read_text(encoding="utf-8"))
+        if problem := newer_format(content):
+            raise FaultError(problem, where=str(path), fix=UPGRADE)
+        content.pop(KEY, None)
         return Record(**{**content, "kind": FaultKind(content["kind"]), "targets": tuple(content["targets"])})
     except FileNotFoundError:
         return None
-    except (ValueError, KeyError, TypeError) as error:
+    except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise FaultError(
             f"is not a record of a fault: {error}",
             where=str(path),

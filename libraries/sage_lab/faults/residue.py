@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Literal
 
+from sage_lab.compat import FormerResidue
 from sage_lab.errors import NodeStateError
 from sage_lab.faults.agent import call
 from sage_lab.faults.on_node import observe
@@ -69,8 +70,8 @@ class NodeLook:
     clock: tuple[float, float] = (0.0, 0.0)
 
 
-Residue = dict[str, NodeLook]
-"""The state of each node, by its name."""
+class Residue(FormerResidue, dict[str, NodeLook]):
+    """The state of each node, by its name."""
 
 
 def snapshot(lab: Lab) -> Residue:
@@ -88,7 +89,7 @@ def snapshot(lab: Lab) -> Residue:
 
     health = lab.status()
     with ThreadPoolExecutor(max_workers=len(health)) as pool:
-        return {node.name: seen for node, seen in zip(health, pool.map(look, health), strict=True)}
+        return Residue(zip((node.name for node in health), pool.map(look, health), strict=True))
 
 
 def compare(before: Residue, after: Residue) -> list[Leak]:

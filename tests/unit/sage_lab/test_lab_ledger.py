@@ -26,7 +26,7 @@ def any_thing(undo: Undo) -> Undoer:
 def test_a_record_is_on_disk_when_it_returns(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path)
     ledger.record("mount", "/one")
-    assert json.loads(ledger.path.read_text()) == {"kind": "mount", "target": "/one"}
+    assert json.loads(ledger.path.read_text()) == {"kind": "mount", "target": "/one", "format_version": 3}
     ledger.record("network", "two")
     assert Ledger(tmp_path).entries() == [Entry("mount", "/one"), Entry("network", "two")]
 
@@ -163,7 +163,7 @@ def test_a_full_disk_is_reported_and_leaves_no_half_line(tmp_path: Path, monkeyp
         patch.setattr(os, "pwrite", lambda descriptor, data, at: write(descriptor, data[:7], at))
         with pytest.raises(LedgerError, match=os.strerror(errno.ENOSPC)):
             ledger.record("mount", "/two")
-    assert ledger.path.read_text().endswith('/one"}\n')
+    assert ledger.path.read_text().endswith('/one", "format_version": 3}\n')
     ledger.record("mount", "/three")
     assert ledger.entries() == [Entry("mount", "/one"), Entry("mount", "/three")]
 

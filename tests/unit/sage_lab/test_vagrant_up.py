@@ -232,7 +232,7 @@ def test_the_machines_of_another_vagrantfile_are_not_adopted(project):
 
 
 def test_settings_of_a_newer_release_are_refused(up):
-    up.settings_path.write_text(json.dumps({"version": 99}))
+    up.settings_path.write_text(json.dumps({"format_version": 99}))
     with pytest.raises(LabError, match="a newer release"):
         Lab.attach()
 

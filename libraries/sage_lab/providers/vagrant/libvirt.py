@@ -204,6 +204,18 @@ def remove_network(name: str) -> bool:
     return _remove(steps())
 
 
+@undoes("libvirt", owns=lambda lab, target: target == lab.name)
+def remove_lab(lab: str) -> bool:
+    """Remove a lab of the first release, whose ledger has only its name; whether there was any. Raises SweepError."""
+    try:
+        domains = [name for name in _lines("list", "--all", "--name") if name.startswith(name_of(lab, ""))]
+    except MissingProgramError:
+        return False
+    removed = [remove_domain(domain) for domain in domains]
+    removed += [remove_network(name_of(lab, link)) for link in ("control", "cluster")]
+    return any(removed)
+
+
 def _volumes(domain: str) -> list[tuple[str, str]]:
     """Pool and name of a machine's volumes; vagrant-libvirt calls them NAME.img, and NAME-vdb.qcow2."""
     own = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")

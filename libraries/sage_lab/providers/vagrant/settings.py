@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from sage_cli.formats import STAMP
 from sage_lab import files
 from sage_lab.errors import LabError
 from sage_lab.machine import lock
@@ -22,7 +23,7 @@ from sage_lab.providers.vagrant.acceleration import requested_acceleration
 from sage_lab.providers.vm_access import LAB_PORT
 from sage_lab.state import directory_of, home, replace_json
 from sage_lab.topology import MIB, Topology
-from sage_lab.vagrant_project import FORMER_NAME, VERSION, VagrantProject
+from sage_lab.vagrant_project import FORMER_NAME, VagrantProject
 
 _FORMER_NETWORKS = "198.18.2 198.18.3"
 _NETWORKS = re.compile(r"(\d+\.\d+\.\d+)\s+(\d+\.\d+\.\d+)")
@@ -71,7 +72,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
     ]
     wheels = box.wheels() if os.environ.get("SAGE_BOX") else None  # the project's box has them installed
     settings = {
-        "version": VERSION,
+        **STAMP,
         "saved_at": time.time(),
         "name": name,
         "driver": driver,

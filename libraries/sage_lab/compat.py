@@ -1,0 +1,175 @@
+"""What the first release offered and today's code does differently. Each use warns, and names the replacement."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from pkgutil import resolve_name
+from typing import Any
+
+from sage_cli.deprecation import rename, warn
+from sage_lab.errors import LabError
+
+_BESIDES = 5
+"""The position that ``besides`` had in Kind, where ``needs`` is today."""
+
+
+def lab_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
+    """A Lab was ``made_of`` a choice, or of a topology alone."""
+    rename(kwargs, made_of="choice")
+    args += [kwargs.pop(name) for name in ("name", "directory", "choice")[len(args) :] if name in kwargs]
+    if args and isinstance(args[-1], resolve_name("sage_lab:Topology")):
+        warn("constructing a Lab from a topology", "Lab.up or Lab.attach", depth=2)
+        args[-1] = resolve_name("sage_lab.providers.registry:Choice")(args[-1])
+
+
+def kind_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
+    """A Kind had a ``kind`` instead of a name, and no ``needs``."""
+    rename(kwargs, kind="name")
+    if len(args) > _BESIDES and callable(args[_BESIDES]):
+        warn("passing besides to Kind by position", "keyword arguments", depth=2)
+        args.insert(_BESIDES, None)
+
+
+class FormerLab:
+    """Methods of Lab that are now those of its nodes, or have other names."""
+
+    def power_off(self, node: str) -> None:
+        """Deprecated: ``lab.node(name).power_off()``."""
+        self._former_node(node, "power_off").power_off()
+
+    def power_on(self, node: str) -> None:
+        """Deprecated: ``lab.node(name).power_on()``."""
+        self._former_node(node, "power_on").power_on()
+
+    def freeze(self, node: str) -> None:
+        """Deprecated: ``lab.node(name).freeze()``."""
+        self._former_node(node, "freeze").freeze()
+
+    def thaw(self, node: str) -> None:
+        """Deprecated: ``lab.node(name).thaw()``."""
+        self._former_node(node, "thaw").thaw()
+
+    def plug(self, node: str) -> None:
+        """Deprecated: ``lab.node(name).plug()``."""
+        self._former_node(node, "plug").plug()
+
+    def unplug(self, node: str) -> None:
+        """Deprecated: ``lab.node(name).unplug()``."""
+        self._former_node(node, "unplug").unplug()
+
+    def limit_processes(self, node: str, most: int | None) -> None:
+        """Deprecated: ``lab.node(name).limit_processes(most)``."""
+        self._former_node(node, "limit_processes").limit_processes(most)
+
+    def write_protect(self, node: str, directory: str, *, protect: bool) -> None:
+        """Deprecated: ``lab.node(name).write_protect(directory, protect=protect)``."""
+        self._former_node(node, "write_protect").write_protect(directory, protect=protect)
+
+    def python(self, node: str) -> str:
+        """Deprecated: ``lab.node(name).python``."""
+        return str(self._former_node(node, "python").python)
+
+    def lacks(self: Any, ability: str) -> str:
+        """Deprecated: ``unsupported_reason``."""
+        warn("Lab.lacks", "Lab.unsupported_reason")
+        return str(self.unsupported_reason(ability))
+
+    @property
+    def pace(self: Any) -> float:
+        """Deprecated: ``slowdown``."""
+        warn("Lab.pace", "Lab.slowdown")
+        return float(self.slowdown)
+
+    @property
+    def hypervisor(self: Any) -> Hypervisor:
+        """Deprecated: the methods of the lab and of its nodes. Raises LabError unless they are virtual machines."""
+        warn("Lab.hypervisor", "Lab.save, Lab.rollback and the methods of Lab.node(name)")
+        if self.provider != "vagrant":
+            raise LabError("the nodes have no hypervisor", where=f"lab {self.name}", fix="use --provider vagrant")
+        return Hypervisor(self)
+
+    def _former_node(self: Any, name: str, method: str) -> Any:  # noqa: ANN401 - a Machine
+        warn(f"Lab.{method}(name)", f"Lab.node(name).{method}", depth=2)
+        return self.node(name)
+
+
+class Hypervisor:
+    """What ``Lab.hypervisor`` offered."""
+
+    def __init__(self, lab: Any) -> None:  # noqa: ANN401 - a Lab
+        self._lab = lab
+
+    def reset(self, node: str) -> None:
+        self._lab.node(node).reset()
+
+    def slow_disk(self, node: str, most: int | None) -> None:
+        self._lab.node(node).slow_disk(most)
+
+    def console(self, node: str) -> str:
+        return str(self._lab.node(node).console())
+
+    def save(self, name: str) -> None:
+        self._lab.save(name)
+
+    def rollback(self, name: str) -> None:
+        self._lab.rollback(name)
+
+
+class FormerNodeHealth:
+    """A method that NodeHealth had."""
+
+    def as_dict(self: Any) -> dict[str, object]:
+        """Deprecated: ``dataclasses.asdict``."""
+        warn("NodeHealth.as_dict", "dataclasses.asdict")
+        return asdict(self)
+
+
+class FormerInventory:
+    """A method that Inventory had."""
+
+    def machine(self: Any, name: str) -> Any:  # noqa: ANN401 - a ListedMachine
+        """Deprecated: look it up in ``machines``."""
+        warn("Inventory.machine", "Inventory.machines")
+        return next(machine for machine in self.machines if machine.name == name)
+
+
+class FormerFault:
+    """Former names of Fault."""
+
+    def strike(self: Any) -> None:
+        """Deprecated: ``inject``."""
+        warn("Fault.strike", "Fault.inject")
+        self.inject()
+
+    @property
+    def acted(self: Any) -> dict[str, float]:
+        """Deprecated: ``injected_at``."""
+        warn("Fault.acted", "Fault.injected_at")
+        return dict(self.injected_at)
+
+
+class FormerKind:
+    """A field that Kind had."""
+
+    @property
+    def kind(self: Any) -> Any:  # noqa: ANN401 - a FaultKind
+        """Deprecated: ``FaultKind(kind.name)``."""
+        warn("Kind.kind", "FaultKind(kind.name)")
+        return resolve_name("sage_lab.faults:FaultKind")(self.name)
+
+
+class FormerResidue:
+    """Residue was a class with the one field ``nodes``."""
+
+    def __init__(self: Any, nodes: Any = ()) -> None:  # noqa: ANN401 - whatever a dict is made of
+        self.update(nodes)
+
+    @property
+    def nodes(self: Any) -> dict[str, dict[str, Any]]:
+        """Deprecated: the residue itself has each node's state by its name."""
+        warn("Residue.nodes", "the residue itself, a dict")
+        return {
+            name: {"state": seen.state, "plugged": seen.plugged}
+            | ({**seen.observed, "clock": list(seen.clock)} if seen.observed else {})
+            for name, seen in self.items()
+        }
