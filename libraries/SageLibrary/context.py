@@ -111,7 +111,7 @@ class Context:
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._found = lab.config_path.read_bytes()
         self._cluster = cluster_manager(lab.config_path, self.timeline.record)
-        make_odd(self._cluster.config, configuration)
+        make_odd(self._cluster.config, configuration, lab.ray_version)
         if workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)

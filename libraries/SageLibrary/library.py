@@ -20,6 +20,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import reader_of
 from SageLibrary.arguments.workload import Workload
+from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.keywords.cluster import ClusterKeywords
@@ -110,6 +111,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 StressKeywords(context),
                 SoakKeywords(context),
                 TrackRecordKeywords(context),
+                FormerKeywords(context),
             ]
         )
 

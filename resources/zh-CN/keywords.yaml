@@ -169,3 +169,7 @@ Callers At Once Should Agree With The Model: [同时的调用者应与模型一�
 Nothing Should Grow In A Soak: [长时间运行中不应增长, 在这段时间里按种子注入故障；每次之后全部治愈，结束时任何东西都没有增长。]
 Operations At Random Should Agree With The Model: [随机操作应与模型一致, 按种子进行这么多操作；每次之后集群都与模型所说的一样。]
 Workers That Fit In Memory: [内存容得下的工作节点, 这台机器的空闲内存容得下多少工作节点；指定了数量则用指定的。]
+# 已弃用
+Port Is Taken By Another Program: [端口被其他程序占用, "*DEPRECATED* 请改用“注入故障”和故障“端口被占用”。"]
+Free The Port: [释放端口, "*DEPRECATED* 请改用“撤除所有故障”。"]
+The Lab Should Have Workers: [实验环境应有工作节点, "*DEPRECATED* 请改用“实验环境有工作节点”。"]

@@ -35,8 +35,8 @@ def reader_of(words: type[Word], what: str) -> Callable[[str], Word]:
     """How Robot reads a word of this set, by its value or its member's name. A ValueError names the set ``what``."""
 
     def read(text: str) -> Word:
-        for word in words:
-            if plain(text) in {word_of(word), plain(word.name)}:
+        for name, word in words.__members__.items():
+            if plain(text) in {word_of(word), plain(name)}:
                 return word
         known = [word_of(word) for word in words]
         others = f"Known: {', '.join(known)}" if len(known) <= LISTED else "'sage-lab vocabulary' lists all"

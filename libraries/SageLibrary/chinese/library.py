@@ -60,6 +60,9 @@ class Chinese:
         known = words().keywords
         self._english = {known[name][0]: name_in_code for name, name_in_code in by_name.items() if name in known}
         self._documents = dict(known.values())
+        for former, name in words().former_keywords.items():
+            self._english[former] = self._english[name]
+            self._documents[former] = f"*DEPRECATED* 请改用“{name}”。"
         self._arguments = words().arguments
         self._in_english = {chinese: english for english, chinese in self._arguments.items()}
 

@@ -31,7 +31,7 @@ def reader_of(members: type[Word], chinese: dict[str, str], what: str) -> Callab
     by_word |= {plain(word): member for word, member in zip(names, members, strict=True)}
 
     def read(text: str) -> Word:
-        found = by_word.get(plain(text))
+        found = by_word.get(plain(words().former_values.get(text.strip(), text)))
         if found is None:
             raise _wrong(text, what, names)
         return found

@@ -18,7 +18,7 @@ VALUE = re.compile(r"\\\{(\w+)\\\}")
 
 @dataclass(frozen=True)
 class Words:
-    """Chinese by English, but for ``units``, which are Robot's unit by the Chinese one."""
+    """Chinese by English; but ``units`` are Robot's unit by the Chinese one, and former words have today's."""
 
     keywords: dict[str, tuple[str, str]]
     """Name and documentation of each keyword, by its English name."""
@@ -33,6 +33,8 @@ class Words:
     problems: dict[str, str]
     choices: dict[str, str]
     units: dict[str, str]
+    former_values: dict[str, str]
+    former_keywords: dict[str, str]
 
 
 @cache
@@ -51,7 +53,7 @@ def words_of_resource(name: str) -> dict[str, str]:
     path = CHINESE / name
     if not path.exists():
         return {}
-    keywords = running.ResourceFile.from_file_system(path).keywords
+    keywords = [one for one in running.ResourceFile.from_file_system(path).keywords if "*DEPRECATED*" not in one.doc]
     return {next(call.name for call in keyword.body if call.type == "KEYWORD"): keyword.name for keyword in keywords}
 
 

@@ -12,6 +12,7 @@ from sage_cluster import OperationResult
 from sage_cluster.operations.journal import JournalEvent
 from sage_lab import Capability, Completed
 from SageLibrary.context import Context
+from SageLibrary.managers.choice import last_events
 from SageLibrary.report.log import links
 
 EVENTS = 2000
@@ -54,7 +55,7 @@ class Component:
 
     def events(self, *kinds: str, since: float = 0.0) -> list[JournalEvent]:
         """The journal's newest events of these kinds, oldest first, from a moment on (seconds, monotonic)."""
-        journal = self.context.operations.journal.last(EVENTS)
+        journal = last_events(self.context.operations, EVENTS)
         return [event for event in journal if event["event"] in kinds and event["monotonic"] >= since]
 
     def raylets(self) -> dict[str, tuple[str, ...]]:

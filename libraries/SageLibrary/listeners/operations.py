@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster import ClusterStatus, OperationResult
 from sage_cluster.operations.membership import Membership
+from SageLibrary.managers.choice import last_events
 from SageLibrary.observers.operation_check import (
     wrong_beside_configuration,
     wrong_in_journal,
@@ -76,7 +77,7 @@ class OperationCheck:
         seconds, before = time.monotonic() - self._began, self._seen if self._began else None
         found: list[str] = []
         if self._began and hasattr(self._context.cluster, "operations"):
-            events = [e for e in self._context.operations.journal.last(EVENTS) if e["monotonic"] >= self._seen_at]
+            events = [e for e in last_events(self._context.operations, EVENTS) if e["monotonic"] >= self._seen_at]
             if any(event["event"] in BY_OTHERS for event in events):
                 before = None
             found += wrong_in_journal(result, [e for e in events if e["monotonic"] >= self._began], seconds)

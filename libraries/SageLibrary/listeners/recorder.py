@@ -47,21 +47,21 @@ class Recorder:
 
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
-        self._run: Run | None = None
+        self.run: Run | None = None
         self._begin = time.monotonic()
 
     def start_test(self, name: str, suite: str) -> None:
         """A test begins now. ``suite`` is the full name of its suite; the first one's first part names the run."""
-        if self._run is None:
+        if self.run is None:
             time_of_day = datetime.now(UTC).isoformat(timespec="seconds")
-            self._run = Run(suite.partition(".")[0], time_of_day, about=about())
+            self.run = Run(suite.partition(".")[0], time_of_day, about=about())
         self._timeline.mark(name)  # before the begin: the test's own picture needs no mark of its own
         self._begin = time.monotonic()
 
     def use(self, lab: str) -> None:
         """The tests from now on use this lab, named as people know it."""
-        if self._run:
-            self._run.about["Lab"] = lab
+        if self.run:
+            self.run.about["Lab"] = lab
 
     def end_test(
         self, name: str, suite: str, status: str, message: str, files: Files | None, **found: Unpack[Found]
@@ -70,19 +70,19 @@ class Recorder:
 
         Raises RuntimeError when no test was started.
         """
-        if self._run is None:
+        if self.run is None:
             raise RuntimeError(f"'{name}' ended without a start; call start_test first")
         recording = self._timeline.recording(
             self._begin, files.journal if files else None, files.faults if files else None
         )
         test = replace(RecordedTest.of(name, suite, outcome_of(status, message), message, recording), **found)
-        self._run.tests.append(test)
+        self.run.tests.append(test)
         return test
 
     def close(self, directory: Path) -> Path | None:
         """Write run.html and what it is made of into ``directory``; returns it, None when no test was recorded."""
-        if self._run is None or not self._run.tests:
+        if self.run is None or not self.run.tests:
             return None
-        self._run.put_in_rays_times(self._timeline.ray)
-        self._run.measures = self._timeline.measures
-        return write(self._run, directory)
+        self.run.put_in_rays_times(self._timeline.ray)
+        self.run.measures = self._timeline.measures
+        return write(self.run, directory)

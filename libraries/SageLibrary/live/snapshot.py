@@ -14,7 +14,7 @@ import psutil
 from sage_cluster.operations.journal import Journal, JournalEvent
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab.errors import LabError
-from sage_lab.faults import active
+from sage_lab.faults import Family, active, kind_of
 from sage_lab.faults import events as fault_events
 from sage_lab.lab import Lab
 from SageLibrary.recording.events import read_events
@@ -94,7 +94,7 @@ class Watcher:
         try:
             faults = active(self._lab)
         except LabError as error:
-            return [{"kind": str(error), "targets": [], "since": 0, "left": 0, "detected": None}]
+            return [{"kind": str(error), "targets": [], "since": 0, "on_link": False, "left": 0, "detected": None}]
         if not faults:
             return []
         now = time.monotonic()
@@ -104,6 +104,7 @@ class Watcher:
             {
                 "kind": fault.kind.value,
                 "targets": list(fault.targets),
+                "on_link": kind_of(fault.kind).family in {Family.PARTITION, Family.LINK},
                 "since": (since := now - known[fault.id].fault.injected if fault.id in known else 0),
                 "left": fault.record.lease - since,
                 "detected": known[fault.id].noticed if fault.id in known else None,

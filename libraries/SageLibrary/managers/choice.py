@@ -10,6 +10,8 @@ from typing import Any, cast
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.operations.journal import JournalEvent
+from sage_cluster.operations.operations import Operations
 from sage_cluster.operations.progress import Report
 from SageLibrary.managers.by_command import ManagersByCommand, ManagersError
 
@@ -74,3 +76,9 @@ def _demand(manager: object, what: str, calls: tuple[str, ...]) -> None:
     lacking = [call for call in calls if not hasattr(manager, call)]
     if lacking:
         raise ManagersError(f"{chosen()}: its {what} has no {', '.join(lacking)}; see docs/other-managers.md")
+
+
+def last_events(operations: Operations, count: int) -> list[JournalEvent]:
+    """The newest events of the managers' journal, which is a method in managers written for the first release."""
+    events: list[JournalEvent] = getattr(operations.journal, "last", operations.journal)(count)  # type: ignore[assignment]
+    return events

@@ -180,8 +180,7 @@ def supervisors_of(config_path: Path) -> list[int]:
 
 def scratch_beside(config_path: Path) -> list[str]:
     """Files whose name is made of the configuration's, and that the managers do not keep."""
-    state = StatePaths.beside(config_path)
-    kept = {config_path, state.older_journal, *vars(state).values()}
+    kept = {config_path, *StatePaths.beside(config_path).files()}
     names = {path.name for path in kept | {lock_of(path) for path in kept}}
     own = {path.name for path in config_path.parent.iterdir() if path.name.lstrip(".").startswith(config_path.stem)}
     return sorted(own - names)

@@ -114,12 +114,14 @@ class Figures:
         ``injected_at``, ``effective`` and ``healed`` are in seconds after injecting began.
         """
         fault = self.fault
+        injected_at = {node: _after(at, fault) for node, at in fault.injected_at.items()}
         return {
             "fault": fault.id,
             "kind": fault.kind,
             "targets": list(fault.targets),
             "took_effect": not fault.ineffective,
-            "injected_at": {node: _after(at, fault) for node, at in fault.injected_at.items()},
+            "injected_at": injected_at,
+            "struck": injected_at,  # its name in the first release
             "effective": _after(fault.effective, fault),
             "healed": _after(fault.healed, fault),
             "watched": round(self.watched, 3),

@@ -1,41 +1,68 @@
-"""The history of runs: a JSON line each, only ever added to."""
+"""The history of runs: a JSON line each, only ever added to. A damaged history never prevents a report."""
 
 from __future__ import annotations
 
 import json
+import logging
+import math
 from pathlib import Path
 from typing import Any
+
+from sage_cli.formats import UPGRADE, newer_format
 
 FILE = "history.jsonl"
 MOST_RUNS = 100
 KEYS = {"time", "suite", "tests", "passed", "skipped"}
+log = logging.getLogger(__name__)
 
 
 def append(path: Path, summary: dict[str, Any]) -> None:
     """Add one run. Written at once, so that runs side by side do not mix their lines."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    with path.open("ab") as file:
-        # A writer that was killed may have left half a line; this run gets a line of its own.
-        whole = not file.tell() or path.read_bytes().endswith(b"\n")
-        file.write((b"" if whole else b"\n") + json.dumps(summary).encode() + b"\n")
+    if problem := next(filter(None, map(newer_format, _lines(path))), ""):
+        log.warning("%s: this run is not added, as %s; %s", path, problem, UPGRADE)
+        return
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("ab") as file:
+            # A writer that was killed may have left half a line; this run gets a line of its own.
+            whole = not file.tell() or path.read_bytes().endswith(b"\n")
+            file.write((b"" if whole else b"\n") + json.dumps(summary).encode() + b"\n")
+    except OSError as error:
+        log.warning("%s: this run cannot be added: %s", path, error.strerror)
 
 
 def past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
     """The newest runs of the same suite, oldest first, at most 100; invalid lines are skipped."""
-    if not path.exists():
-        return []
-    runs = []
-    for line in path.read_text(encoding="utf-8", errors="replace").splitlines():
-        try:
-            run = json.loads(line)
-        except ValueError:
-            continue
-        if isinstance(run, dict) and run.keys() >= KEYS and run["suite"] == suite:
-            runs.append(run)
-    return runs[-MOST_RUNS:]
+    return [run for run in _lines(path) if _is_run(run) and run["suite"] == suite][-MOST_RUNS:]
 
 
 def pass_rate(run: dict[str, Any]) -> float | None:
     """The share of passed tests in percent of those that were run; None when all were skipped."""
     ran = run["tests"] - run["skipped"]
     return 100.0 * run["passed"] / ran if ran else None
+
+
+def is_number(value: object) -> bool:
+    """Whether a value of a JSON file is a count or a time that can be calculated with."""
+    return isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value < math.ldexp(1, 63)
+
+
+def _is_run(run: dict[str, Any]) -> bool:
+    if not run.keys() >= KEYS or newer_format(run):
+        return False
+    medians = [run[key] for key in ("noticed", "repaired") if run.get(key) is not None]
+    return all(map(is_number, [run["tests"], run["passed"], run["skipped"], *medians]))
+
+
+def _lines(path: Path) -> list[dict[str, Any]]:
+    try:
+        text = path.read_text(encoding="utf-8", errors="replace") if path.is_file() else ""
+    except OSError:
+        return []
+    found = []
+    for line in text.splitlines():
+        try:
+            found.append(json.loads(line))
+        except (ValueError, RecursionError):
+            continue
+    return [run for run in found if isinstance(run, dict)]

@@ -212,7 +212,7 @@ def _operations(journal: Iterable[Event]) -> list[Operation]:
     for event in journal:
         if event.name == "begin":
             found.append(Operation(event.details["operation"], event.at, None))
-        elif event.name in {"end", "interrupted"}:
+        elif event.name in {"end", "interrupted", "torn"}:
             for number in range(len(found) - 1, -1, -1):
                 if found[number].name == event.details["operation"] and found[number].end is None:
                     found[number] = replace(found[number], end=event.at)
@@ -234,7 +234,7 @@ def _faults(events: Iterable[Event]) -> list[Fault]:
                 effective=event.at if event.name == "effective" else old.effective,
                 healed=event.at if event.name in {"healed", "ineffective"} else old.healed,
                 ineffective=old.ineffective or event.name == "ineffective",
-                injected_at={**old.injected_at, **event.details.get("injected_at", {})},
+                injected_at={**old.injected_at, **event.details.get("injected_at", event.details.get("acted", {}))},
             )
     return list(found.values())
 

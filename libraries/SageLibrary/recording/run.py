@@ -11,7 +11,9 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
+from sage_cli.formats import STAMP, UPGRADE, newer_format
 from SageLibrary.recording.figures import Figures, measure, ray_noticed
+from SageLibrary.recording.migration import recording_of
 from SageLibrary.recording.recording import RayObservation, Recording
 from SageLibrary.recording.verdict import Outcome
 
@@ -104,6 +106,7 @@ class Run:
         """One line of the history: the counts, and the medians of noticed and repaired in seconds (or None)."""
         times = [figure for _, figure in self.figures]
         return {
+            **STAMP,
             "time": self.time,
             "suite": self.suite,
             "tests": len(self.tests),
@@ -116,17 +119,52 @@ class Run:
     def write(self, path: Path) -> None:
         """Write for other programs the summary and, per test, its outcome, states, operations and figures.
 
-        Times of a test are in seconds since its begin. What `read` reads goes beside it.
+        Times of a test are in seconds since its begin. What `read` reads goes beside it. Raises ValueError
+        where a newer release has written its run.
         """
+        _refuse_newer(path, _content_of(path))
         content = {**self.summary(), "measures": self.measures, "results": [_plain(test) for test in self.tests]}
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
-        path.with_name(WHOLE).write_bytes(TypeAdapter(Run).dump_json(self))
+        whole = {**STAMP, **TypeAdapter(Run).dump_python(self, mode="json")}
+        path.with_name(WHOLE).write_text(json.dumps(whole), encoding="utf-8")
 
     @staticmethod
     def read(directory: Path) -> Run:
-        """The run that left its files there; raises ValueError when they are incomplete."""
-        return TypeAdapter(Run).validate_json((directory / WHOLE).read_bytes())
+        """The run that left its files there; raises ValueError when they are incomplete, or of a newer release."""
+        if not (directory / WHOLE).exists():
+            return _from_recordings(directory / FILE)
+        text = (directory / WHOLE).read_bytes()
+        _refuse_newer(directory / WHOLE, json.loads(text))
+        return TypeAdapter(Run).validate_json(text)
+
+
+def _from_recordings(path: Path) -> Run:
+    """The first release wrote only this file. Its tests have no common clock, and are put one after another."""
+    content = json.loads(path.read_bytes())
+    _refuse_newer(path, content)
+    try:
+        run, begin = Run(content["suite"], content["time"], measures=content["measures"]), 0.0
+        for test in content["results"]:
+            recording, figures = recording_of(test, begin)
+            outcome = Outcome(test["outcome"])
+            run.tests.append(RecordedTest(test["name"], test["suite"], outcome, test["message"], recording, figures))
+            begin = recording.end
+    except (KeyError, TypeError) as error:
+        raise ValueError(f"{path} is no whole recording of a run: {error!r}") from error
+    return run
+
+
+def _content_of(path: Path) -> object:
+    try:
+        return json.loads(path.read_bytes())
+    except (OSError, ValueError, RecursionError):
+        return None
+
+
+def _refuse_newer(path: Path, content: object) -> None:
+    if problem := newer_format(content):
+        raise ValueError(f"{path}: {problem}\n  -> {UPGRADE}")
 
 
 def _plain(test: RecordedTest) -> dict[str, Any]:

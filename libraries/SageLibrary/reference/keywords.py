@@ -33,9 +33,10 @@ class Keyword:
 
 
 def keywords() -> list[Keyword]:
-    """Those of the library, group by group, and those of each resource in ``resources/``."""
+    """Those of the library, group by group, without deprecated ones, and those of each resource in ``resources/``."""
     group_of, chinese = groups(), {english: name for english, (name, _) in words().keywords.items()}
-    found = [_keyword(one, group_of[one.name], chinese) for one in LibraryDocumentation("SageLibrary").keywords]
+    current = [one for one in LibraryDocumentation("SageLibrary").keywords if not one.deprecated]
+    found = [_keyword(one, group_of[one.name], chinese) for one in current]
     order = list(dict.fromkeys(group_of.values()))
     found.sort(key=lambda keyword: (order.index(keyword.group), keyword.name))
     for path in resources():

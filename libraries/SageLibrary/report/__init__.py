@@ -1,1 +1,11 @@
 """What people read of a run: every test's timeline, which faults were noticed and repaired, and how fast."""
+
+from sage_cli.deprecation import moved
+
+_FORMER_NAMES = ("Figures", "Recorder", "Recording", "collect", "draw", "measure")
+
+
+def __getattr__(name: str) -> object:
+    if name not in _FORMER_NAMES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return moved(f"{__name__}.{name}", f"SageLibrary.compat:{name}")

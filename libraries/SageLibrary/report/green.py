@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+import logging
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from sage_cli.formats import STAMP, UPGRADE, newer_format
+from SageLibrary.recording.history import is_number
 from SageLibrary.recording.run import RecordedTest, Run
 from SageLibrary.recording.verdict import BAD, Outcome, verdict_of
 
@@ -14,6 +18,7 @@ SLOWER = 1.5
 SLOWER_SECONDS = 5.0
 """A test counts as slower when it took this many times as long and this many seconds longer."""
 MOST_NAMES = 8
+log = logging.getLogger(__name__)
 
 Green = dict[str, Any]
 """``time``, ``commit`` and ``ray`` of the run, and ``seconds`` by the tests' suites and names."""
@@ -24,19 +29,25 @@ def keep(run: Run, directory: Path) -> None:
     if verdict_of(test.outcome for test in run.tests) is not Outcome.PASSED:
         return
     known = _read(directory)
+    if problem := newer_format(known):
+        log.warning("%s: this run is not remembered, as %s; %s", directory / FILE, problem, UPGRADE)
+        return
     known[run.suite] = {
         "time": run.time,
         "commit": run.about.get("Commit", "").partition(" ")[0],
         "ray": run.about.get("Ray", ""),
         "seconds": {_key(test): round(test.seconds, 1) for test in run.tests},
     }
-    (directory / FILE).write_text(json.dumps(known, indent=1) + "\n", encoding="utf-8")
+    try:
+        (directory / FILE).write_text(json.dumps({**known, **STAMP}, indent=1) + "\n", encoding="utf-8")
+    except OSError as error:
+        log.warning("%s: this run cannot be remembered: %s", directory / FILE, error.strerror)
 
 
 def last_green(directory: Path, suite: str) -> Green | None:
     """The last run of this suite in which everything passed, before this one is kept; None when there is none."""
-    found: Green | None = _read(directory).get(suite)
-    return found
+    known = _read(directory)
+    return known[suite] if not newer_format(known) and _is_green(known.get(suite)) else None
 
 
 def differences(run: Run, green: Green) -> list[str]:
@@ -79,9 +90,19 @@ def _name(key: str) -> str:
     return f"{suite.rpartition('.')[2]}: {name}"
 
 
-def _read(directory: Path) -> dict[str, Any]:
+def _is_green(found: Any) -> bool:  # noqa: ANN401 - whatever the file holds
     try:
-        known: dict[str, Any] = json.loads((directory / FILE).read_text(encoding="utf-8"))
-    except (FileNotFoundError, ValueError):
+        datetime.fromisoformat(found["time"])
+        return all(map(is_number, found["seconds"].values()))
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return False
+
+
+def _read(directory: Path) -> dict[str, Any]:
+    """The file's content; nothing of a damaged one, which the next green run replaces."""
+    path = directory / FILE
+    try:
+        known = json.loads(path.read_text(encoding="utf-8")) if path.is_file() else {}
+    except (OSError, ValueError, RecursionError):
         return {}
-    return known
+    return known if isinstance(known, dict) else {}

@@ -12,7 +12,7 @@ from robot.api import ExecutionResult
 
 from SageLibrary.recording.about import about
 from SageLibrary.recording.recording import Recording
-from SageLibrary.recording.run import WHOLE, RecordedTest, Run
+from SageLibrary.recording.run import FILE, WHOLE, RecordedTest, Run
 from SageLibrary.report.page import rewrite, write
 from SageLibrary.report.summary import EndedTest
 
@@ -71,7 +71,7 @@ def _lasted(parts: Iterable[Run]) -> float | None:
 
 def _read(directory: Path, results: Path) -> Run:
     """The run that left its files there, if any; the paths of its tests are relative to ``results``."""
-    if not (directory / WHOLE).exists():
+    if not any((directory / name).exists() for name in (WHOLE, FILE)):
         return Run("", "")
     run = Run.read(directory)
     home = Path(os.path.relpath(directory, results))

@@ -16,6 +16,7 @@ from robot.api import ExecutionResult
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_cli.formats import STAMP
 from SageLibrary.recording.rows import PLACE, failures
 from SageLibrary.recording.verdict import BAD, FLAKY, MEANING, STATUS, Outcome, outcome_of, verdict_of
 
@@ -72,6 +73,7 @@ def as_json(tests: Sequence[EndedTest]) -> str:
     """``verdict``, ``status`` (the exit status), ``counts`` by outcome, and ``tests`` with all that is known."""
     verdict = verdict_of(test.outcome for test in tests)
     content: dict[str, Any] = {
+        **STAMP,
         "verdict": verdict.value,
         "status": STATUS[verdict],
         "counts": dict(Counter(test.outcome.value for test in tests)),

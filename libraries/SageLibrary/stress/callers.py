@@ -14,6 +14,7 @@ from pathlib import Path
 
 from sage_cluster import ClusterManager
 from sage_cluster.operations.operations import Operations
+from SageLibrary.managers.choice import last_events
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.performer import perform
 
@@ -68,7 +69,7 @@ class Round:
         """Take what was done into the model, in the order of the journal. Returns a line for each wrong end."""
         wrong = [line for end in ends if (line := self._wrong(end, ends))]
         done = {end.key: end.operation for end in ends if end.success}
-        for event in operations.journal.last(EVENTS):
+        for event in last_events(operations, EVENTS):
             if event["event"] == "end" and (operation := done.pop((event["pid"], event["operation"]), None)):
                 model.apply(operation, time.monotonic())
         return wrong + [f"the journal has no end of {operation}, which succeeded" for operation in done.values()]

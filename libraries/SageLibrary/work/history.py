@@ -10,6 +10,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
+from sage_cli.formats import STAMP, UPGRADE, newer_format
 from SageLibrary.recording.events import Event, read_events
 from SageLibrary.recording.recording import Fault
 
@@ -110,14 +111,17 @@ def write(path: Path, events: Iterable[Event]) -> None:
     """Keep a history: a JSON object a line, oldest first, as `read` reads it."""
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w", encoding="utf-8") as file:
-        for event in sorted(events, key=lambda event: event.at):
+        for number, event in enumerate(sorted(events, key=lambda event: event.at)):
             whole = {**event.details, "monotonic": event.at, "event": event.name, "node": event.node}
-            file.write(json.dumps(whole) + "\n")
+            file.write(json.dumps(whole if number else {**whole, **STAMP}) + "\n")
 
 
 def read(path: Path) -> History:
-    """The history that a file has. ValueError when it has none."""
-    history = history_of(read_events(path).events)
+    """The history that a file has. ValueError when it has none, or a newer release wrote it."""
+    events = read_events(path).events
+    if problem := next(filter(None, (newer_format(event.details) for event in events)), ""):
+        raise ValueError(f"{path}: {problem}; {UPGRADE}")
+    history = history_of(events)
     if not history.begun:
         raise ValueError(f"{path} has no workload that began, so it is no history of work")
     return history

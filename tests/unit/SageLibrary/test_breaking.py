@@ -16,6 +16,7 @@ from robot.libdocpkg import LibraryDocumentation
 from sage_lab.faults import FaultKind
 from SageLibrary import SageLibrary
 from SageLibrary.chinese import Chinese
+from SageLibrary.chinese.words import words
 from SageLibrary.tags import BREAKS, LEFT_BROKEN, faults_in
 
 ROOT = Path(__file__).parents[3]
@@ -76,7 +77,8 @@ def test_a_fault_is_named_by_a_tag_or_by_an_argument() -> None:
 
 def test_the_chinese_keywords_have_the_same_tags() -> None:
     chinese = Chinese()
-    tags = sorted(tuple(chinese.get_keyword_tags(name)) for name in chinese.get_keyword_names())
+    names = set(chinese.get_keyword_names()) - set(words().former_keywords)
+    tags = sorted(tuple(chinese.get_keyword_tags(name)) for name in names)
     assert tags == sorted(tuple(LIBRARY.get_keyword_tags(name)) for name in LIBRARY.keywords)
 
 

@@ -58,7 +58,7 @@ def test_every_value_has_a_chinese_word_of_its_own(members: set[str], section: d
 def test_no_two_keywords_have_one_name() -> None:
     names = [name for name, _ in words().keywords.values()] + list(words_of_resource("cluster.resource").values())
     assert len(names) == len(set(names))
-    assert len(Chinese().get_keyword_names()) == len(words().keywords)
+    assert len(Chinese().get_keyword_names()) == len(words().keywords) + len(words().former_keywords)
 
 
 WRONG = {

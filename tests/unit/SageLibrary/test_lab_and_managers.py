@@ -18,11 +18,12 @@ MADE: dict[str, Any] = yaml.safe_load(
     files.sage_config(nodes_of(Topology.of(workers=1)), Path("/key"), Path("/known"), dashboard=False)
 )
 CONFIG = Config.model_validate(MADE)
+SECTIONS = {name: section for name, section in MADE.items() if name != "format_version"}
 
 
 def test_the_managers_know_every_key_that_the_lab_writes() -> None:
     assert not CONFIG.model_extra
-    assert not {f"{name}.{key}" for name in MADE for key in getattr(CONFIG, name).model_extra}
+    assert not {f"{name}.{key}" for name in SECTIONS for key in getattr(CONFIG, name).model_extra}
 
 
 def test_the_managers_let_no_unknown_node_in() -> None:
@@ -32,7 +33,7 @@ def test_the_managers_let_no_unknown_node_in() -> None:
 def test_the_lab_writes_no_wait_of_the_managers_but_its_own() -> None:
     """The nodes are on this machine: one that does not answer at once does not answer."""
     waits = {
-        f"{name}.{key}" for name, section in MADE.items() for key in section if "timeout" in key or "_after" in key
+        f"{name}.{key}" for name, section in SECTIONS.items() for key in section if "timeout" in key or "_after" in key
     }
     assert waits == {"ssh.connect_timeout"}
 

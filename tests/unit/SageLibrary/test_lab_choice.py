@@ -25,7 +25,7 @@ def lab(tmp_path, monkeypatch):
     choice = Choice(Topology.of(2), "container")
     there = Lab("theirs", tmp_path / "theirs", choice)
     there.directory.mkdir()
-    (there.directory / "lab.json").write_text(json.dumps(choice.as_dict()))
+    (there.directory / "lab.json").write_text(json.dumps({**choice.as_dict(), "lifetime": "lab"}))
     there.built = []
     monkeypatch.setattr(Lab, "attach", lambda _: there)
     monkeypatch.setattr(Lab, "check_ready", lambda _: None)

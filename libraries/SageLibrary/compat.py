@@ -1,0 +1,157 @@
+"""What the first release offered and today's code does differently. Each use warns, and names the replacement."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import fields
+from pathlib import Path
+from typing import Any
+
+from robot.api.deco import keyword
+
+from sage_cli.deprecation import former_arguments, rename
+from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.keywords.component import Component
+from SageLibrary.keywords.scaling import ScalingKeywords
+from SageLibrary.listeners import recorder
+from SageLibrary.observers import timeline
+from SageLibrary.recording import history, recording
+from SageLibrary.recording.figures import Figures, measure
+from SageLibrary.recording.run import RecordedTest
+from SageLibrary.report import lanes
+
+__all__ = ["Figures", "FormerKeywords", "Recorder", "Recording", "Timeline", "collect", "draw", "measure"]
+
+LISTEN = """
+import os, signal, socket, sys
+server = socket.create_server(("", int(sys.argv[1])))
+if pid := os.fork():
+    sys.exit(print(pid))
+os.setsid()
+os.closerange(0, 3)
+signal.pause()
+"""
+
+
+class FormerKeywords(Component):
+    """Deprecated keywords."""
+
+    @keyword
+    def port_is_taken_by_another_program(self, node: NodeName, port: int) -> int:
+        """*DEPRECATED* Use `Inject Fault` with the fault ``port taken``.
+
+        Lets a program listen on a port of a node, and returns its pid. Raises AssertionError when it cannot.
+        """
+        done = self.run_on(node, [self.context.lab.node(node).python, "-c", LISTEN, str(port)], "sage")
+        if done.returncode:
+            raise AssertionError(f"port {port} of {node} could not be taken: {done.stderr.strip()}")
+        return int(done.stdout)
+
+    @keyword
+    def free_the_port(self, node: NodeName, pid: int) -> None:
+        """*DEPRECATED* Use `Heal Every Fault` after the fault ``port taken``."""
+        self.shell_on(node, f"kill {pid}")
+
+    @keyword
+    def the_lab_should_have_workers(self, number: int) -> None:
+        """*DEPRECATED* Use `The Lab Has Workers`."""
+        ScalingKeywords(self.context).the_lab_has_workers(number)
+
+
+@former_arguments(lambda _, kwargs: rename(kwargs, sights="observations", beliefs="supervisor_view"))
+class Recording(recording.Recording):
+    """A recording with the first release's names and order of fields."""
+
+    def __init__(self, begin: float, end: float, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - its fields
+        order = ("observations", "supervisor_view", "marks", "operations", "faults", "journal", "unreadable")
+        super().__init__(begin, end, **dict(zip(order[: len(args)], args, strict=True)), **kwargs)
+
+    @property
+    def sights(self) -> tuple[recording.Observation, ...]:
+        return self.observations
+
+    @property
+    def beliefs(self) -> tuple[recording.Observation, ...]:
+        return self.supervisor_view
+
+
+def collect(
+    begin: float,
+    end: float,
+    sights: Iterable[recording.Observation] = (),
+    marks: Iterable[recording.Mark] = (),
+    journal: Path | None = None,
+    faults: Path | None = None,
+) -> Recording:
+    """As `SageLibrary.recording.recording.collect`."""
+    return _former(recording.collect(begin, end, sights, marks, journal, faults))
+
+
+def draw(recording: recording.Recording, title: str = "States of the nodes over time", ident: str = "t") -> str:  # noqa: ARG001 - today's picture has no ids
+    """As `SageLibrary.report.lanes.draw`."""
+    return lanes.draw(recording, title)
+
+
+class Timeline:
+    """`SageLibrary.observers.timeline.Timeline` with the first release's methods."""
+
+    def __init__(self) -> None:
+        self.current = timeline.Timeline()
+
+    def clear(self) -> None:
+        self.current.clear()
+
+    def record(self, node: str, state: str) -> None:
+        self.current.record(node, state)
+
+    def states(self) -> dict[str, str]:
+        return self.current.states()
+
+    def record_ray(self, sight: recording.RayObservation) -> None:
+        self.current.ray.append(sight)
+
+    def ray(self) -> list[recording.RayObservation]:
+        return list(self.current.ray)
+
+    def measure(self, what: str, seconds: float) -> None:
+        self.current.measure(what, seconds)
+
+    def measures(self) -> dict[str, list[float]]:
+        return dict(self.current.measures)
+
+    def mark(self, text: str) -> None:
+        self.current.mark(text)
+
+    def recording(
+        self, begin: float | None = None, journal: Path | None = None, faults: Path | None = None
+    ) -> Recording:
+        return _former(self.current.recording(begin, journal, faults))
+
+    def svg(self) -> str:
+        return self.current.picture()
+
+
+class Recorder:
+    """`SageLibrary.listeners.recorder.Recorder` with the first release's arguments."""
+
+    def __init__(self, source: Timeline) -> None:
+        self._current = recorder.Recorder(source.current)
+
+    def start_test(self, name: str, suite: str) -> None:
+        self._current.start_test(name, suite)
+
+    def end_test(
+        self, name: str, suite: str, status: str, message: str, files: recorder.Files | None, source: str = "robot"
+    ) -> RecordedTest:
+        return self._current.end_test(name, suite, status, message, files, source=source)
+
+    def close(self, directory: Path, history_path: Path | None = None) -> Path | None:
+        """Write the page; the run is added to the history beside it, and to the one that is named."""
+        page = self._current.close(directory)
+        if self._current.run and page and history_path not in {None, directory / history.FILE}:
+            history.append(history_path or directory, self._current.run.summary())
+        return page
+
+
+def _former(current: recording.Recording) -> Recording:
+    return Recording(**{field.name: getattr(current, field.name) for field in fields(current)})
