@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help lifecycle lifecycle-compose lifecycle-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work deployment scaling stress reliability
-.PHONY: test nightly fresh trends lint unit mutants bench docs constraints clean
+.PHONY: test nightly fresh trends lint unit mutants bench docs constraints release clean
 
 help:           ## This list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## */\t/' | expand -t 20
@@ -112,6 +112,10 @@ docs:           ## Make the documents that come from the source: configuration r
 
 constraints:    ## Write constraints.txt anew: the newest versions that pyproject.toml allows
 	@provision/controller/constraints.sh
+
+release:        ## Record COMMIT as a release that later code has to stay compatible with; needs root
+	@provision/controller/install.sh dev
+	@.venv/bin/python -m tests.releases.add $(COMMIT)
 
 clean:          ## Take every lab of this checkout away
 	@.venv/bin/sage-lab sweep

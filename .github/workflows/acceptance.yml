@@ -66,6 +66,8 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the upgrade tests run the code of earlier releases
       - run: sudo timeout --signal=INT --kill-after=5m 165m make nightly
       - name: Summary
         if: always()

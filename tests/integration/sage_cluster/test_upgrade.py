@@ -1,0 +1,83 @@
+"""A cluster that a release has started, with its supervisor and two deployments, is managed by today's code."""
+
+from __future__ import annotations
+
+import psutil
+import pytest
+
+from sage_cluster import NodeState
+from sage_lab.faults import cluster_processes
+from tests.releases import RELEASES
+from tests.releases.checkout import Checkout, is_in_history
+from tests.support.nodes import COMMANDS
+from tests.support.waiting import wait_for
+from tests.support.wheels import make_wheel
+
+pytestmark = pytest.mark.lab
+NODES = ("head", "worker-1", "worker-2")
+
+
+@pytest.fixture(params=RELEASES)
+def old_supervisor(request, lab, cluster_manager, tmp_path):
+    """The process of the release's supervisor; the configuration leaves Ray's directories to the defaults."""
+    if not is_in_history(request.param):
+        pytest.skip(f"the commit {request.param} is not in this clone: git fetch --unshallow")
+    config = cluster_manager.config
+    assert cluster_manager.stop_cluster().success
+    for key in ("head.temp_dir", "worker.temp_dir", "format_version", "recovery"):
+        config.unset(key)
+    release = Checkout(request.param, tmp_path / "release")
+    command = [*release.command("sage-cluster"), "--config", config.path]
+    for word in ("first", "second"):
+        files = {"greeting/__init__.py": f"def main():\n    print('{word}')\n".encode()}
+        wheel = make_wheel(tmp_path / word, files, name="greeting", entry_points=COMMANDS)
+        release.run(*command, "deploy", "--project", wheel)
+    release.run(*command, "start")
+    yield psutil.Process(cluster_manager.supervision.pid())
+    cluster_manager.stop_cluster(force=True)
+    for node in NODES:
+        lab.run(node, ["sh", "-c", "rm -rf ~/.sage/deploy ~/.sage/config.yaml /tmp/ray_*"], user="sage")
+
+
+def raylets(cluster):
+    return {node.name: node.node_id for node in cluster.status_cluster().nodes if node.state is NodeState.RUNNING}
+
+
+def has_ended(process):
+    return not process.is_running() or process.status() == psutil.STATUS_ZOMBIE
+
+
+def test_status_start_repair_rollback_and_stop(lab, cluster_manager, old_supervisor):
+    cluster, before = cluster_manager, raylets(cluster_manager)
+    assert tuple(before) == NODES
+    assert "of an earlier release" in " ".join(cluster.status_cluster().warnings)
+
+    result = cluster.start_cluster()
+    assert result.success, result.message
+    assert raylets(cluster) == before, "Ray is not restarted"
+    assert has_ended(old_supervisor)
+    assert cluster.status_cluster().warnings == ()
+
+    def states():
+        return [view["state"] for view in cluster.supervision.states().values()]
+
+    wait_for(states, ["running"] * len(NODES), 30)
+    cluster.workers.simulate_failure("worker-1")
+    wait_for(lambda: raylets(cluster).get("worker-1") not in {None, before["worker-1"]}, True, 90)
+    wait_for(states, ["running"] * len(NODES), 30)
+
+    result = cluster.deployment.rollback(wait=30)
+    assert result.success, result.message
+    greet = ["/home/sage/.sage/deploy/current/bin/greet"]
+    assert [lab.run(node, greet, user="sage").stdout for node in NODES] == ["first\n"] * len(NODES)
+
+    result = cluster.stop_cluster()
+    assert result.success, result.message
+    wait_for(lambda: [found for node in NODES for found in cluster_processes(lab, node)], [], 10)
+
+
+def test_stop_alone_ends_ray_and_the_supervisor(lab, cluster_manager, old_supervisor):
+    result = cluster_manager.stop_cluster()
+    assert result.success, result.message
+    assert has_ended(old_supervisor)
+    wait_for(lambda: [found for node in NODES for found in cluster_processes(lab, node)], [], 30)

@@ -1,0 +1,139 @@
+"""What each release offered still works, and what it stored opens; needs neither git's history nor a machine."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import warnings
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from robot.api import ExecutionResult
+
+from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.operations.membership import Membership
+from sage_lab import Lab, Topology
+from sage_lab.faults import events, record
+from sage_lab.ledger import UNDOERS, Ledger
+from sage_lab.providers.registry import Choice
+from sage_lab.state import is_complete, read_description
+from SageLibrary.recording import history
+from SageLibrary.recording.figures import measure
+from SageLibrary.recording.recording import collect
+from SageLibrary.recording.run import Run
+from SageLibrary.report import green
+from SageLibrary.report.merged import write_attempts
+from tests.releases import HERE, PLACEHOLDER, RELEASES, interface
+from tests.support.robot_runs import run_module
+
+ROOT = Path(__file__).parents[2]
+each_release = pytest.mark.parametrize("release", RELEASES)
+CONTRADICTED = {"66722af": ["python sage_cluster:NodeStatus", "python sage_lab.faults:Kind"]}
+"""A later release put another argument at a position. Both calls work, by the argument's type: see test_compat.py."""
+
+
+@pytest.fixture
+def stored(release, tmp_path, monkeypatch):
+    """The release's files, as if it had written them here."""
+    place = shutil.copytree(HERE / release / "stored", tmp_path / "stored")
+    for path in filter(Path.is_file, place.rglob("*")):
+        path.write_text(path.read_text().replace(PLACEHOLDER, str(place)))
+        path.chmod(0o600)
+    monkeypatch.setenv("SAGE_LAB_HOME", str(place / "labs"))
+    return place
+
+
+def test_the_first_two_releases_are_recorded():
+    assert {"66722af", "92c9b62"} <= set(RELEASES)
+
+
+@each_release
+def test_its_interface_is_still_there(release):
+    offered = json.loads((HERE / release / "interface.json").read_text())
+    assert interface.breaks(offered, interface.describe(ROOT, offered)) == CONTRADICTED.get(release, [])
+
+
+@pytest.mark.parametrize(
+    ("was", "now", "is_broken"),
+    [
+        ("a b=", "a b= c= * d=", False),
+        ("a * b=", "a b=", False),
+        ("a * old=", "a **former", False),
+        ("a b=", "a * b=", True),
+        ("a b=", "a * b= **former", True),
+        ("a b=", "a c= b=", True),
+        ("a b=", "a b", True),
+        ("a", "a b", True),
+        ("a * b=", "a", True),
+        ("a *rest", "a", True),
+        ("a", "-", True),
+    ],
+)
+def test_the_comparison_of_interfaces_sees_a_break(was, now, is_broken):
+    assert interface.breaks({"call": was, "gone": "-"}, {"call": now}) == ["call", "gone"][not is_broken :]
+
+
+@each_release
+@pytest.mark.parametrize("resources", ["its own", "today's"])
+def test_its_suites_pass_a_dry_run(release, resources, tmp_path):
+    subprocess.run(["tar", "--extract", "--file", HERE / release / "suites.tar.xz"], cwd=tmp_path, check=True)
+    if resources == "today's":
+        shutil.rmtree(tmp_path / "resources")
+        (tmp_path / "resources").symlink_to(ROOT / "resources")
+    done = run_module(
+        "robot", "--dryrun", "--outputdir", ".", "--log", "NONE", "--report", "NONE", "robot", cwd=tmp_path
+    )
+    assert re.search(r"^[1-9]\d{2,} tests, \d+ passed, 0 failed", done.stdout, re.MULTILINE), done.stdout[-3000:]
+    assert "[ ERROR ]" not in done.stderr
+
+
+@each_release
+def test_its_configurations_open_without_a_warning(stored):
+    with warnings.catch_warnings(action="error"):
+        assert ConfigManager(stored / "init.yaml").load().head.head_port == 6379
+        hosts = ConfigManager(stored / "labs/stored/config.yaml").get_workers_ssh_hosts()
+    assert hosts == [("worker-1", 22), ("worker-2", 22)]
+
+
+@each_release
+def test_the_state_of_its_cluster_opens_whole(stored, caplog):
+    path = stored / "labs/stored/config.yaml"
+    cluster = ClusterManager(ConfigManager(path))
+    journal = cluster.operations.journal
+    assert len(journal.last(10_000)) == len(journal.path.read_text().splitlines())
+    assert Membership(path).wanted() == {"head", "worker-1", "worker-2"}
+    assert cluster.supervision.died(), "the pid in its lock is read, and is not taken for a running supervisor"
+    assert not cluster.supervision.end()
+    assert not caplog.records
+
+
+@each_release
+def test_its_lab_opens_whole(stored):
+    directory = stored / "labs/stored"
+    lab = Lab("stored", directory, Choice.from_mapping(read_description(directory), where="lab.json"))
+    assert (lab.provider, lab.topology) == ("container", Topology.of(2, ["new-worker"]))
+    assert not is_complete("stored"), "containers do not outlive a reboot"
+    import_module("sage_lab.undoers")  # which registers them
+    assert {entry.kind for entry in Ledger(directory).entries()} <= set(UNDOERS)
+    assert [(fault.kind, fault.targets) for fault in record.read_all(directory)] == [("sshd down", ("new-worker",))]
+    killed, _ = measure(collect(0, 1e12, journal=directory / "config.journal.jsonl", faults=directory / events.FILE))
+    assert list(killed.fault.injected_at) == ["worker-1"]
+    assert 0 <= killed.noticed < killed.repaired
+
+
+@each_release
+def test_its_results_open_whole_and_keep_their_timelines_in_a_merged_page(stored):
+    results = stored / "results"
+    [test] = Run.read(results).tests
+    [written] = json.loads((results / "recordings.json").read_text())["results"][0]["faults"]
+    [figures] = test.figures
+    assert (figures.noticed, figures.repaired) == (written["noticed"], written["repaired"])
+    assert "worker-1" in test.recording.nodes
+    assert len(history.past_runs(results / history.FILE, "Stored")) == 1
+    assert list(green.last_green(results, "Stored")["seconds"]) == ["Stored: A Killed Raylet"]
+    assert ExecutionResult(results / "output.xml").suite.passed
+    write_attempts(results / "output.xml", [results / "output.xml"])
+    assert "raylet killed" in (results / "run.html").read_text()
