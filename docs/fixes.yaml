@@ -67,7 +67,6 @@ fix:
   VersionMismatchError: "Install the head's Ray and Python on this node, or correct ray_command, python_path or conda_env; when all nodes were upgraded, restart the whole cluster, without --rolling; cluster.version_check: false leaves the check to Ray."
   NodeBusyError: See what the named process does there (`ps -fp PID`).
   "the supervisor, process …, survived SIGKILL": It is stuck in the kernel (state D in ps); look at the controller's disks.
-  "an unnamed process holds the supervisor's lock": Find it with `fuser` on the named file and end it.
   "the …'s lock cannot be opened: …": Let this user write beside the configuration file; where its disk has no locks, keep it on another one
 
   # The lab
@@ -88,6 +87,9 @@ fix:
   SkipExecution: Run the test on a lab that can do it, or leave it skipped.
   RuntimeError: Report it with the log.html of the run.
   DifferenceError: Run the same again by its seed (docs/stress.md), and look at the first line that differs.
+  AttributeError: Check the spelling; [upgrading.md](upgrading.md) says which names are public.
+  "SAGE_ACCELERATION is kvm, but KVM does not work: …": Do what `sage-lab doctor` says about KVM, or unset SAGE_ACCELERATION to emulate.
+  "the machine runs, but has not finished its boot or its provisioning": Run `vagrant up`, which completes the provisioning.
 
 # What causes it, where the message and its fix leave a question open.
 why:
@@ -97,7 +99,7 @@ why:
   "the connection was refused: nothing listens on this port": "The machine answers, so neither power nor cable nor a firewall that drops is to blame."
   "the SSH handshake failed: …": "sshd drops connections beyond `MaxStartups` (10 by default) while many log in at once. It is tried again with growing pauses (`ssh.retries`); if that is not enough, lower `ssh.max_connections`."
   # Ray
-  "'ray start' … ……": "A raylet gives its agents 15 s and then aborts. It is tried once more by itself; where nodes share a machine, set `cluster.start_concurrency` to its cores plus one."
+  "'ray start' …… ……": "A start that fails is tried once more. Where nodes share a machine, set `cluster.start_concurrency` to its cores plus one."
   "the head's GCS at … does not answer from this node: …": "A firewall on the head. The address is the one at which the head runs; 127.0.0.1 means that it had no network when it started."
   "recovery.keep_workers needs Ray's RocksDB storage of the GCS (gcs_storage_path), which …; install a Ray for Linux that has it (…), or set recovery.keep_workers to false": "The head's Ray is too old for it, or not for Linux."
   "Ray … on Python … would run here, but … Ray … on Python …; nothing was started. Ray joins only nodes that have both alike: install the same, or let ray_command, python_path or conda_env name the right one": "Ray needs the very same Ray and Python (3.11.7, not 3.11.8) on all nodes. Said of the head, its `ray_command` and `python_path` name two installations."

@@ -22,6 +22,7 @@ VARIES = "…"
 RAISED = ("Error", "SkipExecution", "ClickException")
 BUILT_IN = {
     "AssertionError": "A test found that something is not as it should be: what was seen, and what should have been.",
+    "AttributeError": "A program asked a module for a name that it does not have.",
     "ClickException": "The command line cannot be carried out.",
     "ConnectionError": "A peer does not answer as it should.",
     "ConnectionResetError": "A peer ended the connection.",
