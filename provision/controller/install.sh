@@ -43,6 +43,8 @@ missing=()
 for program in "${!package_of[@]}"; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "$program" >/dev/null || missing+=("${package_of[$program]}")
 done
+# Playwright's driver, which runs the browser tests, needs this library.
+[[ "$extra" != dev* ]] || PATH="$PATH:/usr/sbin:/sbin" ldconfig -p | grep -c libatomic >/dev/null || missing+=(libatomic1)
 # mmdebstrap needs Debian's keys, which Ubuntu does not bring. Its apt does not trust them either, and mmdebstrap notices that
 # by gpg and a list of Debian's releases.
 [[ -z "${package_of[mmdebstrap]:-}" ]] || compgen -G "/usr/share/keyrings/debian-archive-keyring.*" >/dev/null ||
