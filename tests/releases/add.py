@@ -46,9 +46,9 @@ def add(commit: str) -> Path:
         release, recorded = Checkout(commit, work / "checkout"), work / "recorded"
         recorded.mkdir()
         (recorded / "interface.json").write_text(release.run(sys.executable, HERE / "interface.py", release.root))
-        pack = ["tar", "--create", "--xz", "--sort=name", "--mtime=@0", "--owner=0", "--group=0", "--numeric-owner"]
+        pack = ["tar", "--create", "--gzip", "--sort=name", "--mtime=@0", "--owner=0", "--group=0", "--numeric-owner"]
         suites = [path for end in ("robot", "resource") for path in release.root.glob(f"r*/**/*.{end}")]
-        release.run(*pack, "--file", recorded / "suites.tar.xz", *sorted(p.relative_to(release.root) for p in suites))
+        release.run(*pack, "--file", recorded / "suites.tar.gz", *sorted(p.relative_to(release.root) for p in suites))
         _store(release, work, recorded / "stored")
         target = HERE / short.strip()
         shutil.rmtree(target, ignore_errors=True)

@@ -79,7 +79,7 @@ def test_the_comparison_of_interfaces_sees_a_break(was, now, is_broken):
 @each_release
 @pytest.mark.parametrize("resources", ["its own", "today's"])
 def test_its_suites_pass_a_dry_run(release, resources, tmp_path):
-    subprocess.run(["tar", "--extract", "--file", HERE / release / "suites.tar.xz"], cwd=tmp_path, check=True)
+    subprocess.run(["tar", "--extract", "--file", HERE / release / "suites.tar.gz"], cwd=tmp_path, check=True)
     if resources == "today's":
         shutil.rmtree(tmp_path / "resources")
         (tmp_path / "resources").symlink_to(ROOT / "resources")
