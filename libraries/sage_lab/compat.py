@@ -161,8 +161,8 @@ class FormerKind:
 class FormerResidue:
     """Residue was a class with the one field ``nodes``."""
 
-    def __init__(self: Any, nodes: Any = ()) -> None:  # noqa: ANN401 - whatever a dict is made of
-        self.update(nodes)
+    def __init__(self: Any, nodes: Any = (), **by_name: object) -> None:  # noqa: ANN401 - whatever a dict is made of
+        self.update(nodes, **by_name)
 
     @property
     def nodes(self: Any) -> dict[str, dict[str, Any]]:

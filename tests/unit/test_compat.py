@@ -97,7 +97,7 @@ def test_the_heartbeat_has_its_former_name(config):
 
 @pytest.mark.parametrize(
     ("key", "status"),
-    [("my.key", 0), ("team.owner", 0), ("head.head_prot", 1), ("recovery.enable", 1), ("head_port", 1)],
+    [("my.key", 0), ("team.owner", 0), ("head.head_prot", 1), ("head.nothing", 1), ("head_port", 1)],
 )
 @pytest.mark.filterwarnings("ignore:.*is not a known key")
 def test_a_key_of_ones_own_is_set_and_a_near_miss_is_refused(config, key, status):
@@ -137,7 +137,9 @@ def test_former_names_of_faults():
         kind = Kind(FaultKind.STALE_SESSION, Family.DISK, "", None, (), print)
         assert (kind.kind, kind.besides, kind.needs) == (FaultKind.STALE_SESSION_DIRECTORY, print, None)
         assert Kind(kind=FaultKind.FROZEN, family=Family.NODE, does="", means=None).name == "frozen"
-        assert Residue(head=NodeLook("stopped", True)).nodes == {"head": {"state": "stopped", "plugged": True}}
+        head = NodeLook("stopped", True)
+        assert Residue(head=head).nodes == {"head": {"state": "stopped", "plugged": True}}
+        assert Residue(nodes={"head": head}) == {"head": head}
 
 
 def test_former_values_in_suites():

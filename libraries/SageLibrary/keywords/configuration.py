@@ -21,6 +21,7 @@ from click.testing import CliRunner
 from robot.api import SkipExecution, logger
 from robot.api.deco import keyword
 
+from sage_cli.formats import STAMP
 from sage_cluster import ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.config import is_known, unknown_key
@@ -304,7 +305,8 @@ class ConfigurationKeywords(Component):
         """
         source = self._file(text).path
         made = config_manager(source.with_name(f"new-{source.name}")).import_config(source)
-        if (found := yaml.safe_load(made.read_text())) != (should := yaml.safe_load(expected)):
+        found, should = yaml.safe_load(made.read_text()), yaml.safe_load(expected)
+        if found not in (should, {**STAMP, **should}):  # a table need not name the format's version
             raise AssertionError(f"the configuration was {found}, should be {should}")
 
     @keyword

@@ -212,16 +212,18 @@ def is_known(key: str) -> bool:
 
 
 def is_near_miss(key: str) -> bool:
-    """Whether an unknown key is likelier a misspelt known one than a key of the user's own."""
+    """Whether an unknown key is likelier a misspelt known one than a key of the user's own.
+
+    That is any key in a section of the managers, and one that resembles a known key.
+    """
     import difflib
 
     from sage_cluster.config.reference import defaults
 
     known = defaults()
-    is_misplaced = (
-        key.rpartition(".")[2] in {name.rpartition(".")[2] for name in known if "_" in name} and "." not in key
-    )
-    return is_misplaced or bool(difflib.get_close_matches(key, known, n=1, cutoff=NEAR_MISS))
+    is_in_section = key.partition(".")[0] in {name.partition(".")[0] for name in known}
+    is_misplaced = key in {name.rpartition(".")[2] for name in known if "_" in name}
+    return is_in_section or is_misplaced or bool(difflib.get_close_matches(key, known, n=1, cutoff=NEAR_MISS))
 
 
 def unknown_key(key: str, more: str = "") -> ConfigError:
