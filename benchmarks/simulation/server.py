@@ -45,23 +45,24 @@ async def serve(directory: Path, count: int) -> None:
             process.close()  # its client has gone
 
     port = _free_port()
-    listener = await asyncssh.listen(
-        addresses(count),  # asyncio takes many hosts for one server, and so does this
-        port,
+    options = asyncssh.SSHServerConnectionOptions(
         server_host_keys=[host_key],
         authorized_client_keys=authorized,
         process_factory=handle,
         encoding=None,
         compression_algs=None,
         line_editor=False,
-        backlog=LOGINS_AT_ONCE,
     )
+    listeners = [
+        await asyncssh.listen(address, port, options=options, backlog=LOGINS_AT_ONCE) for address in addresses(count)
+    ]
     public = host_key.export_public_key().decode().strip()
     lines = [f"[{address}]:{port} {public}\n" for address in addresses(count)]
     (directory / "known_hosts").write_text("".join(lines), encoding="utf-8")
     print(port, flush=True)
     await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)
-    listener.close()
+    for listener in listeners:
+        listener.close()
 
 
 def _free_port() -> int:
