@@ -129,7 +129,8 @@ def _handshake(target: Target, route: Route, sock: socket.socket, settings: SshC
 
 
 def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -> None:
-    transport.banner_timeout = transport.handshake_timeout = transport.clear_to_send_timeout = seconds
+    transport.clear_to_send_timeout = seconds
+    transport.banner_timeout = transport.handshake_timeout = 2 * seconds  # paramiko's own error would name no cause
     failure: Exception = paramiko.SSHException("the node closed the connection")
     with within(seconds, partial(shut, transport.sock)) as watchdog:
         try:
@@ -322,7 +323,7 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
                         break
                     refused = True
                 except BROKEN:
-                    if transport.is_active():
+                    if transport.is_active() and not watchdog.passed:
                         raise
                     break
                 if transport.is_authenticated():

@@ -281,10 +281,25 @@ def test_an_agent_that_is_silent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         agent.bind(str(tmp_path / "agent"))
         agent.listen()
         monkeypatch.setenv("SSH_AUTH_SOCK", str(tmp_path / "agent"))
-        config = settings(tmp_path, tmp_path / "known", key_path=None, connect_timeout=2.0)
+        monkeypatch.setenv("HOME", str(tmp_path))
+        config = settings(tmp_path, tmp_path / "known", key_path=None)
         ending = timed(lambda: handshake.open_connection(Target("127.0.0.1", server.port), config))
     assert isinstance(ending.answer, AuthenticationError | ConnectTimeoutError), ending.answer
-    assert ending.seconds < 6
+    assert ending.seconds < 2 * CONNECT + SLACK
+
+
+def test_a_login_that_the_watchdog_ends_is_a_timeout(key, tmp_path, monkeypatch):
+    """Also when paramiko's thread has not yet noticed that the socket was shut."""
+    shut = threading.Event()
+
+    def authenticate(*_):
+        shut.wait(30)
+        raise EOFError
+
+    monkeypatch.setattr(handshake, "shut", lambda _: shut.set())
+    monkeypatch.setattr(paramiko.Transport, "auth_publickey", authenticate)
+    with hostile_server("refuses every key") as server, pytest.raises(ConnectTimeoutError, match="login had no answer"):
+        handshake.open_connection(Target("127.0.0.1", server.port), settings(key, tmp_path / "known"))
 
 
 def test_sick_nodes_do_not_hold_up_a_good_one(key: Path, tmp_path: Path) -> None:
