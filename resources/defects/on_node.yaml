@@ -185,9 +185,9 @@
   caught_by: scaling / A Stale Session Keeps Nobody Out
   subtle: true
 - name: without a dashboard Ray calls no node ALIVE
-  file: on_node/ray_view.py
-  find: "\"ALIVE\" if info.state == 0 else \"DEAD\""
-  put: "\"ALIVE\" if info.state == 1 else \"DEAD\""
+  file: on_node/gcs_nodes.py
+  find: '"DEAD" if node.integer(STATE) else "ALIVE"'
+  put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
   caught_by: command-line / A Head That Does Not Start Again Is Not Given Up
   subtle: true

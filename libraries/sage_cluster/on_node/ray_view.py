@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+import socket
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.authentication import kept_token, ray_environ
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.gcs_nodes import list_nodes, unregister_node
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import all_blocked, with_port
 from sage_cluster.on_node.processes import await_end
@@ -55,12 +58,13 @@ accepted, message = GcsClient(address=sys.argv[1]).drain_node(
 if not accepted:
     sys.exit(message or "the drain was rejected")
 """
-REPORT_ENDED = """
+ENDED = "sage-cluster found that it had ended"
+REPORT_ENDED = f"""
 import sys
 from ray._private.gcs_utils import create_gcs_channel
 from ray.core.generated import common_pb2, gcs_service_pb2, gcs_service_pb2_grpc
 nodes = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(create_gcs_channel(sys.argv[1]))
-why = common_pb2.NodeDeathInfo(reason="UNEXPECTED_TERMINATION", reason_message="sage-cluster found that it had ended")
+why = common_pb2.NodeDeathInfo(reason="UNEXPECTED_TERMINATION", reason_message="{ENDED}")
 for node_id in sys.argv[3:]:
     ended = gcs_service_pb2.UnregisterNodeRequest(node_id=bytes.fromhex(node_id), node_death_info=why)
     nodes.UnregisterNode(ended, timeout=float(sys.argv[2]))
@@ -82,8 +86,8 @@ def query_ray(spec: NodeSpec, address: str, *, await_alive: Collection[str] = ()
 
     With ``await_alive`` (node ids) it polls until they all are ALIVE or ``timeout`` seconds have passed;
     the last answer is returned either way. The public state API is tried first; it needs the dashboard. Without one
-    Ray's GCS client is used, which costs a Python start with Ray. A query that fails is repeated too, as the head may
-    only be busy. Raises RayDoesNotAnswerError when the last one failed.
+    the GCS is called directly, and if that fails by Ray's client, which costs an import of Ray. A query that fails is
+    repeated too, as the head may only be busy. Raises RayDoesNotAnswerError when the last one failed.
     """
     wanted = set(await_alive)
 
@@ -141,9 +145,8 @@ def report_ended(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
     """
     if not node_ids:
         return []
-    gcs = with_port(spec["head_host"], spec["head_port"])
     try:
-        _ray_python(spec, spec["answer_timeout"], REPORT_ENDED, gcs, str(_patience(spec)), *node_ids)
+        _unregister(spec, node_ids)
     except RayDoesNotAnswerError as error:
         return [f"the end of the former raylet could not be reported to Ray: {error}"]
     return ["the end of the former raylet was reported to Ray"]
@@ -156,6 +159,15 @@ def await_raylet_end(spec: TimedSpec) -> Ended:
     return {"ended": await_end(raylets, deadline)}
 
 
+def _unregister(spec: StartSpec, node_ids: Sequence[str]) -> None:
+    host, port, patience = spec["head_host"], spec["head_port"], _patience(spec)
+    with suppress(OSError, ValueError):
+        for node_id in node_ids:
+            unregister_node(host, port, patience, kept_token(spec["temp_dir"]), node_id=node_id, reason=ENDED)
+        return
+    _ray_python(spec, 2 * patience, REPORT_ENDED, with_port(host, port), str(patience), *node_ids)
+
+
 def _query(spec: NodeSpec, address: str) -> list[RayRow]:
     problem = "the dashboard is off"
     deadline = time.monotonic() + 2.5 * _patience(spec)  # what is left of the time for an answer carries it back
@@ -164,6 +176,12 @@ def _query(spec: NodeSpec, address: str) -> list[RayRow]:
             return _query_state_api(spec, address)
         except NOT_RAY as error:
             problem = f"state API: {type(error).__name__}: {error}"
+    try:
+        return list_nodes(address, spec["head_port"], _patience(spec), kept_token(spec["temp_dir"]))
+    except socket.timeout as error:  # noqa: UP041 - not yet a TimeoutError in Python 3.9
+        raise RayDoesNotAnswerError(f"{problem}; GCS: no answer within {_patience(spec):.0f} s") from error
+    except (OSError, ValueError):
+        pass
     try:
         seconds = deadline - time.monotonic()
         answer = _ray_python(spec, seconds, QUERY_GCS, with_port(address, spec["head_port"]), str(_patience(spec)))

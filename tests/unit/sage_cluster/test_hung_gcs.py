@@ -14,6 +14,7 @@ import pytest
 from sage_cluster.on_node.probe import probe
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, ray_view
 from tests.support.dashboard import serving
+from tests.support.ports import free_port
 from tests.support.processes import Fakes
 from tests.support.programs import make_program
 from tests.support.sessions import SESSION, make_session
@@ -23,7 +24,7 @@ from tests.support.waiting import wait_for
 def spec(temp_dir: Path, port: int, **more: object) -> dict[str, Any]:
     return {
         "temp_dir": str(temp_dir),
-        "head_port": 6379,
+        "head_port": free_port(),
         "dashboard": True,
         "dashboard_port": port,
         "ray_command": "",

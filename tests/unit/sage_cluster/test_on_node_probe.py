@@ -27,7 +27,7 @@ from tests.support.waiting import wait_for
 def spec(temp_dir: Path, **more: object) -> dict[str, Any]:
     return {
         "temp_dir": str(temp_dir),
-        "head_port": 6379,
+        "head_port": free_port(),
         "dashboard": True,
         "dashboard_host": "0.0.0.0",
         "dashboard_port": free_port(),

@@ -28,6 +28,8 @@ from tests.support.ports import free_port
 from tests.support.processes import Fakes
 from tests.support.programs import make_program
 
+NO_GCS = free_port()
+
 
 def spec(port: int, python: str = "", **more: object) -> dict[str, Any]:
     return {
@@ -36,7 +38,7 @@ def spec(port: int, python: str = "", **more: object) -> dict[str, Any]:
         "temp_dir": "/none",
         "dashboard_host": "0.0.0.0",
         "dashboard_port": port,
-        "head_port": 6379,
+        "head_port": NO_GCS,
         "ray_command": "",
         "python_path": python,
         "conda_env": "",
@@ -118,7 +120,7 @@ def test_with_the_dashboard_off_the_gcs_is_queried(fake_python: Callable[[str], 
     answer = json.dumps([row("a")])
     python = fake_python(f"echo 'a warning of Ray'; echo \"$1 $3\" > {tmp_path}/asked; echo '{answer}'")
     assert ray_view(spec(free_port(), python, dashboard=False)) == {"blocked": {}, "nodes": [row("a")]}
-    assert (tmp_path / "asked").read_text() == "-c 127.0.0.1:6379\n"
+    assert (tmp_path / "asked").read_text() == f"-c 127.0.0.1:{NO_GCS}\n"
 
 
 BROKEN: dict[str, tuple[int, bytes]] = {
@@ -189,7 +191,7 @@ def test_a_dashboard_that_is_none_is_a_problem(kind: str) -> None:
 def test_drain_hands_ray_the_node_and_the_time(fake_python: Callable[[str], str], tmp_path: Path) -> None:
     python = fake_python(f'shift 2; echo "$@" > {tmp_path}/asked')
     assert drain(spec(1, python, node_id="abc", timeout=30.0)) == {"accepted": True}
-    assert (tmp_path / "asked").read_text() == "127.0.0.1:6379 abc 30.0\n"
+    assert (tmp_path / "asked").read_text() == f"127.0.0.1:{NO_GCS} abc 30.0\n"
 
 
 def test_a_rejected_drain_is_reported_in_rays_words(fake_python: Callable[[str], str]) -> None:
@@ -199,9 +201,9 @@ def test_a_rejected_drain_is_reported_in_rays_words(fake_python: Callable[[str],
 
 def test_ray_is_notified_which_raylets_ended(fake_python: Callable[[str], str], tmp_path: Path) -> None:
     python = fake_python(f'shift 2; echo "$@" >{tmp_path}/said')
-    report = spec(1, python, head_host="198.18.1.10")
+    report = spec(1, python, head_host="127.0.0.2")
     assert report_ended(report, ["abc", "def"]) == ["the end of the former raylet was reported to Ray"]
-    assert (tmp_path / "said").read_text() == "198.18.1.10:6379 5.0 abc def\n"
+    assert (tmp_path / "said").read_text() == f"127.0.0.2:{NO_GCS} 5.0 abc def\n"
 
 
 def test_nobody_asks_python_when_no_raylet_has_ended() -> None:
@@ -209,7 +211,7 @@ def test_nobody_asks_python_when_no_raylet_has_ended() -> None:
 
 
 def test_a_ray_that_cannot_be_notified_is_no_reason_not_to_start(fake_python: Callable[[str], str]) -> None:
-    report = spec(1, fake_python("echo 'no such method' >&2; exit 1"), head_host="198.18.1.10")
+    report = spec(1, fake_python("echo 'no such method' >&2; exit 1"), head_host="127.0.0.2")
     (said,) = report_ended(report, ["abc"])
     assert said == "the end of the former raylet could not be reported to Ray: no such method"
 

@@ -1,0 +1,131 @@
+"""Direct calls to the GCS, against a server of the grpc library that speaks Ray's own message types."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import grpc
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from ray.core.generated import common_pb2, gcs_pb2, gcs_service_pb2, gcs_service_pb2_grpc
+
+from sage_cluster.on_node.authentication import keep_token
+from sage_cluster.on_node.gcs_nodes import list_nodes
+from sage_cluster.on_node.grpc_call import Message
+from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, ray_view, report_ended
+from tests.support.dashboard import serving
+from tests.support.programs import make_program
+
+
+@pytest.fixture
+def gcs():
+    state = SimpleNamespace(reply=gcs_service_pb2.GetAllNodeInfoReply(), unregistered=[], authorization=None)
+
+    class Nodes(gcs_service_pb2_grpc.NodeInfoGcsServiceServicer):
+        def GetAllNodeInfo(self, request, context):  # noqa: N802
+            if dict(context.invocation_metadata()).get("authorization") != state.authorization:
+                context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
+            return state.reply
+
+        def UnregisterNode(self, request, context):  # noqa: N802
+            state.unregistered.append(request)
+            return gcs_service_pb2.UnregisterNodeReply()
+
+    with ThreadPoolExecutor(1) as executor:
+        server = grpc.server(executor)
+        gcs_service_pb2_grpc.add_NodeInfoGcsServiceServicer_to_server(Nodes(), server)
+        state.port = server.add_insecure_port("127.0.0.1:0")
+        server.start()
+        yield state
+        server.stop(None).wait()
+
+
+def spec(port, tmp_path):
+    """Of a head without a dashboard, whose Python fails."""
+    make_program(tmp_path / "bin/ray")
+    python = make_program(tmp_path / "bin/python", "#!/bin/sh\necho 'the client of Ray was used' >&2; exit 1\n")
+    return {
+        **dict.fromkeys(("address", "head_host"), "127.0.0.1"),
+        **dict.fromkeys(("ray_command", "conda_env"), ""),
+        **{key: [] for key in ("setup_commands", "await_alive", "reach")},
+        "python_path": str(python),
+        "head_port": port,
+        "temp_dir": str(tmp_path),
+        "dashboard": False,
+        "answer_timeout": 30.0,
+        "timeout": 0.0,
+    }
+
+
+def test_nodes_are_listed_without_importing_ray(gcs, tmp_path):
+    resources = {"CPU": 1.5, "GPU": 0.0, "node:10.0.0.1": 1.0}
+    gcs.reply.node_info_list.add(
+        node_id=b"\1", node_manager_address="10.0.0.1", node_name="头", resources_total=resources
+    )
+    dead = gcs.reply.node_info_list.add(node_id=b"\2", node_manager_address="::2", state=gcs_pb2.GcsNodeInfo.DEAD)
+    dead.death_info.reason_message = "missed heartbeats"
+    dead.metrics_export_port = -1
+    first, second = ray_view(spec(gcs.port, tmp_path))["nodes"]
+    assert first == {
+        "node_id": "01",
+        "node_ip": "10.0.0.1",
+        "node_name": "头",
+        "state": "ALIVE",
+        "state_message": "",
+        "resources": {"CPU": 1.5, "GPU": 0.0},
+    }
+    assert (second["node_ip"], second["state"], second["state_message"]) == ("::2", "DEAD", "missed heartbeats")
+
+
+def test_a_reply_of_many_frames_arrives_whole(gcs):
+    for number in range(2000):
+        gcs.reply.node_info_list.add(node_id=number.to_bytes(28), node_manager_address="a", session_dir="x" * 500)
+    assert [int(node["node_id"], 16) for node in list_nodes("127.0.0.1", gcs.port, 20, "")] == list(range(2000))
+
+
+@pytest.mark.parametrize("length", [8, 119, 120, 121, 500])
+def test_the_token_is_presented(gcs, tmp_path, length):
+    gcs.authorization = f"Bearer {'t' * length}"
+    keep_token(str(tmp_path), "t" * length)
+    assert ray_view(spec(gcs.port, tmp_path))["nodes"] == []
+
+
+@pytest.mark.parametrize("fault", ["rejected", "failed", "unknown format"])
+def test_rays_client_is_used_when_the_call_does_not_work(gcs, tmp_path, fault):
+    if fault == "rejected":
+        gcs.authorization = "Bearer another"
+    elif fault == "failed":
+        gcs.reply.status.code = 1
+    else:
+        gcs.reply.node_info_list.add(node_name="without an id")
+    with pytest.raises(RayDoesNotAnswerError, match="the client of Ray was used"):
+        ray_view(spec(gcs.port, tmp_path))
+
+
+def test_rays_client_is_used_when_the_port_speaks_another_protocol(tmp_path):
+    with serving(lambda _: (200, b"")) as server, pytest.raises(RayDoesNotAnswerError, match="client of Ray was used"):
+        ray_view(spec(server.port, tmp_path))
+
+
+def test_a_silent_gcs_is_waited_for_once(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        with pytest.raises(RayDoesNotAnswerError, match="GCS: no answer within 1 s"):
+            ray_view({**spec(silent.getsockname()[1], tmp_path), "answer_timeout": 3.0})
+
+
+def test_ended_raylets_are_unregistered(gcs, tmp_path):
+    assert report_ended(spec(gcs.port, tmp_path), ["0a", "0b"]) == ["the end of the former raylet was reported to Ray"]
+    assert [request.node_id for request in gcs.unregistered] == [b"\x0a", b"\x0b"]
+    assert gcs.unregistered[0].node_death_info == common_pb2.NodeDeathInfo(
+        reason="UNEXPECTED_TERMINATION", reason_message="sage-cluster found that it had ended"
+    )
+
+
+@given(st.binary(max_size=40))
+def test_any_bytes_are_a_message_or_a_value_error(encoded):
+    try:
+        message = Message(encoded)
+    except ValueError:
+        return
+    assert all(message.raw(number) in encoded for number in range(16))
