@@ -27,6 +27,19 @@ NODE_WAITS = {
     "RAY_gcs_rpc_server_reconnect_timeout_s": 60,
 }
 """Ray's default timeouts on every node (2.60). Faults last longer on slow nodes, so Ray has to tolerate that too."""
+NODE_PERIODS = {
+    "RAY_raylet_report_resources_period_milliseconds": 100,
+    "RAY_raylet_check_gc_period_milliseconds": 100,
+    "RAY_object_manager_timer_freq_ms": 100,
+    "RAY_local_fs_monitor_interval_ms": 100,
+    "RAY_kill_idle_workers_interval_ms": 200,
+    "RAY_memory_monitor_refresh_ms": 250,
+    "RAY_gcs_pull_resource_loads_period_milliseconds": 1_000,
+    "RAY_metrics_report_interval_ms": 10_000,
+    "RAY_debug_dump_period_milliseconds": 10_000,
+    "REPORTER_UPDATE_INTERVAL_MS": 5_000,
+}
+"""The default periods of Ray's timers. Unscaled, three idle emulated nodes keep a core busy."""
 RAYS_WAITS = {"RAY_DASHBOARD_STARTUP_TIMEOUT_S": 60, "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": 30}
 """How many seconds Ray itself waits for its dashboard by default, configurable in its environment (Ray 2.60)."""
 
@@ -39,5 +52,5 @@ def be_patient(config_path: Path, slowdown: float) -> None:
     config = ConfigManager(config_path)
     for key in WAITS:
         config.set(key, round(float(config.get(key)) * slowdown, 1))
-    for section, waits in (("head", RAYS_WAITS | NODE_WAITS), ("worker", NODE_WAITS)):
+    for section, waits in (("head", RAYS_WAITS | NODE_WAITS | NODE_PERIODS), ("worker", NODE_WAITS | NODE_PERIODS)):
         config.set(f"{section}.env", {name: str(round(wait * slowdown)) for name, wait in waits.items()})

@@ -133,12 +133,13 @@ if [[ "$what" == box ]]; then
     rm -rf "$root/var/log/journal"
 
     # The machine boots by itself: libvirt's QEMU cannot read a kernel in a user's home directory.
+    # norandmaps: QEMU translates a library again for each address at which a process has it.
     say "boot partition"
     inside PATH=/usr/sbin:/usr/bin sh -eu -s "$boot_mib" <<'END'
 truncate --size "$1M" /boot.img
 mformat -i /boot.img -T "$(($1 * 2048))" -h 64 -s 32 -H 2048 ::
 printf '%s\n' 'DEFAULT linux' 'LABEL linux' 'KERNEL vmlinuz' 'INITRD initrd.img' \
-    'APPEND root=/dev/vda2 rw console=ttyS0 net.ifnames=0 mitigations=off' | mcopy -i /boot.img - ::syslinux.cfg
+    'APPEND root=/dev/vda2 rw console=ttyS0 net.ifnames=0 mitigations=off norandmaps init_on_alloc=0' | mcopy -i /boot.img - ::syslinux.cfg
 mcopy -i /boot.img /boot/vmlinuz-* ::vmlinuz
 mcopy -i /boot.img /boot/initrd.img-* ::initrd.img
 syslinux --install /boot.img
