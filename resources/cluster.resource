@@ -142,14 +142,21 @@ Stopping Takes Long On
     Run On Node    ${node}    ${process}    user=sage
 
 Another Cluster Runs On
-    [Documentation]    A head alone, of this user of the node, with the ports that Ray takes by itself but for a head's.
-    ...    It looks as if the managers had started it from another configuration.
+    [Documentation]    A second head runs on the node as this user, with Ray's default ports for its agent and workers.
+    ...    It looks as if the managers had started it from another configuration. Like them, it announces the agents'
+    ...    ports ahead of time: on a slow node the raylet would abort without them.
     [Arguments]    ${node}    ${user}
     ${ray}=    The Configured    remote.ray_command
     ${start}=    Catenate    cd / && runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
     ...    ${ray} start --head --port=6600 --node-name=${node}
-    ...    --ray-client-server-port=6601 --include-dashboard=false --num-cpus=1 --object-store-memory=80000000
-    ...    --temp-dir=/tmp/another --disable-usage-stats
+    ...    --include-dashboard=false --include-log-monitor=false --no-monitor
+    ...    --dashboard-agent-grpc-port=6601 --metrics-export-port=6602 --runtime-env-agent-port=6603
+    ...    --num-cpus=1 --object-store-memory=80000000 --temp-dir=/tmp/another --disable-usage-stats & start=$!;
+    ...    until id=$(ps -C raylet -o args= -ww | grep /tmp/another/ | grep -o ' --node_id=[0-9a-f]*');
+    ...    do kill -0 $start || break; sleep 0.5; done;
+    ...    file=/tmp/another/session_latest/dashboard_agent_listen_port_\${id#*=};
+    ...    [ -e $file ] || { printf 52365 > $file.draft && chown ${user} $file.draft && mv -n $file.draft $file; };
+    ...    wait $start
     Run On Node    ${node}    ${start}    timeout=1 minute
 
 Bystanders Run On
@@ -160,9 +167,9 @@ Bystanders Run On
     ${begin}=    Catenate    cd /tmp && pid=$(pgrep --newest raylet) && echo $pid another cluster > bystanders &&
     ...    { setsid tail -F '${directory}/session_latest/logs/raylet.out' </dev/null >/dev/null 2>&1 &
     ...    echo $! a reader of its log >> bystanders;
-    ...    setsid bash -c 'exec -a "vim ray/dashboard/dashboard.py" sleep 300' </dev/null >/dev/null 2>&1 &
+    ...    setsid bash -c 'exec -a "vim ray/dashboard/dashboard.py" sleep 9000' </dev/null >/dev/null 2>&1 &
     ...    echo $! an editor of its source >> bystanders;
-    ...    ln -sf $(command -v sleep) '(sd-pam)'; setsid './(sd-pam)' 300 </dev/null >/dev/null 2>&1 &
+    ...    ln -sf $(command -v sleep) '(sd-pam)'; setsid './(sd-pam)' 9000 </dev/null >/dev/null 2>&1 &
     ...    echo $! a process with a bracket in its name >> bystanders; }
     Run On Node    ${node}    ${begin}    user=sage
 
