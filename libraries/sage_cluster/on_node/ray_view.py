@@ -178,7 +178,7 @@ def _query(spec: NodeSpec, address: str) -> list[RayRow]:
             problem = f"state API: {type(error).__name__}: {error}"
     try:
         return list_nodes(address, spec["head_port"], _patience(spec), kept_token(spec["temp_dir"]))
-    except socket.timeout as error:  # noqa: UP041 - not yet a TimeoutError in Python 3.9
+    except socket.timeout as error:  # not yet a TimeoutError in Python 3.9
         raise RayDoesNotAnswerError(f"{problem}; GCS: no answer within {_patience(spec):.0f} s") from error
     except (OSError, ValueError):
         pass

@@ -109,9 +109,8 @@ def test_rays_client_is_used_when_the_port_speaks_another_protocol(tmp_path):
 
 
 def test_a_silent_gcs_is_waited_for_once(tmp_path):
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        with pytest.raises(RayDoesNotAnswerError, match="GCS: no answer within 1 s"):
-            ray_view({**spec(silent.getsockname()[1], tmp_path), "answer_timeout": 3.0})
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(RayDoesNotAnswerError, match="within 1 s"):
+        ray_view({**spec(silent.getsockname()[1], tmp_path), "answer_timeout": 3.0})
 
 
 def test_ended_raylets_are_unregistered(gcs, tmp_path):
