@@ -14,7 +14,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
 from SageLibrary.recording.verdict import InconclusiveError
-from SageLibrary.waiting import POLL_SECONDS, as_text, stretched
+from SageLibrary.waiting import POLL_SECONDS, as_text, patient, stretched
 
 
 class ScalingKeywords(Component):
@@ -68,11 +68,11 @@ class ScalingKeywords(Component):
                 away = set(workers) - alive_nodes(self.context.lab, self.context.cluster.config)
             except NO_ANSWER as error:
                 logger.info(f"Ray did not answer: {error}")
-                continue
-            if not seen or seen[-1] != away:
-                logger.info(f"away: {', '.join(sorted(away)) or 'none'}")
-            seen.append(away)
-            time.sleep(POLL_SECONDS)
+            else:
+                if not seen or seen[-1] != away:
+                    logger.info(f"away: {', '.join(sorted(away)) or 'none'}")
+                seen.append(away)
+            time.sleep(patient(POLL_SECONDS))
         self._judge(workers, seen, self._journal_since(float(begin["monotonic"])))
 
     def _judge(self, workers: tuple[str, ...], seen: list[set[str]], journalled: list[set[str]]) -> None:

@@ -8,6 +8,7 @@ import threading
 import time
 import urllib.request
 from collections.abc import Callable
+from importlib import import_module
 from typing import Any
 
 from sage_cluster import ConfigManager
@@ -36,9 +37,25 @@ def query_nodes(address: str, port: int, token: str = "", seconds: float = QUERY
     return rows
 
 
+def _query_gcs(address: str, port: int, seconds: float) -> list[dict[str, Any]]:
+    """As `query_nodes`, by Ray's own stubs: what checks the managers shares no code with them."""
+    grpc = import_module("grpc")  # late, as importing Ray takes a second
+    messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
+    with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
+        try:
+            reply = stubs.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(messages.GetAllNodeInfoRequest(), seconds)
+        except grpc.RpcError as error:
+            raise ConnectionError(f"the GCS at {address}:{port} does not answer: {error.details()}") from error
+    return [{"node_ip": n.node_manager_address, "state": DEAD if n.state else ALIVE} for n in reply.node_info_list]
+
+
 def alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_SECONDS) -> frozenset[str]:
     """The names of the nodes that Ray calls ALIVE, queried over the lab's own path. Raises one of `NO_ANSWER`."""
-    rows = query_nodes(lab.node("head").control_address, int(config.get("head.dashboard_port")), seconds=seconds)
+    head = lab.node("head")
+    if config.get("head.dashboard") is False:
+        rows = _query_gcs(head.cluster_address, int(config.get("head.head_port")), seconds)
+    else:
+        rows = query_nodes(head.control_address, int(config.get("head.dashboard_port")), seconds=seconds)
     names = {node.cluster_address: node.name for node in lab.nodes}
     return frozenset(names.get(str(row["node_ip"]), str(row["node_ip"])) for row in rows if row["state"] == ALIVE)
 

@@ -21,8 +21,10 @@ from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.jobs import JobKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutListener
+from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
 from SageLibrary.odd_configuration import odd_values
 from SageLibrary.waiting import set_slowdown
+from tests.support.gcs import serving_gcs
 
 
 @pytest.fixture(autouse=True)
@@ -115,3 +117,15 @@ def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPa
     context = SimpleNamespace(lab=None, cluster=SimpleNamespace(config=None), operations=operations)
     with pytest.raises(AssertionError, match=r"'restart cluster' ran on, should end within 0\.3 s"):
         ScalingKeywords(cast("Context", context)).at_most_one_should_be_away("worker-1", within=timedelta(seconds=0.1))
+
+
+def test_without_a_dashboard_the_gcs_says_who_is_alive():
+    nodes = [SimpleNamespace(name=f"node-{n}", cluster_address=f"127.0.0.{n}") for n in (1, 2)]
+    lab = SimpleNamespace(nodes=nodes, node=lambda _: nodes[0])
+    with serving_gcs() as gcs:
+        gcs.reply.node_info_list.add(node_manager_address="127.0.0.1", state="DEAD")
+        gcs.reply.node_info_list.add(node_manager_address="127.0.0.2", state="ALIVE")
+        config = {"head.dashboard": False, "head.head_port": gcs.port}
+        assert alive_nodes(lab, config, 20) == {"node-2"}
+    with pytest.raises(NO_ANSWER, match="does not answer"):
+        alive_nodes(lab, config, 20)

@@ -1,44 +1,25 @@
 """Direct calls to the GCS, against a server of the grpc library that speaks Ray's own message types."""
 
 import socket
-from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 
-import grpc
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from ray.core.generated import common_pb2, gcs_pb2, gcs_service_pb2, gcs_service_pb2_grpc
+from ray.core.generated import common_pb2, gcs_pb2
 
 from sage_cluster.on_node.authentication import keep_token
 from sage_cluster.on_node.gcs_nodes import list_nodes
 from sage_cluster.on_node.grpc_call import Message
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, ray_view, report_ended
 from tests.support.dashboard import serving
+from tests.support.gcs import serving_gcs
 from tests.support.programs import make_program
 
 
 @pytest.fixture
 def gcs():
-    state = SimpleNamespace(reply=gcs_service_pb2.GetAllNodeInfoReply(), unregistered=[], authorization=None)
-
-    class Nodes(gcs_service_pb2_grpc.NodeInfoGcsServiceServicer):
-        def GetAllNodeInfo(self, request, context):  # noqa: N802
-            if dict(context.invocation_metadata()).get("authorization") != state.authorization:
-                context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
-            return state.reply
-
-        def UnregisterNode(self, request, context):  # noqa: N802
-            state.unregistered.append(request)
-            return gcs_service_pb2.UnregisterNodeReply()
-
-    with ThreadPoolExecutor(1) as executor:
-        server = grpc.server(executor)
-        gcs_service_pb2_grpc.add_NodeInfoGcsServiceServicer_to_server(Nodes(), server)
-        state.port = server.add_insecure_port("127.0.0.1:0")
-        server.start()
+    with serving_gcs() as state:
         yield state
-        server.stop(None).wait()
 
 
 def spec(port, tmp_path):
