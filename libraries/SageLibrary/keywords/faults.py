@@ -271,6 +271,8 @@ class FaultKeywords(Component):
         reason = kind_of(kind).supported(self.context.lab)
         if reason:
             raise SkipExecution(f"this lab cannot do '{kind.value}': {reason}")
+        if kind is FaultKind.DASHBOARD_KILLED and self.context.cluster.config.get("head.dashboard") is False:
+            raise SkipExecution(f"this cluster cannot have '{kind.value}': head.dashboard is false")
         lab = self.context.lab
         nodes = target.nodes(lab.nodes)
         of_cluster = {

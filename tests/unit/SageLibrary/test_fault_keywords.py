@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
+from robot.api import SkipExecution
 
 from sage_lab.faults import FaultKind
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
+from SageLibrary.keywords import faults
 from SageLibrary.keywords.faults import FaultKeywords
 from SageLibrary.keywords.supervisor import SupervisorKeywords
 
@@ -24,3 +27,10 @@ def test_a_fault_that_should_do_no_harm_lasts_until_a_dead_node_is_noticed(
     monkeypatch.setattr(FaultKeywords, "let_it_come_and_go", lambda *row: let.append(row[-1]))
     FaultKeywords(context).fault_should_do_no_harm(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=said))
     assert let == [timedelta(seconds=lasted)]
+
+
+def test_a_dashboard_that_is_turned_off_is_not_killed(context, monkeypatch):
+    monkeypatch.setattr(faults, "kind_of", lambda _: SimpleNamespace(supported=lambda _: ""))
+    context.cluster.config.set("head.dashboard", False)
+    with pytest.raises(SkipExecution, match=r"head\.dashboard is false"):
+        FaultKeywords(context).inject_fault(FaultKind.DASHBOARD_KILLED, Target("the head"))
