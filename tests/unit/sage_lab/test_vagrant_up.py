@@ -66,7 +66,7 @@ def up(project, programs, monkeypatch):
     before_vagrant_up.prepare(project)
     create(project, *NODES)
     replay(programs, "ssh-keyscan", [{"words": [], "says": "[198.18.2.77]:9922 ssh-ed25519 AAAAKEY\n"}])
-    for owner, name in ((VagrantProvider, "join"), (VagrantProvider, "wait"), (VagrantProvider, "_set_clock")):
+    for owner, name in ((VagrantProvider, "join"), (VagrantProvider, "wait"), (VagrantProvider, "set_clock")):
         monkeypatch.setattr(owner, name, lambda *_: None)
     monkeypatch.setattr(VmAccess, "check", lambda *_: None)
     monkeypatch.setattr(slowdown, "measure", lambda *_: 1.0)

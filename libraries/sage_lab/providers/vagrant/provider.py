@@ -118,13 +118,14 @@ class VagrantProvider(Provider):
             self._at_once(lambda machine: machine.domain.save(name))
         finally:
             self._go_on()
+        self._at_once(self.set_clock)
 
     def rollback(self, name: str) -> None:
         self._at_once(lambda machine: machine.domain.rollback(name))
         self._go_on()
         self.access.close()
         self.wait(self.machines)
-        self._at_once(self._set_clock)
+        self._at_once(self.set_clock)
 
     def wait(self, nodes: Sequence[LabNode]) -> None:
         """Wait until the SSH servers of these answer; raises NodeNotReadyError."""
@@ -138,14 +139,17 @@ class VagrantProvider(Provider):
         own = self.directory / _CONSOLES / f"{libvirt.name_of(self.lab, node)}.console.log"
         return Path(self._made.get("consoles", {}).get(node, own))
 
+    def set_clock(self, machine: VirtualMachine) -> None:
+        """Set a machine's clock to this one's: it stands still while the machine is paused."""
+        connection = self.access.to(machine, "root")
+        shown = connection.run(["date", "+%s.%N"], root=True, timeout=_SETTING).stdout
+        behind = time.time() - float(shown)
+        # Relative, so that it does not matter how long the command takes to start.
+        connection.run(["date", f"--set={behind:+.3f} seconds"], root=True, timeout=_SETTING)
+
     def _go_on(self) -> None:
         for machine in self.machines:
-            machine.thaw()
-
-    def _set_clock(self, machine: VirtualMachine) -> None:
-        connection = self.access.to(machine, "root")
-        connection.run(["true"], root=True, timeout=_SETTING)  # logs in, so that the next command is fast
-        connection.run(["date", "--utc", f"--set=@{time.time():.3f}"], root=True, timeout=_SETTING)
+            machine.domain.thaw()
 
     def _at_once(self, work: Callable[[VirtualMachine], None]) -> None:
         with ThreadPoolExecutor(max_workers=len(self.machines)) as pool:
@@ -299,7 +303,11 @@ class VirtualMachine(Machine):
         self.domain.freeze()
 
     def thaw(self) -> None:
+        """Let it go on, with its clock set."""
+        was_paused = self.domain.state() == "paused"
         self.domain.thaw()
+        if was_paused:
+            self.provider.set_clock(self)
 
     def write_protect(self, directory: str, *, protect: bool) -> None:
         write_protect(self.provider.access.to(self, "root"), directory, protect=protect)
