@@ -5,7 +5,8 @@ set -eu
 
 install -d -m 755 /etc/systemd/network
 printf '[Match]\nMACAddress=%s\n\n[Link]\nName=cluster0\n' "$SAGE_CLUSTER_LINK" >/etc/systemd/network/10-cluster0.link
-printf '[Match]\nName=cluster0\n\n[Network]\nAddress=%s/24\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n' \
+# The address stays while the cable is pulled, as on the nodes of every other provider.
+printf '[Match]\nName=cluster0\n\n[Network]\nAddress=%s/24\nLinkLocalAddressing=no\nIPv6AcceptRA=no\nConfigureWithoutCarrier=yes\n' \
     "$SAGE_CLUSTER_ADDRESS" >/etc/systemd/network/10-cluster0.network
 
 # The file above names the link from the next boot on.
