@@ -8,8 +8,8 @@ from typing import Any
 from benchmarks.errors import BenchmarkError
 from sage_cluster.config.schema import Config
 from sage_lab import Lab
+from sage_results.recording.recording import ALIVE
 from SageLibrary.observers.ray_watch import NO_ANSWER, query_nodes
-from SageLibrary.recording.recording import ALIVE
 
 ALIVE_SECONDS = 30.0
 POLL_SECONDS = 0.1

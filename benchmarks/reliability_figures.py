@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 from typing import Any
 
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report.comparison import wilson
+from sage_results.recording.verdict import Outcome
+from sage_results.report.comparison import wilson
 
 PLAIN_START = "plain ray start"
 RAYLET_DEATHS = ("raylet killed", "raylet terminated")

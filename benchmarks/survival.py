@@ -14,8 +14,8 @@ from benchmarks.lab import log, measured_lab
 from sage_cluster import ClusterManager, ConfigManager
 from sage_lab import Lab
 from sage_lab.faults import FaultKind, inject
+from sage_results.recording.recording import Fault
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.recording.recording import Fault
 from SageLibrary.work import history
 from SageLibrary.work.judge import Judgement, judge
 from SageLibrary.work.running import RunningWork

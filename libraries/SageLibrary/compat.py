@@ -10,15 +10,15 @@ from typing import Any
 from robot.api.deco import keyword
 
 from sage_cli.deprecation import former_arguments, rename
+from sage_results.recording import history, recording
+from sage_results.recording.figures import Figures, measure
+from sage_results.recording.run import RecordedTest
+from sage_results.report import lanes
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners import recorder
 from SageLibrary.observers import timeline
-from SageLibrary.recording import history, recording
-from SageLibrary.recording.figures import Figures, measure
-from SageLibrary.recording.run import RecordedTest
-from SageLibrary.report import lanes
 
 __all__ = ["Figures", "FormerKeywords", "Recorder", "Recording", "Timeline", "collect", "draw", "measure"]
 
@@ -83,12 +83,12 @@ def collect(
     journal: Path | None = None,
     faults: Path | None = None,
 ) -> Recording:
-    """As `SageLibrary.recording.recording.collect`."""
+    """As `sage_results.recording.recording.collect`."""
     return _former(recording.collect(begin, end, sights, marks, journal, faults))
 
 
 def draw(recording: recording.Recording, title: str = "States of the nodes over time", ident: str = "t") -> str:  # noqa: ARG001 - today's picture has no ids
-    """As `SageLibrary.report.lanes.draw`."""
+    """As `sage_results.report.lanes.draw`."""
     return lanes.draw(recording, title)
 
 

@@ -1,4 +1,4 @@
-"""Plain words for the lab and the managers: what suites say, translated into calls; no logic of its own."""
+"""Plain words for the lab and the managers: what suites say, and the checks behind it."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import reader_of
 from SageLibrary.arguments.workload import Workload
+from SageLibrary.blame import judged
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
@@ -43,11 +44,10 @@ from SageLibrary.keywords.track_record import TrackRecordKeywords
 from SageLibrary.keywords.work import WorkKeywords
 from SageLibrary.listeners.dry_run_places import PlacesListener
 from SageLibrary.listeners.evidence import EvidenceListener
+from SageLibrary.listeners.live import LiveListener
 from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
 from SageLibrary.listeners.timeouts import TimeoutListener
-from SageLibrary.live.listener import LiveListener
-from SageLibrary.recording.verdict import judged
 from SageLibrary.warnings_log import warnings_go_to_the_log
 from SageLibrary.work.promise import Promise
 

@@ -10,6 +10,7 @@ from robot.api import logger
 
 from sage_cluster import ConfigManager
 from sage_cluster.operations.membership import Membership
+from sage_results.report.baseline import DIRECTORIES
 from SageLibrary.waiting import patient
 
 DOCUMENTED = "documented"
@@ -18,8 +19,6 @@ PORTS = range(7000, 9000)
 """Free on the nodes, and none that Ray gives to its workers."""
 METRICS_PORT = "--metrics-export-port=9123"
 """For the head's `ray_args`: no other key of the configuration stands for it, and the raylet shows it."""
-DIRECTORIES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
-"""Letters that Ray bears in its paths, and a shell or a pattern does not."""
 WORKER_TEMP_DIR_SINCE = Version("2.55")
 """Older releases of Ray ignore ``--temp-dir`` on a worker and use the head's path there."""
 

@@ -1,8 +1,8 @@
 """The first release's name of `SageLibrary.observers.timeline`."""
 
 from sage_cli.deprecation import warn
+from sage_results.report.colours import KINDS, OF_STATE
 from SageLibrary.compat import Timeline
-from SageLibrary.report.colours import KINDS, OF_STATE
 
 __all__ = ["COLOURS", "UNKNOWN", "WIDTH", "Timeline"]
 

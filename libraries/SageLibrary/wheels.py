@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from sage_lab.machine.namespaces import on_host
-from SageLibrary.recording.verdict import InfraError
+from sage_results.recording.verdict import InfraError
 
 FETCH_SECONDS = 300
 NOTE = "fetched.txt"

@@ -35,7 +35,7 @@ def floors() -> dict[str, list[list[str]]]:
     return {
         one["containers"][0]: [layer.split(" | ") for layer in one["layers"]]
         for one in project["tool"]["importlinter"]["contracts"]
-        if one["type"] == "layers"
+        if "containers" in one
     }
 
 

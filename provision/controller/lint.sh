@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 . .venv/bin/activate
 trap wait EXIT
 # With the default signal: what a script runs in the background ignores an interrupt.
-env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_cli -p benchmarks &   # it takes as long as all others together
+env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks &   # it takes as long as all others together
 types=$!
 ruff check .
 ruff format --check .

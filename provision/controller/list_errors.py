@@ -17,7 +17,14 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 FIXES = ROOT / "docs" / "fixes.yaml"
-PACKAGES = {"sage_cluster": "sage-cluster", "sage_lab": "sage-lab", "SageLibrary": "The words of the suites"}
+PACKAGES = {
+    "sage_cluster": "sage-cluster",
+    "sage_lab": "sage-lab",
+    "SageLibrary": "The words of the suites",
+    "sage_test": "sage-test",
+    "sage_results": "Reports",
+    "sage_cli": "All commands",
+}
 VARIES = "…"
 RAISED = ("Error", "SkipExecution", "ClickException")
 BUILT_IN = {

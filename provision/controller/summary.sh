@@ -13,7 +13,7 @@ if [[ ! -s "$results/output.xml" ]]; then
     exit 0
 fi
 rm -f "$results/summary.md" "$results/summary.json"
-.venv/bin/python -m SageLibrary.report "$results/output.xml" --markdown "$results/summary.md" \
+.venv/bin/python -m sage_results.report "$results/output.xml" --markdown "$results/summary.md" \
     --json "$results/summary.json" >&3 2>"$results/summary.err" || true   # the run's own step has the status
 # An output.xml that cannot be read, because its run was killed, leaves no summary but the reason.
 cat "$results/summary.md" 2>/dev/null || cat "$results/summary.err"

@@ -14,9 +14,9 @@ from robot import result, running
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_test.reference.keywords import keywords
+from sage_test.reference.values import values
 from SageLibrary.arguments.vocabulary import plain
-from SageLibrary.reference.keywords import keywords
-from SageLibrary.reference.values import values
 
 ROOT = Path(__file__).parents[2]
 NO_ROWS = {"argument", "time", "node"}

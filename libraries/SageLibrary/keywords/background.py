@@ -17,10 +17,10 @@ from robot.api.deco import keyword
 
 from sage_cluster import NodeResult, OperationResult
 from sage_cluster.state.paths import StatePaths
+from sage_results.recording.verdict import InconclusiveError
+from sage_results.report.log import links
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.recording.verdict import InconclusiveError
-from SageLibrary.report.log import links
 from SageLibrary.waiting import stretched, wait_until
 
 MINUTE = timedelta(minutes=1)

@@ -11,9 +11,9 @@ from robot.api import SkipExecution, logger
 from sage_cluster import OperationResult
 from sage_cluster.operations.journal import JournalEvent
 from sage_lab import Capability, Completed
+from sage_results.report.log import links
 from SageLibrary.context import Context
 from SageLibrary.managers.choice import last_events
-from SageLibrary.report.log import links
 
 EVENTS = 2000
 """How far back the journal is looked through."""

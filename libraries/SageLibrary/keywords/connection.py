@@ -31,9 +31,9 @@ from sage_cluster.ssh.key_file import open_with
 from sage_cluster.ssh.pool import SshPool, fan_out
 from sage_cluster.ssh.target import Target
 from sage_lab import Capability
+from sage_results.recording.verdict import InfraError
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.recording.verdict import InfraError
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import becomes, patient, stretched
 

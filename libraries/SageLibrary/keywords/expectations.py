@@ -10,9 +10,9 @@ from robot.api import SkipExecution, logger
 from robot.api.deco import keyword
 
 from sage_cluster import ClusterStatus, NodeState
+from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.recording.recording import Observation
 from SageLibrary.waiting import as_text, becomes, stays, stretched, wait_until
 
 NOW = timedelta(seconds=0)

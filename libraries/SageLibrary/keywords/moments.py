@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.keywords.component import Component
-from SageLibrary.recording.verdict import InconclusiveError
 from SageLibrary.waiting import POLL_SECONDS, patient
 
 LONGEST_SECONDS = 60.0

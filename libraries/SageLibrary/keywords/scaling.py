@@ -9,11 +9,11 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_lab.waiting import Deadline
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
-from SageLibrary.recording.verdict import InconclusiveError
 from SageLibrary.waiting import POLL_SECONDS, as_text, patient, stretched
 
 

@@ -12,13 +12,13 @@ from robot.api.deco import keyword
 
 from sage_lab import LabError
 from sage_lab.faults import FaultNotEffectiveError, inject, kind_of
+from sage_results.recording.verdict import InfraError
+from sage_results.report import trend
+from sage_results.report.log import Row, table
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.keywords.component import Component
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.supervisor import SupervisorKeywords
-from SageLibrary.recording.verdict import InfraError
-from SageLibrary.report import trend
-from SageLibrary.report.log import Row, table
 from SageLibrary.stress.long_manager import LongManager
 from SageLibrary.stress.model import Action, Operation
 from SageLibrary.stress.sampling import Growth, allowances, judge, sample

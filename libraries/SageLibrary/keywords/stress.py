@@ -8,10 +8,10 @@ import time
 from robot.api import logger
 from robot.api.deco import keyword
 
+from sage_results.report.log import Row, table
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import alive_nodes
-from SageLibrary.report.log import Row, table
 from SageLibrary.stress.callers import Round, run_round
 from SageLibrary.stress.capacity import workers_that_fit
 from SageLibrary.stress.machine import operate

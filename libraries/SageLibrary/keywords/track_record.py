@@ -14,9 +14,9 @@ from robot.api.deco import keyword
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 from sage_lab.state import default_name
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build
-from SageLibrary.recording.verdict import InconclusiveError
 
 REPRODUCTIONS = Path(__file__).parents[3] / "resources" / "track-record"
 SHOWS = 42

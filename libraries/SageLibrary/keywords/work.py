@@ -13,6 +13,8 @@ from robot.api.deco import keyword
 from sage_cluster import NodeState
 from sage_lab.faults import FaultKind
 from sage_lab.faults.events import FILE
+from sage_results.recording.events import Event
+from sage_results.report.log import links, work_table
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
@@ -23,8 +25,6 @@ from SageLibrary.keywords.faults import FaultKeywords
 from SageLibrary.keywords.jobs import JobKeywords
 from SageLibrary.keywords.moments import Moments
 from SageLibrary.keywords.supervisor import HEALTHY, SupervisorKeywords
-from SageLibrary.recording.events import Event
-from SageLibrary.report.log import links, work_table
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import patient
 from SageLibrary.wheels import fetch

@@ -23,17 +23,17 @@ from sage_cluster import SageError
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
+from sage_results.recording.rows import called, named
+from sage_results.recording.run import RecordedTest
+from sage_results.recording.verdict import LEFT_OUT, InconclusiveError, InfraError, Outcome, outcome_of
+from sage_results.report import baseline
+from sage_results.report.failures import BEGIN, HEADING, LOG, evidence_name, write_evidence
+from sage_results.report.lanes import draw
+from sage_results.report.moments import Moment, moments
 from SageLibrary.keep_lab import how_to_end
 from SageLibrary.listeners.operations import OperationCheck
 from SageLibrary.listeners.recorder import Files, Recorder
 from SageLibrary.observers.residue_check import ResidueCheck
-from SageLibrary.recording.rows import called, named
-from SageLibrary.recording.run import RecordedTest
-from SageLibrary.recording.verdict import LEFT_OUT, InconclusiveError, InfraError, Outcome, outcome_of
-from SageLibrary.report import baseline
-from SageLibrary.report.failures import BEGIN, HEADING, LOG, evidence_name, write_evidence
-from SageLibrary.report.lanes import draw
-from SageLibrary.report.moments import Moment, moments
 from SageLibrary.tags import BREAKS, OPERATION
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from robot import result, running
 NOTHING_TO_DO = "idempotent"
 """The tag of tests in which nothing has to happen, as all has happened before."""
 IDLE = "SAGE_IDLE"
-"""Set in the environment while the managers are to do nothing; `SageLibrary.running.negative_control` has these."""
+"""Set in the environment while the managers are to do nothing; `sage_test.running.negative_control` has these."""
 
 
 class IdleAtWhen:

@@ -12,11 +12,11 @@ from typing_extensions import Unpack
 
 from sage_cluster.operations.journal import Journal
 from sage_lab.faults import events as fault_events
+from sage_results.recording.about import about
+from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.verdict import outcome_of
+from sage_results.report.page import write
 from SageLibrary.observers.timeline import Timeline
-from SageLibrary.recording.about import about
-from SageLibrary.recording.run import RecordedTest, Run
-from SageLibrary.recording.verdict import outcome_of
-from SageLibrary.report.page import write
 
 
 class Found(TypedDict, total=False):

@@ -14,7 +14,7 @@ from typing import Any
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_lab import Lab
-from SageLibrary.recording.recording import ALIVE, DEAD, RayObservation
+from sage_results.recording.recording import ALIVE, DEAD, RayObservation
 
 POLL_SECONDS = 0.5
 QUERY_SECONDS = 2.0

@@ -6,9 +6,9 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from SageLibrary.recording.recording import STOPPED, Limits, Mark, Observation, RayObservation, Recording, collect
-from SageLibrary.recording.work import WorkFigures
-from SageLibrary.report.lanes import draw
+from sage_results.recording.recording import STOPPED, Limits, Mark, Observation, RayObservation, Recording, collect
+from sage_results.recording.work import WorkFigures
+from sage_results.report.lanes import draw
 
 ON_PURPOSE = {"stopping", "restarting", "removing", "draining"}
 

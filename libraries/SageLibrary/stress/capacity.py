@@ -10,7 +10,7 @@ import psutil
 
 from sage_lab.provider_names import CONTAINER
 from sage_lab.providers.registry import DEFAULT
-from SageLibrary.recording.verdict import STATUS, InfraError, Outcome
+from sage_results.recording.verdict import STATUS, InfraError, Outcome
 
 MIB = 1024**2
 WORKER_BYTES = 400 * MIB

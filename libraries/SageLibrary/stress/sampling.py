@@ -16,7 +16,7 @@ import psutil
 
 from sage_cluster.nodes.spec import KEPT_LOGS
 from sage_lab import Lab
-from SageLibrary.recording.verdict import InconclusiveError
+from sage_results.recording.verdict import InconclusiveError
 
 WARM_UP = 0.25
 """The share of the samples that are not judged: caches and pools fill at first."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_lab import Lab
-from SageLibrary.recording.verdict import InfraError
+from sage_results.recording.verdict import InfraError
 
 PROCESS = Path(__file__).parent / "on_node/driver_process.py"
 BEGIN_SECONDS = 60.0

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from statistics import median
 
-from SageLibrary.recording.work import WorkFigures
+from sage_results.recording.work import WorkFigures
 from SageLibrary.work.history import End, History, Request
 
 BACK = 0.9

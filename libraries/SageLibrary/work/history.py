@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from sage_cli.formats import STAMP, UPGRADE, newer_format
-from SageLibrary.recording.events import Event, read_events
-from SageLibrary.recording.recording import Fault
+from sage_results.recording.events import Event, read_events
+from sage_results.recording.recording import Fault
 
 
 class End(StrEnum):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from SageLibrary.recording.verdict import InconclusiveError
-from SageLibrary.recording.work import WorkFigures
+from sage_results.recording.verdict import InconclusiveError
+from sage_results.recording.work import WorkFigures
 from SageLibrary.work.checks import CHECKS, Broken, evidence
 from SageLibrary.work.figures import measure
 from SageLibrary.work.history import History

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
 
+from sage_results.recording.work import WorkFigures
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
-from SageLibrary.recording.work import WorkFigures
 from SageLibrary.waiting import stretched
 from SageLibrary.work.checks import Broken
 from SageLibrary.work.history import End, History, Request

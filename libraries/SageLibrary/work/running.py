@@ -10,8 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from sage_lab import Lab
-from SageLibrary.recording.events import Event, of_text
-from SageLibrary.recording.verdict import InfraError
+from sage_results.recording.events import Event, of_text
+from sage_results.recording.verdict import InfraError
 from SageLibrary.waiting import patient
 from SageLibrary.work.driver import Driver
 from SageLibrary.work.on_node.executions import BOOT

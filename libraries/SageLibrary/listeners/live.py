@@ -1,0 +1,61 @@
+"""What runs at this moment, in a file of the lab's directory, for `sage-lab watch`."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any
+
+import psutil
+from robot import result, running
+
+from sage_lab.state import replace_json
+from sage_results.recording.events import RUN
+
+if TYPE_CHECKING:
+    from SageLibrary.context import Context
+
+
+class LiveListener:
+    """Writes the file anew whenever a test or one of its steps begins."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._run: dict[str, Any] = {
+            "suite": "",
+            **dict.fromkeys(("number", "passed", "failed", "skipped", "total"), 0),
+            "ended": False,
+            "pid": os.getpid(),
+            "began": psutil.Process().create_time(),
+        }
+
+    def start_suite(self, data: running.TestSuite, _: result.TestSuite) -> None:
+        if data.parent is None:
+            self._run |= {"total": data.test_count}
+
+    def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
+        suite = data.parent.full_name if data.parent else ""
+        self._run |= {"suite": suite, "test": data.name, "step": "", "number": self._run["number"] + 1}
+        self._write()
+
+    def start_keyword(self, data: running.Keyword, _: result.Keyword) -> None:
+        """A step of the test itself begins; nested steps are not shown."""
+        if isinstance(data.parent, running.TestCase):
+            self._run["step"] = " ".join((str(data.name), *map(str, data.args)))
+            self._write()
+
+    def end_test(self, _: running.TestCase, result: result.TestCase) -> None:
+        self._run |= {"test": "", "step": ""}
+        for count, so in (("passed", result.passed), ("failed", result.failed), ("skipped", result.skipped)):
+            self._run[count] += so
+        self._write()
+
+    def close(self) -> None:
+        self._run["ended"] = True
+        self._write()
+
+    def _write(self) -> None:
+        if not self._context.has_lab:
+            return
+        replace_json(self._context.lab.directory / RUN, {**self._run, "states": self._context.timeline.states()})

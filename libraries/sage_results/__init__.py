@@ -1,0 +1,1 @@
+"""What a test run records, and the pages that are made of it."""

@@ -1,0 +1,244 @@
+"""How fast a fault was noticed, by the supervisor and by Ray, decided on and repaired: in seconds after it hit."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Any
+
+from sage_results.recording.events import Event
+from sage_results.recording.recording import (
+    ALIVE,
+    DEAD,
+    STOPPED,
+    UNSUPERVISED,
+    Fault,
+    Observation,
+    RayObservation,
+    Recording,
+)
+
+RUNNING = "running"
+
+
+class Kept(StrEnum):
+    YES = "within"
+    NO = "over budget"
+    OPEN = "open"  # the recording ended before the budget did
+    NO_BUDGET = "no budget"
+
+
+@dataclass(frozen=True)
+class Times:
+    """What one node went through: seconds after the fault hit it, None when it did not happen in the recording.
+
+    ``before`` is what the supervisor thought of the node when the fault came; empty when there was none.
+    """
+
+    before: str = UNSUPERVISED
+    noticed: float | None = None
+    decided: float | None = None
+    repaired: float | None = None
+    quarantined: float | None = None
+
+
+@dataclass(frozen=True)
+class Figures:
+    """What became of one fault. ``number`` counts the faults of a recording from 1; times in seconds after the hit.
+
+    ``watched`` is how long it could be watched: until the next fault on a target of it, or the recording's end.
+    ``ray_noticed`` is when Ray itself called the first target DEAD.
+    """
+
+    number: int
+    fault: Fault
+    watched: float
+    nodes: dict[str, Times] = field(default_factory=dict)
+    ray_noticed: float | None = None
+
+    @property
+    def noticed(self) -> float | None:
+        """When the first target was found not to be running."""
+        return min((t.noticed for t in self.nodes.values() if t.noticed is not None), default=None)
+
+    @property
+    def decided(self) -> float | None:
+        """When the first repair of a target was decided on."""
+        return min((t.decided for t in self.nodes.values() if t.decided is not None), default=None)
+
+    @property
+    def repaired(self) -> float | None:
+        """When the last of the targets that were in trouble was well again; None while one of them is not."""
+        counted = [t for t in self.nodes.values() if self.fault.is_unsupervised or t.noticed is not None]
+        ends = [times.repaired for times in counted]
+        known = [end for end in ends if end is not None]
+        return max(known) if known and len(known) == len(ends) else None
+
+    @property
+    def quarantined(self) -> float | None:
+        """When the first target was given up."""
+        return min((t.quarantined for t in self.nodes.values() if t.quarantined is not None), default=None)
+
+    @property
+    def noticed_kept(self) -> Kept:
+        return self._kept(self.noticed, self.noticed_limit, self.watched)
+
+    @property
+    def repaired_kept(self) -> Kept:
+        """Whether everything was well again within the limit of its row, counted from the fault's end."""
+        return self._kept(self.repaired_after, self.repaired_limit, self.watched - self._lasted)
+
+    @property
+    def repaired_after(self) -> float | None:
+        """The same counted from the fault's end, as in a row's limit; 0 when all was well before that."""
+        return None if self.repaired is None else max(self.repaired - self._lasted, 0.0)
+
+    @property
+    def noticed_limit(self) -> float | None:
+        """Within how many seconds after the hit it was to be noticed; None where no row sets a limit."""
+        return self.fault.limits.noticed if self.fault.limits else None
+
+    @property
+    def repaired_limit(self) -> float | None:
+        """Within how many seconds after its end everything was to be well; None where no row sets a limit."""
+        return self.fault.limits.repaired if self.fault.limits else None
+
+    @property
+    def row_failed(self) -> bool:
+        return self.fault.limits is not None and self.fault.limits.failed
+
+    def to_dict(self) -> dict[str, Any]:
+        """As plain values; ``noticed_kept`` and ``repaired_kept`` are within, over budget, open or no budget.
+
+        ``injected_at``, ``effective`` and ``healed`` are in seconds after injecting began.
+        """
+        fault = self.fault
+        injected_at = {node: _after(at, fault) for node, at in fault.injected_at.items()}
+        return {
+            "fault": fault.id,
+            "kind": fault.kind,
+            "targets": list(fault.targets),
+            "took_effect": not fault.ineffective,
+            "injected_at": injected_at,
+            "struck": injected_at,  # its name in the first release
+            "effective": _after(fault.effective, fault),
+            "healed": _after(fault.healed, fault),
+            "watched": round(self.watched, 3),
+            "noticed": self.noticed,
+            "ray_noticed": self.ray_noticed,
+            "decided": self.decided,
+            "repaired": self.repaired,
+            "quarantined": self.quarantined,
+            "noticed_budget": self.noticed_limit,
+            "repaired_budget": self.repaired_limit,
+            "noticed_kept": self.noticed_kept.value,
+            "repaired_kept": self.repaired_kept.value,
+        }
+
+    @property
+    def _lasted(self) -> float:
+        return 0.0 if self.fault.healed is None else self.fault.healed - self.fault.injected
+
+    def _kept(self, seconds: float | None, limit: float | None, watched: float) -> Kept:
+        if limit is None:
+            return Kept.NO_BUDGET
+        if not self.row_failed:
+            return Kept.YES  # a row that passed has measured it
+        if seconds is None:
+            return Kept.NO if watched > limit else Kept.OPEN
+        return Kept.YES if seconds <= limit else Kept.NO
+
+
+def measure(recording: Recording) -> list[Figures]:
+    """The figures of every fault of a recording, in the order of injection."""
+    found: list[Figures] = []
+    faults = sorted(recording.faults, key=lambda fault: fault.injected)
+    for number, fault in enumerate(faults, start=1):
+        later = (f.injected for f in faults[number:] if set(f.targets) & set(fault.targets))
+        until = min(later, default=recording.end)
+        if fault.is_unsupervised:
+            nodes = {node: _seen_again(node, fault, recording.observations, until) for node in fault.targets}
+        else:
+            nodes = {
+                node: _times(node, _before(node, fault, recording), fault, recording.journal, until)
+                for node in fault.targets
+            }
+        found.append(Figures(number, fault, until - fault.injected, nodes))
+    return found
+
+
+def _before(node: str, fault: Fault, recording: Recording) -> str:
+    injected = fault.injected_on(node)
+    views = [view.state for view in recording.supervisor_view if view.node == node and view.at <= injected]
+    return views[-1] if views else UNSUPERVISED
+
+
+def _times(node: str, before: str, fault: Fault, journal: Iterable[Event], until: float) -> Times:
+    noticed = decided = repaired = quarantined = None
+    state, injected = before, fault.injected_on(node)
+    for event in journal:
+        if event.node != node or not injected <= event.at < until:
+            continue
+        after = round(event.at - injected, 3)
+        if event.name == "observed":
+            was, state = state, event.details["state"]
+            # One that was lost already is not noticed again when it goes from lost to recovering.
+            if noticed is None and state != RUNNING and was in {UNSUPERVISED, RUNNING}:
+                noticed = after
+        is_well = event.name == "repaired" or (event.name == "observed" and state == RUNNING)
+        if event.name == "decided" and decided is None:
+            decided = after
+        elif event.name == "quarantined" and quarantined is None:
+            quarantined = after
+        elif noticed is not None and repaired is None and is_well:
+            repaired = after
+    return Times(before, noticed, decided, repaired, quarantined)
+
+
+def _seen_again(node: str, fault: Fault, observations: Iterable[Observation], until: float) -> Times:
+    """Without a supervisor only the test looked, from the fault's end on: when it found the node running for good."""
+    began = fault.injected if fault.healed is None else fault.healed
+    seen = [one for one in observations if one.node == node and one.at < until]
+    if not seen or seen[-1].state != RUNNING:
+        return Times()
+    return Times(repaired=round(max(seen[-1].at, began) - fault.injected_on(node), 3))
+
+
+def _after(moment: float | None, fault: Fault) -> float | None:
+    return None if moment is None else round(moment - fault.injected, 3)
+
+
+def ray_noticed(fault: Fault, faults: Iterable[Fault], observations: Sequence[RayObservation]) -> float | None:
+    """Seconds from the injection until Ray called the first target DEAD; None when it never did, or was not queried.
+
+    A raylet that lives through a fault and dies of a later one is put down to the later one. ``observations`` are of
+    the whole run, oldest first: Ray may notice long after the managers have repaired the node.
+    """
+    if fault.ineffective:
+        return None
+    later = [other for other in faults if other.id != fault.id and not other.ineffective]
+    times = [_noticed_on(fault, node, later, observations) for node in fault.targets]
+    return min((time for time in times if time is not None), default=None)
+
+
+def _noticed_on(
+    fault: Fault, node: str, others: Iterable[Fault], observations: Sequence[RayObservation]
+) -> float | None:
+    injected = fault.injected_on(node)
+    own = [seen for seen in observations if seen.node == node]
+    before = [seen for seen in own if seen.at <= injected]
+    dead = {seen.ident for seen in before if seen.state == DEAD}
+    alive = [seen.ident for seen in before if seen.state == ALIVE and seen.ident not in dead]
+    if not alive:
+        return None
+    stops = [seen.at for seen in own if seen.state == STOPPED and seen.at > injected]
+    ends = [seen.at for seen in own if seen.ident == alive[-1] and seen.state == DEAD]
+    if not ends or any(stop <= ends[0] for stop in stops):
+        return None
+    between = (other for other in others if node in other.targets and injected < other.injected_on(node) <= ends[0])
+    # A raylet that was replaced meanwhile cannot die of what came after it.
+    newer = [seen.at for seen in own if seen.ident != alive[-1] and seen.at > injected]
+    if any(not newer or other.injected_on(node) < newer[0] for other in between):
+        return None
+    return round(ends[0] - injected, 3)

@@ -1,0 +1,244 @@
+"""What happened between two moments: the nodes' states, the supervisor's view of them, operations and faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from types import MappingProxyType
+
+from sage_results.recording.events import Event, read_events
+from sage_results.recording.work import WorkFigures
+
+UNSUPERVISED = ""  # the supervisor's view while none runs
+ALIVE = "ALIVE"
+DEAD = "DEAD"
+STOPPED = "STOPPED"
+"""Not Ray's word: an operator stopped the node, so that its end says nothing of a fault."""
+
+
+@dataclass(frozen=True)
+class Observation:
+    """A node in a state from a moment on, in seconds on the monotonic clock."""
+
+    node: str
+    state: str
+    at: float
+
+
+@dataclass(frozen=True)
+class RayObservation:
+    """What Ray itself calls a node, ALIVE or DEAD, from a moment on, in seconds on the monotonic clock.
+
+    ``ident`` is Ray's id of the node: a node that was started again has another.
+    """
+
+    node: str
+    ident: str
+    state: str
+    at: float
+
+
+@dataclass(frozen=True)
+class Mark:
+    """Something that concerns all nodes, at a moment in seconds on the monotonic clock."""
+
+    text: str
+    at: float
+
+
+@dataclass(frozen=True)
+class Operation:
+    """An operation of an operator or a repair; ``end`` is None when it did not end in the recording."""
+
+    name: str
+    begin: float
+    end: float | None
+
+
+@dataclass(frozen=True)
+class Limits:
+    """The time limits of a row of a test, in seconds: ``noticed`` from the hit, ``repaired`` from the fault's end.
+
+    ``noticed`` is None where no supervisor could notice it.
+    """
+
+    noticed: float | None
+    repaired: float
+    failed: bool = False
+
+
+@dataclass(frozen=True)
+class Fault:
+    """An injected fault. All times in seconds on the monotonic clock, None when it did not come to that.
+
+    ``injected`` is when injecting began; ``injected_at`` when each node was hit, for those of which it is known. A
+    fault that took no effect counts as healed when that was found. ``limits`` is None where no row sets any.
+    """
+
+    id: str
+    kind: str
+    targets: tuple[str, ...]
+    injected: float
+    effective: float | None = None
+    healed: float | None = None
+    ineffective: bool = False
+    injected_at: dict[str, float] = field(default_factory=dict)
+    limits: Limits | None = None
+
+    @property
+    def is_unsupervised(self) -> bool:
+        """Whether no supervisor could notice it: its limits are for its end alone."""
+        return self.limits is not None and self.limits.noticed is None
+
+    def injected_on(self, node: str) -> float:
+        """When it hit this node; when injecting began, where nothing better is known."""
+        return self.injected_at.get(node, self.injected)
+
+
+@dataclass(frozen=True)
+class Recording:
+    """Everything between ``begin`` and ``end``, in seconds on the monotonic clock.
+
+    ``observations`` come from the managers' status, ``supervisor_view`` from the supervisor, ``ray`` when
+    Ray itself called a node dead or took in a new one; all begin with the state that each node was in already.
+    ``journal`` reaches back to the injection of the first fault that is still on.
+    ``unreadable`` is how many lines of the event files could not be read.
+    """
+
+    begin: float
+    end: float
+    observations: tuple[Observation, ...] = ()
+    supervisor_view: tuple[Observation, ...] = ()
+    ray: tuple[Observation, ...] = ()
+    marks: tuple[Mark, ...] = ()
+    operations: tuple[Operation, ...] = ()
+    faults: tuple[Fault, ...] = ()
+    journal: tuple[Event, ...] = ()
+    work: tuple[WorkFigures, ...] = ()
+    unreadable: int = 0
+
+    @property
+    def nodes(self) -> list[str]:
+        """Every node that was seen, believed in or targeted; the head first, then by name."""
+        names = {observation.node for observation in (*self.observations, *self.supervisor_view, *self.ray)}
+        names.update(target for fault in self.faults for target in fault.targets)
+        return sorted(names, key=lambda node: (node != "head", node))
+
+
+def collect(
+    begin: float,
+    end: float,
+    observations: Iterable[Observation] = (),
+    marks: Iterable[Mark] = (),
+    journal: Path | None = None,
+    faults: Path | None = None,
+    limits: Mapping[str, Limits] = MappingProxyType({}),
+    ray: Iterable[RayObservation] = (),
+    work: Iterable[WorkFigures] = (),
+) -> Recording:
+    """Gather what lies between two moments from the timeline and from the files of the managers and of the lab.
+
+    ``limits`` are those of the rows, by the ids of their faults.
+    """
+    recorded = read_events(journal) if journal else None
+    injected = read_events(faults) if faults else None
+    events = recorded.events if recorded else ()
+    broken = [
+        replace(fault, limits=limits.get(fault.id))
+        for fault in _faults(injected.events if injected else ())
+        if fault.injected <= end
+        and (fault.healed is None or fault.healed >= begin)
+        and not _failed_before(fault, begin)
+    ]
+    since = min([begin, *(fault.injected for fault in broken)])
+    return Recording(
+        begin,
+        end,
+        observations=_changes(observations, begin, end),
+        supervisor_view=_changes(_supervisor_view(events), begin, end),
+        ray=_changes(_of_ray(ray), begin, end),
+        marks=tuple(mark for mark in marks if begin <= mark.at <= end),
+        operations=tuple(o for o in _operations(events) if o.begin <= end and (o.end is None or o.end >= begin)),
+        faults=tuple(broken),
+        journal=tuple(event for event in events if since <= event.at <= end),
+        work=tuple(one for one in work if one.begin <= end and one.end >= begin),
+        unreadable=(recorded.unreadable if recorded else 0) + (injected.unreadable if injected else 0),
+    )
+
+
+def _changes(observations: Iterable[Observation], begin: float, end: float) -> tuple[Observation, ...]:
+    """Only changes of state, with the state that each node brought into the recording."""
+    kept: list[Observation] = []
+    last: dict[str, str] = {}
+    initial: dict[str, str] = {}
+    for observation in sorted(observations, key=lambda one: one.at):
+        if observation.at <= begin:
+            initial[observation.node] = observation.state
+        elif observation.at <= end and last.get(observation.node, initial.get(observation.node)) != observation.state:
+            last[observation.node] = observation.state
+            kept.append(observation)
+    return (*(Observation(node, state, begin) for node, state in initial.items()), *kept)
+
+
+def _supervisor_view(journal: Iterable[Event]) -> list[Observation]:
+    views: list[Observation] = []
+    for event in journal:
+        if event.name == "observed":
+            views.append(Observation(event.node, event.details["state"], event.at))
+        elif event.name in {"supervisor started", "supervisor stopped"}:
+            # A supervisor that was killed says nothing; the next one begins without its view.
+            views += [Observation(node, UNSUPERVISED, event.at) for node in dict.fromkeys(b.node for b in views)]
+    return views
+
+
+def _of_ray(observations: Iterable[RayObservation]) -> list[Observation]:
+    """What Ray says of each node's newest raylet: it may call one dead long after another took its place."""
+    newest: dict[str, str] = {}
+    found: list[Observation] = []
+    for one in observations:
+        if one.state == ALIVE:
+            newest[one.node] = one.ident
+            found.append(Observation(one.node, "running", one.at))
+        elif one.state == STOPPED:
+            newest.pop(one.node, None)
+        elif newest.get(one.node) == one.ident:
+            found.append(Observation(one.node, "dead", one.at))
+    return found
+
+
+def _operations(journal: Iterable[Event]) -> list[Operation]:
+    found: list[Operation] = []
+    for event in journal:
+        if event.name == "begin":
+            found.append(Operation(event.details["operation"], event.at, None))
+        elif event.name in {"end", "interrupted", "torn"}:
+            for number in range(len(found) - 1, -1, -1):
+                if found[number].name == event.details["operation"] and found[number].end is None:
+                    found[number] = replace(found[number], end=event.at)
+                    break
+    return found
+
+
+def _faults(events: Iterable[Event]) -> list[Fault]:
+    found: dict[str, Fault] = {}
+    for event in events:
+        key = event.details["fault"]
+        if event.name == "inject":
+            kind = event.details["kind"].lower().replace("_", " ")
+            found[key] = Fault(key, kind, tuple(event.details["targets"]), event.at)
+        elif key in found:
+            old = found[key]
+            found[key] = replace(
+                old,
+                effective=event.at if event.name == "effective" else old.effective,
+                healed=event.at if event.name in {"healed", "ineffective"} else old.healed,
+                ineffective=old.ineffective or event.name == "ineffective",
+                injected_at={**old.injected_at, **event.details.get("injected_at", event.details.get("acted", {}))},
+            )
+    return list(found.values())
+
+
+def _failed_before(fault: Fault, begin: float) -> bool:
+    """Whether it was injected before the recording and never took effect, so that it is no matter here."""
+    return fault.ineffective and fault.injected < begin

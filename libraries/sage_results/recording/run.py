@@ -1,0 +1,194 @@
+"""A whole run: its tests, how each ended, and what was recorded meanwhile; as values and as files."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from pydantic import TypeAdapter
+
+from sage_cli.formats import STAMP, UPGRADE, newer_format
+from sage_results.recording.figures import Figures, measure, ray_noticed
+from sage_results.recording.migration import recording_of
+from sage_results.recording.recording import RayObservation, Recording
+from sage_results.recording.verdict import Outcome
+
+FILE = "recordings.json"
+WHOLE = "run.json"
+"""All that the page is made of, so that it can be made again: of several attempts, or of suites side by side."""
+
+
+@dataclass(frozen=True)
+class RecordedTest:
+    """One test of a run, with its full name's parts, its message and its recording.
+
+    ``source`` is its suite's file, ``line`` where it stands there, and ``step`` the step that failed, with its place.
+    ``log`` leads to its steps, from the directory of the page; what else it left lies in ``home`` below that. A test
+    that was run again has its ``attempts``, the first one first; its own outcome is that of all.
+    """
+
+    name: str
+    suite: str
+    outcome: Outcome
+    message: str
+    recording: Recording
+    figures: list[Figures]
+    source: str = "robot"
+    line: int = 0
+    step: str = ""
+    tags: tuple[str, ...] = ()
+    log: str = ""
+    home: str = ""
+    attempts: tuple[RecordedTest, ...] = ()
+
+    @classmethod
+    def of(cls, name: str, suite: str, outcome: Outcome, message: str, recording: Recording) -> RecordedTest:
+        """A test with its figures measured."""
+        return cls(name, suite, outcome, message, recording, measure(recording))
+
+    @property
+    def full_name(self) -> str:
+        return f"{self.suite}.{self.name}"
+
+    @property
+    def seconds(self) -> float:
+        return self.recording.end - self.recording.begin
+
+
+@dataclass
+class Run:
+    """One run of suites. ``time`` is its begin, ISO 8601, UTC."""
+
+    suite: str
+    time: str
+    tests: list[RecordedTest] = field(default_factory=list)
+    measures: dict[str, list[float]] = field(default_factory=dict)
+    """Seconds that tests measured besides faults, by what they are: "plain ray start"."""
+    about: dict[str, str] = field(default_factory=dict)
+    """What was run, where and by whom, each by what it is called."""
+    lasted: float | None = None
+    """Seconds, of a run that was made in parts: their tests may have the clocks of several machines."""
+
+    @property
+    def seconds(self) -> float:
+        """From the begin of the first test to the end of the last."""
+        if self.lasted is not None:
+            return self.lasted
+        recordings = [attempt.recording for test in self.tests for attempt in test.attempts or (test,)]
+        return max((r.end for r in recordings), default=0.0) - min((r.begin for r in recordings), default=0.0)
+
+    def count(self, outcome: Outcome) -> int:
+        return sum(1 for test in self.tests if test.outcome is outcome)
+
+    @property
+    def figures(self) -> list[tuple[RecordedTest, Figures]]:
+        return [(test, figure) for test in self.tests for figure in test.figures]
+
+    def put_in_rays_times(self, observations: Sequence[RayObservation]) -> None:
+        """Add to each fault when Ray itself noticed it; ``observations`` are of the whole run, oldest first."""
+        faults = list({figure.fault.id: figure.fault for _, figure in self.figures}.values())
+        self.tests = [
+            replace(
+                test,
+                figures=[
+                    replace(figure, ray_noticed=ray_noticed(figure.fault, faults, observations))
+                    for figure in test.figures
+                ],
+            )
+            for test in self.tests
+        ]
+
+    def summary(self) -> dict[str, Any]:
+        """One line of the history: the counts, and the medians of noticed and repaired in seconds (or None)."""
+        times = [figure for _, figure in self.figures]
+        return {
+            **STAMP,
+            "time": self.time,
+            "suite": self.suite,
+            "tests": len(self.tests),
+            **{outcome.value: self.count(outcome) for outcome in Outcome},
+            "faults": len(times),
+            "noticed": _median([figure.noticed for figure in times]),
+            "repaired": _median([figure.repaired for figure in times]),
+        }
+
+    def write(self, path: Path) -> None:
+        """Write for other programs the summary and, per test, its outcome, states, operations and figures.
+
+        Times of a test are in seconds since its begin. What `read` reads goes beside it. Raises ValueError
+        where a newer release has written its run.
+        """
+        _refuse_newer(path, _content_of(path))
+        content = {**self.summary(), "measures": self.measures, "results": [_plain(test) for test in self.tests]}
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
+        whole = {**STAMP, **TypeAdapter(Run).dump_python(self, mode="json")}
+        path.with_name(WHOLE).write_text(json.dumps(whole), encoding="utf-8")
+
+    @staticmethod
+    def read(directory: Path) -> Run:
+        """The run that left its files there; raises ValueError when they are incomplete, or of a newer release."""
+        if not (directory / WHOLE).exists():
+            return _from_recordings(directory / FILE)
+        text = (directory / WHOLE).read_bytes()
+        _refuse_newer(directory / WHOLE, json.loads(text))
+        return TypeAdapter(Run).validate_json(text)
+
+
+def _from_recordings(path: Path) -> Run:
+    """The first release wrote only this file. Its tests have no common clock, and are put one after another."""
+    content = json.loads(path.read_bytes())
+    _refuse_newer(path, content)
+    try:
+        run, begin = Run(content["suite"], content["time"], measures=content["measures"]), 0.0
+        for test in content["results"]:
+            recording, figures = recording_of(test, begin)
+            outcome = Outcome(test["outcome"])
+            run.tests.append(RecordedTest(test["name"], test["suite"], outcome, test["message"], recording, figures))
+            begin = recording.end
+    except (KeyError, TypeError) as error:
+        raise ValueError(f"{path} is no whole recording of a run: {error!r}") from error
+    return run
+
+
+def _content_of(path: Path) -> object:
+    try:
+        return json.loads(path.read_bytes())
+    except (OSError, ValueError, RecursionError):
+        return None
+
+
+def _refuse_newer(path: Path, content: object) -> None:
+    if problem := newer_format(content):
+        raise ValueError(f"{path}: {problem}\n  -> {UPGRADE}")
+
+
+def _plain(test: RecordedTest) -> dict[str, Any]:
+    recording = test.recording
+
+    def since(at: float | None) -> float | None:
+        return None if at is None else round(at - recording.begin, 3)
+
+    return {
+        "name": test.name,
+        "suite": test.suite,
+        "outcome": test.outcome.value,
+        "message": test.message,
+        "seconds": round(test.seconds, 3),
+        "states": [{"node": s.node, "state": s.state, "at": since(s.at)} for s in recording.observations],
+        "supervisor": [{"node": s.node, "state": s.state, "at": since(s.at)} for s in recording.supervisor_view],
+        "operations": [
+            {"operation": o.name, "begin": since(o.begin), "end": since(o.end)} for o in recording.operations
+        ],
+        "faults": [{"injected": since(f.fault.injected), **f.to_dict()} for f in test.figures],
+        "unreadable_lines": recording.unreadable,
+    }
+
+
+def _median(values: list[float | None]) -> float | None:
+    known = [value for value in values if value is not None]
+    return round(median(known), 3) if known else None

@@ -1,0 +1,86 @@
+"""What a test's end means: the managers are wrong, or the lab is, or the fault never was."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+from enum import StrEnum
+
+from sage_results.recording.rows import PLACE, failures
+
+NAME = re.compile(
+    rf"(?:{PLACE})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)", re.IGNORECASE
+)
+"""The type of a failure as Robot writes it: after where it was, before what the error says."""
+LEFT_OUT = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
+"""How Robot's message begins of a test that never ran, as the run was stopped before it: to Robot it failed."""
+INTERRUPTED = "Execution terminated by signal"
+"""What Robot says of a test during which somebody pressed Ctrl-C."""
+
+
+class Outcome(StrEnum):
+    PASSED = "passed"
+    FLAKY = "flaky"
+    FAILED = "failed"
+    INFRA = "infra"
+    INCONCLUSIVE = "inconclusive"
+    SKIPPED = "skipped"
+
+
+class InfraError(AssertionError):
+    """The lab broke: this is not the cluster's failure."""
+
+
+class InconclusiveError(AssertionError):
+    """Nothing was tested: a fault did not take effect, or too little was seen."""
+
+
+OF_ERROR = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
+BAD = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
+"""What did not prove the cluster good, the most severe first."""
+MOST_SEVERE_FIRST = (*BAD, Outcome.FLAKY, Outcome.PASSED)
+FLAKY = "flaky"
+"""The tag of a test that failed and passed at a later attempt."""
+
+MEANING = {
+    Outcome.PASSED: "the cluster did what it should",
+    Outcome.FLAKY: "all passed, some of them only when they were run again",
+    Outcome.FAILED: "the cluster or its managers were wrong",
+    Outcome.INFRA: "the lab broke: this says nothing of the cluster",
+    Outcome.INCONCLUSIVE: "nothing was tested: a fault did not take effect, or the run was stopped",
+    Outcome.SKIPPED: "not run here; the reason stands with the test",
+}
+
+
+STATUS = {Outcome.PASSED: 0, Outcome.FAILED: 1, Outcome.INFRA: 3, Outcome.INCONCLUSIVE: 4, Outcome.FLAKY: 5}
+"""The exit status of each verdict; 2 is left to wrong usage, as everywhere."""
+
+
+def verdict_of(outcomes: Iterable[Outcome]) -> Outcome:
+    """The verdict of a run: the most severe of its outcomes; inconclusive when no test was run, or all were skipped."""
+    found = set(outcomes)
+    return next((outcome for outcome in MOST_SEVERE_FIRST if outcome in found), Outcome.INCONCLUSIVE)
+
+
+def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome:
+    """The outcome of a test by Robot's ``status`` (PASS, FAIL, SKIP) and its message.
+
+    Robot keeps of an error its type's name, in front of what it says: only this passes from a keyword through the rows
+    of a table, setups, teardowns, merges and `rebot`. What is neither an InfraError nor an InconclusiveError, and did
+    not come by Ctrl-C, shows the cluster to be wrong, and outweighs a table's other rows. What a teardown adds does not
+    change what the test itself found. A test that passed late has the tag ``flaky``.
+    """
+    if status == "PASS":
+        return Outcome.FLAKY if FLAKY in tags else Outcome.PASSED
+    if status != "FAIL":
+        return Outcome.SKIPPED
+    if LEFT_OUT.match(message):
+        return Outcome.INCONCLUSIVE
+    return verdict_of(map(_meant_by, failures(message)))
+
+
+def _meant_by(failure: str) -> Outcome:
+    if INTERRUPTED in failure:
+        return Outcome.INCONCLUSIVE
+    named = NAME.match(failure)
+    return OF_ERROR.get(named[1], Outcome.FAILED) if named else Outcome.FAILED

@@ -1,0 +1,61 @@
+"""Finished runs side by side, such as those of several managers: a table in Markdown, and why tests failed."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+
+from sage_results.recording.verdict import BAD, Outcome
+from sage_results.report.summary import CHARACTERS, EndedTest, cell
+
+TITLE = "test"
+Z95 = 1.959964
+
+
+def side_by_side(runs: Mapping[str, Sequence[EndedTest]]) -> str:
+    """A row for each test by its full name, a column for each run, with the seconds of what passed.
+
+    Below it stands a line for each test that did not: the run, the test and the reason.
+    """
+    ended = {run: {test.name: test for test in tests} for run, tests in runs.items()}
+    names = dict.fromkeys(name for tests in ended.values() for name in tests)
+    lines = [_row(TITLE, *runs), _row("---", *["---"] * len(runs))]
+    lines += [_row(name, *(_cell(tests.get(name)) for tests in ended.values())) for name in names]
+    reasons = [
+        f"- {run}, {name}: {cell(test.reason[:CHARACTERS])}"
+        for name in names
+        for run, tests in ended.items()
+        if (test := tests.get(name)) and test.outcome in BAD
+    ]
+    return "\n".join([*lines, "", *reasons])
+
+
+def wilson(passed: int, ran: int) -> tuple[float, float]:
+    """The 95 % interval of a rate, by Wilson's score; from 0 to 1 when nothing was run."""
+    if not ran:
+        return 0.0, 1.0
+    rate, square = passed / ran, Z95**2
+    middle = rate + square / (2 * ran)
+    half = Z95 * math.sqrt(rate * (1 - rate) / ran + square / (4 * ran**2))
+    whole = 1 + square / ran
+    return max(0.0, (middle - half) / whole), min(1.0, (middle + half) / whole)
+
+
+def share(tests: Sequence[EndedTest]) -> str:
+    """How many of these passed, and between which shares it would be in 95 of 100 such rows of runs."""
+    ran = [test for test in tests if test.outcome is not Outcome.SKIPPED]
+    passed = sum(test.outcome is Outcome.PASSED for test in ran)
+    low, high = wilson(passed, len(ran))
+    return f"{passed} of {len(ran)} passed, {low:.0%} to {high:.0%}"
+
+
+def _cell(test: EndedTest | None) -> str:
+    if test is None:
+        return ""
+    if test.outcome is Outcome.PASSED:
+        return f"{test.seconds:.0f} s"
+    return f"**{test.outcome.value}**" if test.outcome in BAD else test.outcome.value
+
+
+def _row(*cells: str) -> str:
+    return f"| {' | '.join(map(cell, cells))} |"

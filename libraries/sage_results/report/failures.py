@@ -1,0 +1,106 @@
+"""What helps with a test that went wrong: its nodes' first errors, and the command that runs it again."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import sys
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from sage_results.recording.about import SECRET
+from sage_results.recording.run import RecordedTest
+from sage_results.report.frame import render
+
+if TYPE_CHECKING:
+    from sage_results.report.moments import Moment
+
+ERROR = re.compile(r"^\[[^\]]* [EF] \d+ \d+\]|\b(?:ERROR|FATAL|CRITICAL)\b|^Traceback ")
+NO_WORD = re.compile(r"\W+")
+EVIDENCE = "evidence"
+EVIDENCE_PAGE = "index.html"
+LOG = "ray_logs.txt"
+HEADING = "=== "
+"""Before a time in that file: of the test's begin, and above the lines of each log of when it was written last."""
+BEGIN = "the test began"
+STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:[,.](\d{3}))?")
+STATE_DUMP = "[state-dump]"
+CHARACTERS = 300
+MADE = re.compile(r": | #\d+$")
+"""In the name of a row that was run alone, or of a test that was repeated: `sage-test run` made it, robot has none."""
+SETTINGS = (
+    "SAGE_LAB_PROVIDER",
+    "SAGE_LAB_TOPOLOGY",
+    "SAGE_LAB_INVENTORY",
+    "SAGE_LAB_RAY",
+    "SAGE_BOX",
+    "SAGE_ACCELERATION",
+    "SAGE_MANAGERS",
+)
+"""Environment variables without which another lab, or another manager, would be judged."""
+
+
+def evidence_name(full_name: str) -> str:
+    """The directory of a failed test's evidence, below the results."""
+    return f"{EVIDENCE}/{NO_WORD.sub('_', full_name)}"
+
+
+def first_errors(directory: Path) -> dict[str, str]:
+    """Of each node's logs in an evidence directory the first error since the test began, with the name of its log."""
+    found = {}
+    for file in sorted(directory.glob(f"*/{LOG}")):
+        error = next((f"{log}: {line.strip()}" for log, line in of_test(file) if ERROR.search(line)), "")
+        if error:
+            found[file.parent.name] = error[:CHARACTERS]
+    return found
+
+
+def of_test(ray_logs: Path) -> Iterator[tuple[str, str]]:
+    """A node's Ray logs since the test began, without Ray's dumps of its state: each line with its log's name.
+
+    All times are those of the node. A line without one is as old as the one before it, and no newer than its log.
+    """
+    since = stamp = log = ""
+    for line in ray_logs.read_text(encoding="utf-8", errors="replace").splitlines():
+        text = line.removeprefix(HEADING)
+        if dated := STAMP.match(text):
+            stamp = dated[1]
+        if text == f"{stamp} {BEGIN}":
+            since = stamp
+        elif line.startswith(HEADING):
+            log = text.rpartition("/")[2]
+        elif stamp >= since and STATE_DUMP not in line:
+            yield log, line
+
+
+def write_evidence(directory: Path, test: str, moments: Sequence[Moment] = ()) -> None:
+    """Make one page of a failed test's files in this directory: the ``moments`` in order, then by cluster and node."""
+    files = [file for file in sorted(directory.glob("**/*")) if file.is_file() and file.name != EVIDENCE_PAGE]
+    parts: dict[str, dict[str, str]] = {}
+    for file in sorted(files, key=lambda file: (file.parent != directory, file)):
+        if file.name == LOG:
+            lines: dict[str, list[str]] = {}
+            for log, line in of_test(file):
+                lines.setdefault(log or "Ray's logs", []).append(line)
+            texts = {log: "\n".join(content) for log, content in lines.items()}
+        else:
+            texts = {file.stem: file.read_text(encoding="utf-8", errors="replace").strip()}
+        parts.setdefault("Cluster" if file.parent == directory else file.parent.name, {}).update(texts)
+    shown = {
+        part: {name: [(line, bool(ERROR.search(line))) for line in text.splitlines()] for name, text in texts.items()}
+        for part, texts in parts.items()
+    }
+    page = render("evidence", test=test, parts=shown, moments=[(one, bool(ERROR.search(one.text))) for one in moments])
+    (directory / EVIDENCE_PAGE).write_text(page, encoding="utf-8")
+
+
+def replay_command(test: RecordedTest) -> str:
+    """The command that runs this test alone, on the same kind of lab, with the variables that this run was given."""
+    environ = [f"{name}={shlex.quote(os.environ[name])}" for name in SETTINGS if os.environ.get(name)]
+    program = ["sage-test", "run"] if MADE.search(test.name) else ["robot"]
+    given = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
+    variables = [word for value in given for word in ("--variable", SECRET.sub(r"\1...", value))]
+    return " ".join([*environ, shlex.join([*program, *variables, "--test", test.name, test.source])])

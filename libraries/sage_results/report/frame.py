@@ -1,0 +1,30 @@
+"""The templates that every page, picture and table is made of: they hold all tags, and escape what is put into them."""
+
+from __future__ import annotations
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+
+from sage_results.recording.verdict import MEANING, MOST_SEVERE_FIRST, Outcome
+from sage_results.report import wording
+from sage_results.report.colours import KINDS, OF_STATE
+
+BAD_FIRST = (*MOST_SEVERE_FIRST, Outcome.SKIPPED)
+
+_templates = Environment(
+    loader=PackageLoader("sage_results.report"),
+    autoescape=True,
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+)
+_templates.globals.update(BAD_FIRST=BAD_FIRST, MEANING=MEANING, KINDS=KINDS, OF_STATE=OF_STATE, PASSED=Outcome.PASSED)
+_templates.filters.update(px="{:.1f}".format, seconds=wording.seconds, moment=wording.moment, clock=wording.clock)
+_templates.filters.update(detected=wording.detected, repaired=wording.repaired, verdict=wording.verdict)
+
+
+def render(template: str, **values: object) -> str:
+    """The page, picture or table that this template makes of these values.
+
+    Raises jinja2.UndefinedError when the template needs one that is missing.
+    """
+    return str(_templates.get_template(f"{template}.html.j2").render(values))

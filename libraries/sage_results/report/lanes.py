@@ -1,0 +1,193 @@
+"""A recording as a timeline: a lane a node, with its states, the faults over it, and when each was detected and over.
+
+This module computes the layout, in percents of a lane's width; ``timeline.html.j2`` draws it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from sage_results.recording.figures import Figures, measure
+from sage_results.recording.recording import UNSUPERVISED, Observation, Recording
+from sage_results.recording.work import WorkFigures
+from sage_results.report import wording
+from sage_results.report.colours import kind_of
+from sage_results.report.frame import render
+
+STEPS = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
+MOST_TICKS = 6
+
+
+@dataclass(frozen=True)
+class Axis:
+    """Maps the time from ``first`` to ``last`` (seconds, monotonic) on percents of a lane's width."""
+
+    first: float
+    last: float
+
+    def at(self, moment: float) -> float:
+        """The position of a moment, limited to the time shown."""
+        return 100 * min(max((moment - self.first) / max(self.last - self.first, 0.001), 0.0), 1.0)
+
+    def text(self, moment: float) -> str:
+        """A moment for people, in seconds since the begin."""
+        return f"{moment - self.first:.1f} s"
+
+    @property
+    def ticks(self) -> list[tuple[float, str]]:
+        """Round times: the place of each, and what it is called."""
+        span = self.last - self.first
+        step = next((step for step in STEPS if span / step <= MOST_TICKS), span / MOST_TICKS)
+        times = [number * step for number in range(int(span / step + 1e-9) + 1)]
+        return [(self.at(self.first + time), f"{time:g} s") for time in times]
+
+
+@dataclass(frozen=True)
+class Bar:
+    """A stretch of time: its label, its tooltip (``hint``), and its kind."""
+
+    left: float
+    width: float
+    label: str
+    hint: str
+    kind: str = ""
+
+
+@dataclass(frozen=True)
+class Lane:
+    """One node: its states, the faults over it, and the moments of those (kind, place, hint)."""
+
+    node: str
+    states: list[Bar]
+    faults: list[Bar]
+    moments: list[tuple[str, float, str]]
+
+
+@dataclass(frozen=True)
+class Curve:
+    """The answers of a workload in each second, and the most there were: an area each time that it ran.
+
+    An area is its corners, in percents of the lane's width and height.
+    """
+
+    name: str
+    areas: list[list[tuple[float, float]]]
+    most: int
+
+
+@dataclass(frozen=True)
+class Picture:
+    """All of it; ``marks`` are the moments of the whole run, ``states`` the legend."""
+
+    title: str
+    axis: Axis
+    operations: list[Bar]
+    lanes: list[Lane]
+    marks: list[tuple[float, str]]
+    states: dict[str, str]
+    faults: Sequence[Figures]
+    curves: list[Curve]
+
+    @property
+    def moments(self) -> list[str]:
+        return list(dict.fromkeys(kind for lane in self.lanes for kind, _, _ in lane.moments))
+
+
+def draw(recording: Recording, title: str = "States of the nodes over time") -> str:
+    """The timeline for Robot's log, with its style; an empty string when no node was seen."""
+    drawn = picture(recording, title)
+    return render("timeline_in_log", picture=drawn) if drawn else ""
+
+
+def picture(recording: Recording, title: str, figures: Sequence[Figures] | None = None) -> Picture | None:
+    """The layout; None when no node was seen. The figures are measured unless they are given."""
+    if not recording.nodes:
+        return None
+    axis = Axis(recording.begin, recording.end)
+    figures = measure(recording) if figures is None else figures
+    lanes = [_lane(node, recording, figures, axis) for node in recording.nodes]
+    operations = [
+        _bar(axis, o.begin, recording.end if o.end is None else o.end, o.name, o.name) for o in recording.operations
+    ]
+    states = {bar.label: bar.kind for lane in lanes for bar in lane.states}
+    marks = [(axis.at(mark.at), f"{mark.text}, at {axis.text(mark.at)}") for mark in recording.marks]
+    return Picture(title, axis, operations, lanes, marks, states, figures, _curves(recording.work, axis))
+
+
+def _lane(node: str, recording: Recording, figures: Sequence[Figures], axis: Axis) -> Lane:
+    own = [figure for figure in figures if node in figure.nodes]
+    known = _known(node, recording)
+    ends = [*(seen.at for seen, _ in known), recording.end][1:]
+    states = [
+        _bar(axis, seen.at, end, wording.plain(seen.state) or "not observed", f"{node}: {labelled}", _kind(seen.state))
+        for (seen, labelled), end in zip(known, ends, strict=True)
+    ]
+    return Lane(node, states, [_fault(f, axis) for f in own], [m for f in own for m in _moments(f, node, axis)])
+
+
+def _curves(works: Sequence[WorkFigures], axis: Axis) -> list[Curve]:
+    found = []
+    for name in dict.fromkeys(work.name for work in works):
+        those = [work for work in works if work.name == name]
+        most = max((rate for work in those for rate in work.rates), default=0)
+        found.append(Curve(name, [_area(work, max(most, 1), axis) for work in those], most))
+    return found
+
+
+def _area(work: WorkFigures, most: int, axis: Axis) -> list[tuple[float, float]]:
+    """A step curve, since each rate is of a whole second."""
+    corners = [(axis.at(work.begin), 100.0)]
+    for second, rate in enumerate(work.rates):
+        height = 100 - 100 * rate / most
+        corners += [(axis.at(work.begin + second), height), (axis.at(work.begin + second + 1), height)]
+    return [*corners, (corners[-1][0], 100.0)]
+
+
+def _known(node: str, recording: Recording) -> list[tuple[Observation, str]]:
+    """The observations of a node by all observers, each with its text.
+
+    The tests look now and then, the supervisor and Ray whenever something changes.
+    """
+    labelled = [(seen, wording.plain(seen.state)) for seen in recording.observations]
+    for observer, views in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
+        labelled += [
+            (view, f"{observer} says {wording.plain(view.state)}") for view in views if view.state != UNSUPERVISED
+        ]
+    known = [(Observation(node, UNSUPERVISED, recording.begin), "not observed")]
+    for seen, label in sorted((one for one in labelled if one[0].node == node), key=lambda one: one[0].at):
+        if known[-1][0].at == seen.at:
+            known.pop()
+        if not known or known[-1][0].state != seen.state:
+            known.append((seen, label))
+    return known
+
+
+def _kind(state: str) -> str:
+    return "none" if state == UNSUPERVISED else kind_of(state)
+
+
+def _bar(axis: Axis, begin: float, end: float, label: str, hint: str, kind: str = "") -> Bar:
+    left = axis.at(begin)
+    return Bar(left, axis.at(end) - left, label, f"{hint}, {axis.text(begin)} to {axis.text(end)}", kind)
+
+
+def _fault(figure: Figures, axis: Axis) -> Bar:
+    fault = figure.fault
+    hint = f"{fault.kind} on {', '.join(fault.targets)}{' (no effect)' * fault.ineffective}"
+    return _bar(axis, fault.injected, axis.last if fault.healed is None else fault.healed, str(figure.number), hint)
+
+
+def _moments(figure: Figures, node: str, axis: Axis) -> list[tuple[str, float, str]]:
+    begin, times = figure.fault.injected_on(node), figure.nodes[node]
+    shown = (
+        ("detected", times.noticed),
+        ("decided", times.decided),
+        ("repaired", times.repaired),
+        ("quarantined", times.quarantined),
+    )
+    return [
+        (what, axis.at(begin + after), f"fault {figure.number} {what} after {wording.seconds(after)}")
+        for what, after in shown
+        if after is not None and begin + after >= axis.first
+    ]

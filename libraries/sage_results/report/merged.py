@@ -1,0 +1,84 @@
+"""One page for a run that was made in parts: attempts at the same tests, or suites side by side."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+
+from robot.api import ExecutionResult
+
+from sage_results.recording.about import about
+from sage_results.recording.recording import Recording
+from sage_results.recording.run import FILE, WHOLE, RecordedTest, Run
+from sage_results.report.page import rewrite, write
+from sage_results.report.summary import EndedTest
+
+LOG = "log.html"
+
+
+def write_side_by_side(output: Path, parts: Iterable[Path]) -> None:
+    """Write the page of suites that ran at once beside ``output``, their merged output.xml.
+
+    ``parts`` are the directories in which they left their own files.
+    """
+    runs = [_read(part, output.parent) for part in sorted(parts)]
+    write(_merged(output, [(output, runs)]), output.parent)
+
+
+def write_attempts(output: Path, attempts: Sequence[Path]) -> None:
+    """Write the page of all attempts beside ``output``, their merged output.xml.
+
+    ``attempts`` are the output.xml of each, the first one first. The first attempt's other files lie beside ``output``.
+    """
+    homes = [output.parent, *(attempt.parent for attempt in attempts[1:])]
+    runs = [(attempt, [_read(home, output.parent)]) for attempt, home in zip(attempts, homes, strict=True)]
+    rewrite(_merged(output, runs), output.parent)
+
+
+def _merged(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
+    found: dict[str, list[RecordedTest]] = {}
+    parts: list[Run] = []
+    for one, runs in attempts:
+        parts += runs
+        recorded = {test.full_name: test for run in runs for test in run.tests}
+        log = os.path.relpath(one.with_name(LOG), output.parent)
+        for test in ExecutionResult(one).suite.all_tests:
+            known = recorded.get(test.full_name) or _unrecorded(EndedTest.of(test), test.parent.full_name)
+            found.setdefault(test.full_name, []).append(replace(known, log=f"{log}#{test.id}"))
+    suite = ExecutionResult(output).suite
+    tests = []
+    for ended in map(EndedTest.of, suite.all_tests):
+        of_test = found[ended.name]
+        tests.append(replace(of_test[-1], outcome=ended.outcome, attempts=tuple(of_test) if len(of_test) > 1 else ()))
+    labs = dict.fromkeys(run.about["Lab"] for run in parts if "Lab" in run.about)
+    return Run(
+        suite.name,
+        min((run.time for run in parts if run.time), default=""),
+        tests,
+        about={**about(), **({"Lab": "; ".join(labs)} if labs else {})},
+        lasted=_lasted(parts),
+    )
+
+
+def _lasted(parts: Iterable[Run]) -> float | None:
+    """Seconds from the begin of the first part to the end of the last, by the time of day; None when none has one."""
+    times = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in parts if run.time]
+    return max(begin + seconds for begin, seconds in times) - min(times)[0] if times else None
+
+
+def _read(directory: Path, results: Path) -> Run:
+    """The run that left its files there, if any; the paths of its tests are relative to ``results``."""
+    if not any((directory / name).exists() for name in (WHOLE, FILE)):
+        return Run("", "")
+    run = Run.read(directory)
+    home = Path(os.path.relpath(directory, results))
+    return replace(run, tests=[replace(test, home=str(home / test.home)) for test in run.tests])
+
+
+def _unrecorded(test: EndedTest, suite: str) -> RecordedTest:
+    """A test of which only robot knows: it used no keyword of ours, or its process was killed."""
+    name = test.name.removeprefix(f"{suite}.")
+    return RecordedTest.of(name, suite, test.outcome, test.message, Recording(0, test.seconds))

@@ -1,0 +1,82 @@
+"""Everything that was logged while a failed test ran, in order: the nodes' Ray logs, the journal and the faults."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from sage_results.report.failures import BEGIN, HEADING, LOG, STAMP, of_test
+
+SAME = timedelta(seconds=1.5)
+"""Clocks that differ by less are taken for one: the begin of a test is logged in whole seconds."""
+STATISTICS = "Event stats:"
+"""How a line of Ray's ends that many figures follow."""
+HIDDEN = {"time", "monotonic", "pid", "nodes", "acted", "fault"}
+"""Fields of events that are of no use here."""
+
+
+class Moment(NamedTuple):
+    """A message: its time by the controller's clock (UTC), its source and its text.
+
+    ``new``: there was none like it when the same test last passed.
+    """
+
+    time: datetime
+    source: str
+    text: str
+    new: bool = False
+
+
+def moments(directory: Path, began: datetime, names: Mapping[str, str]) -> list[Moment]:
+    """What the evidence of a test that ``began`` then has of it, oldest first. ``names`` stand for nodes' addresses."""
+    found = [*_events(directory / "journal.jsonl"), *_events(directory / "faults.jsonl")]
+    for logs in directory.glob(f"*/{LOG}"):
+        found += _logged(logs, began)
+    kept = sorted((moment for moment in found if moment.time >= began), key=lambda moment: moment.time)
+    pattern = re.compile("|".join(map(re.escape, sorted(names, key=len, reverse=True))) or "$^")
+    return [one._replace(text=pattern.sub(lambda address: names[address[0]], one.text)) for one in kept]
+
+
+def _events(path: Path) -> Iterator[Moment]:
+    for line in path.read_text(encoding="utf-8").splitlines() if path.exists() else ():
+        try:
+            event = json.loads(line)
+            time = datetime.fromisoformat(event["time"])
+        except (ValueError, KeyError, TypeError):  # the first line was cut
+            continue
+        yield Moment(time, path.stem, _as_text(event))
+
+
+def _as_text(event: Mapping[str, Any]) -> str:
+    kept = {key: value for key, value in event.items() if key not in {*HIDDEN, "event"} and value not in ("", None)}
+    return "  ".join([event.get("event", ""), *(f"{key}: {value}" for key, value in kept.items())])
+
+
+def _logged(logs: Path, began: datetime) -> Iterator[Moment]:
+    """The lines of a node's logs that have a time; what follows without one belongs to them."""
+    ahead = _ahead(logs, began)
+    last: Moment | None = None
+    for log, line in of_test(logs):
+        if dated := STAMP.match(line):
+            if last:
+                yield last
+            last = None
+            if line.endswith(STATISTICS):
+                continue
+            time = datetime.fromisoformat(f"{dated[1]}.{dated[2] or '000'}").replace(tzinfo=UTC) - ahead
+            last = Moment(time, f"{logs.parent.name} {log}", line[dated.end() :].strip(" ]"))
+        elif last and last.source.endswith(log):
+            last = last._replace(text=f"{last.text}\n{line}")
+    if last:
+        yield last
+
+
+def _ahead(logs: Path, began: datetime) -> timedelta:
+    """By how much the node's clock, in its own time zone, is ahead of the controller's."""
+    first = re.search(rf"^{HEADING}(.+) {BEGIN}$", logs.read_text(encoding="utf-8", errors="replace"), re.MULTILINE)
+    ahead = datetime.fromisoformat(first[1]).replace(tzinfo=UTC) - began if first else timedelta()
+    return ahead if abs(ahead) > SAME else timedelta()

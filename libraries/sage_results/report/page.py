@@ -1,0 +1,158 @@
+"""The page of a run: one HTML file that needs nothing else, the one thing to open after a run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from sage_results.recording import history
+from sage_results.recording.figures import Kept
+from sage_results.recording.run import FILE as RECORDINGS
+from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.verdict import BAD, MOST_SEVERE_FIRST, Outcome, verdict_of
+from sage_results.report import green, trend, wording
+from sage_results.report.failures import evidence_name, first_errors, replay_command
+from sage_results.report.frame import render
+from sage_results.report.lanes import Picture, picture
+
+FILE = "run.html"
+OF_SUITE = "Parent suite "
+"""How Robot's message begins when the test itself did not fail."""
+EVIDENCE_HEADING = "\n\nEvidence of every node:"
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """A test as it was run once: its timeline, and where it failed its nodes' first errors and its evidence."""
+
+    test: RecordedTest
+    picture: Picture | None
+    reason: str
+    errors: dict[str, str]
+    evidence: str
+
+    @classmethod
+    def of(cls, test: RecordedTest, results: Path) -> Attempt:
+        evidence = str(Path(test.home) / evidence_name(test.full_name))
+        # The message names the evidence, to which the page has a link.
+        reason = test.message.partition(EVIDENCE_HEADING)[0].strip()
+        there = (results / evidence).is_dir()
+        drawn = picture(test.recording, f"States of the nodes in {test.name}", test.figures)
+        return cls(test, drawn, reason, first_errors(results / evidence), evidence if there else "")
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A test, this one of its run, with each attempt at it."""
+
+    number: int
+    test: RecordedTest
+    attempts: list[Attempt]
+    replay: str
+
+
+@dataclass(frozen=True)
+class Speed:
+    """How fast faults were detected, or repaired, of those with a limit, in seconds; and how many were too late."""
+
+    what: str
+    median: float
+    worst: float
+    limits: tuple[float, float]
+    late: int
+
+
+def write(run: Run, directory: Path) -> Path:
+    """Write a run's page with all that it is made of, add the run to the history beside it, and return the page."""
+    run.write(directory / RECORDINGS)
+    history.append(directory / history.FILE, run.summary())
+    target = rewrite(run, directory)
+    green.keep(run, directory)
+    return target
+
+
+def rewrite(run: Run, directory: Path) -> Path:
+    past = history.past_runs(directory / history.FILE, run.suite)
+    target = directory / FILE
+    target.write_text(page(run, past, directory, green.last_green(directory, run.suite)), encoding="utf-8")
+    return target
+
+
+def page(run: Run, past: list[dict[str, Any]], results: Path, last_green: green.Green | None = None) -> str:
+    """The whole page. ``past`` are the runs of the history, this one last; ``results`` is the directory of the page."""
+    entries = [
+        Entry(
+            number, test, [Attempt.of(attempt, results) for attempt in test.attempts or (test,)], replay_command(test)
+        )
+        for number, test in enumerate(run.tests)
+    ]
+    faults = [(figures, entry) for entry in entries for figures in entry.test.figures]
+    ran = [entry for entry in entries if entry.test.outcome is not Outcome.SKIPPED]
+    skipped = [entry for entry in entries if entry.test.outcome is Outcome.SKIPPED]
+    return render(
+        "run",
+        run=run,
+        verdict=verdict_of(test.outcome for test in run.tests),
+        headline=headline(run, last_green),
+        entries=entries,
+        wrong=_wrong(entries),
+        suites=_grouped(ran, lambda entry: entry.test.suite),
+        skipped=_grouped(skipped, lambda entry: entry.attempts[-1].reason or "no reason was given"),
+        tags=sorted({tag for test in run.tests for tag in test.tags}),
+        speeds=speeds(run),
+        faults=sorted(faults, key=lambda fault: wording.verdict(fault[0])[1]),
+        works=[(work, entry) for entry in entries for work in entry.test.recording.work],
+        green=last_green,
+        differences=green.differences(run, last_green) if last_green else [],
+        charts=trend.charts(past),
+        past=len(past),
+    )
+
+
+def headline(run: Run, last_green: green.Green | None = None) -> str:
+    """How many tests had each outcome, in what time, and how that compares with the last green run."""
+    ran = [outcome for outcome in (*MOST_SEVERE_FIRST, Outcome.SKIPPED) if run.count(outcome)]
+    if set(ran) <= {Outcome.SKIPPED}:
+        return "no test was run"
+    counts = ", ".join(f"{run.count(outcome)} {outcome.value}" for outcome in ran)
+    gained = green.gained(run, last_green) if last_green else 0.0
+    compared = f", {wording.clock(abs(gained))} {'faster' if gained > 0 else 'slower'} than the last green run"
+    return f"{counts} in {wording.clock(run.seconds)}{compared * (abs(gained) >= 1)}"
+
+
+def speeds(run: Run) -> list[Speed]:
+    """How fast faults with a limit were detected, and repaired."""
+    limited = [figures for _, figures in run.figures if figures.fault.limits]
+    detected = [(f.noticed, f.noticed_limit, f.noticed_kept) for f in limited]
+    repaired = [(f.repaired_after, f.repaired_limit, f.repaired_kept) for f in limited]
+    return [*_speed("Detected", detected), *_speed("Repaired", repaired)]
+
+
+def _speed(what: str, times: Sequence[tuple[float | None, float | None, Kept]]) -> list[Speed]:
+    took = [seconds for seconds, _, _ in times if seconds is not None]
+    limits = [limit for _, limit, _ in times if limit is not None]
+    if not took:
+        return []
+    late = sum(kept is Kept.NO for _, _, kept in times)
+    return [Speed(what, median(took), max(took), (min(limits), max(limits)), late)]
+
+
+def _wrong(entries: Sequence[Entry]) -> list[list[Entry]]:
+    """What did not simply pass, the worst first; what a suite's setup or teardown failed for all its tests is one."""
+
+    def card(entry: Entry) -> str:
+        reason = entry.attempts[-1].reason
+        return reason if reason.startswith(OF_SUITE) else str(entry.number)
+
+    wrong = [entry for outcome in (*BAD, Outcome.FLAKY) for entry in entries if entry.test.outcome is outcome]
+    return list(_grouped(wrong, card).values())
+
+
+def _grouped(entries: Iterable[Entry], by: Callable[[Entry], str]) -> dict[str, list[Entry]]:
+    found: dict[str, list[Entry]] = {}
+    for entry in entries:
+        found.setdefault(by(entry), []).append(entry)
+    return found

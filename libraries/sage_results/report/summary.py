@@ -1,0 +1,120 @@
+"""A finished run in short: for a job page in Markdown, for programs in JSON, and for GitHub beside the suites."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+import click
+from robot.api import ExecutionResult
+from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
+from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it has no type hints
+
+from sage_cli.formats import STAMP
+from sage_results.recording.rows import PLACE, failures
+from sage_results.recording.verdict import BAD, FLAKY, MEANING, STATUS, Outcome, outcome_of, verdict_of
+
+CHARACTERS = 300
+
+
+@dataclass(frozen=True)
+class EndedTest:
+    """A test that ended: its full name, outcome, seconds, whether it passed only at a later attempt, its message.
+
+    ``place`` is its file and line.
+    """
+
+    name: str
+    outcome: Outcome
+    seconds: float
+    flaky: bool
+    message: str
+    place: str = ""
+
+    @classmethod
+    def of(cls, test: TestCase) -> EndedTest:
+        outcome = outcome_of(test.status, test.message, test.tags)
+        place = f"{os.path.relpath(test.source)}:{test.lineno}" if test.source else ""
+        return cls(test.full_name, outcome, test.elapsed_time.total_seconds(), FLAKY in test.tags, test.message, place)
+
+    @property
+    def reason(self) -> str:
+        """The first line of the first failure in the message, with what a colon at its end leads to; and how many more
+        there are.
+        """
+        first, *more = failures(self.message)
+        summary, *lines = first.splitlines() or ["no message"]
+        if summary.endswith(":") and lines:
+            summary += f" {lines[0].strip()}"
+        return f"{summary} (and {len(more)} more)" if more else summary
+
+
+def ended_run(output: Path) -> Result:
+    """What robot wrote of a run. Raises click.UsageError where the file has no run."""
+    try:
+        return ExecutionResult(str(output))
+    except DataError as error:
+        raise click.UsageError(f"{output} is not a result of a run: {str(error).splitlines()[0]}") from error
+
+
+def counted(tests: Sequence[EndedTest]) -> str:
+    """The number of tests by outcome: "12 passed, 1 failed"."""
+    counts = Counter(test.outcome for test in tests)
+    return ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
+
+
+def as_json(tests: Sequence[EndedTest]) -> str:
+    """``verdict``, ``status`` (the exit status), ``counts`` by outcome, and ``tests`` with all that is known."""
+    verdict = verdict_of(test.outcome for test in tests)
+    content: dict[str, Any] = {
+        **STAMP,
+        "verdict": verdict.value,
+        "status": STATUS[verdict],
+        "counts": dict(Counter(test.outcome.value for test in tests)),
+        "tests": [{**asdict(test), "seconds": round(test.seconds, 3)} for test in tests],
+    }
+    return json.dumps(content, indent=1) + "\n"
+
+
+def as_markdown(tests: Sequence[EndedTest], title: str) -> str:
+    """A heading with the verdict, the counts, and a table of what did not pass and what was flaky."""
+    verdict = verdict_of(test.outcome for test in tests)
+    lines = [f"## {title}: {verdict.value}", "", f"{MEANING[verdict].capitalize()}. {counted(tests)}."]
+    rows = [test for test in tests if test.outcome in BAD or test.flaky]
+    if rows:
+        lines += ["", "| test | outcome | seconds | why |", "|---|---|---|---|"]
+        lines += [
+            f"| {cell(test.name)} | {'flaky' if test.flaky else test.outcome.value} | {test.seconds:.0f} "
+            f"| {cell(test.reason[:CHARACTERS]) if test.outcome in BAD else 'passed at a later attempt'} |"
+            for test in rows
+        ]
+    return "\n".join([*lines, ""])
+
+
+def cell(text: str) -> str:
+    """A text as it can stand in a table."""
+    return " ".join(text.split()).replace("|", "\\|").replace("<", "&lt;")
+
+
+def as_annotations(tests: Sequence[EndedTest]) -> Iterator[str]:
+    """A command for each failure, by which GitHub shows it at the line of its test, or of its row in a table.
+
+    https://docs.github.com/actions/reference/workflow-commands-for-github-actions
+    """
+    for test in tests:
+        for failure in failures(test.message) if test.outcome in BAD else ():
+            row = re.match(PLACE, failure)
+            file, _, line = (row[0].split()[0] if row else test.place).rstrip(":").rpartition(":")
+            summary = failure[row.end() :] if row else failure
+            title = _escaped(test.name).replace(":", "%3A").replace(",", "%2C")
+            yield f"::error file={file},line={line},title={title}::{_escaped(summary)}"
+
+
+def _escaped(text: str) -> str:
+    return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")

@@ -1,0 +1,165 @@
+"""What the page shows: the lab's nodes, its faults, the run and the events, as one value read from files and nodes."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+import psutil
+
+from sage_cluster.operations.journal import Journal, JournalEvent
+from sage_cluster.supervision.process import SupervisorProcess
+from sage_lab.errors import LabError
+from sage_lab.faults import Family, active, kind_of
+from sage_lab.faults import events as fault_events
+from sage_lab.lab import Lab
+from sage_results.recording.events import RUN, read_events
+from sage_results.recording.figures import measure
+from sage_results.recording.recording import collect
+
+SENTENCES = {
+    "observed": "is {state}",
+    "decided": "to be repaired by {action}",
+    "repairing": "repair begins: {action}",
+    "begin": "{operation} begins",
+    "end": "{operation} has ended",
+    "interrupted": "{operation} was interrupted",
+}
+"""Readable texts for the managers' events; others are shown by their name."""
+FAULT = {
+    "inject": "is injected",
+    "effective": "is in effect",
+    "heal": "is being healed",
+    "ineffective": "has no effect",
+}
+GONE = "The lab was taken down. What stands below is the last that was seen of it."
+LOOK_SECONDS = 2.0
+MOST_EVENTS = 40
+
+
+class Watcher:
+    """Looks at the nodes every two seconds in a thread of its own; `snapshot` never waits for them."""
+
+    def __init__(self, lab: Lab) -> None:
+        self._lab = lab
+        self._journal = Journal(lab.config_path)
+        self._supervisor = SupervisorProcess(lab.config_path)
+        self._nodes: list[dict[str, object]] = []
+        self._problem = "the nodes were not looked at yet"
+        self._last: dict[str, Any] = {}
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=self._keep_looking, name="watch", daemon=True)
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def stop(self) -> None:
+        self._ended.set()
+        self._thread.join()
+
+    def snapshot(self) -> dict[str, Any]:
+        """``lab``, ``nodes`` (see NodeHealth), ``problem``, ``supervisor`` by node, ``faults``, ``run``, ``events``.
+
+        Of a lab that was taken down, what was seen last.
+        """
+        directory = self._lab.directory
+        if self._last and not directory.exists():
+            return {
+                **self._last,
+                "problem": GONE,
+                "gone": True,
+                "faults": [],
+                "run": {**self._last["run"], "ended": True},
+            }
+        self._last = {
+            "lab": self._lab.name,
+            "nodes": self._nodes,
+            "problem": self._problem,
+            "supervisor": self._supervisor.states(),
+            "faults": self._faults(),
+            "run": _run(directory) or self._last.get("run", {}),
+            "events": self._events(),
+        }
+        return self._last
+
+    def _faults(self) -> list[dict[str, object]]:
+        """Each active fault: since when, how long until it heals itself, and when it was detected, in seconds."""
+        try:
+            faults = active(self._lab)
+        except LabError as error:
+            return [{"kind": str(error), "targets": [], "since": 0, "on_link": False, "left": 0, "detected": None}]
+        if not faults:
+            return []
+        now = time.monotonic()
+        seen = collect(now, now, journal=self._journal.path, faults=self._lab.directory / fault_events.FILE)
+        known = {figures.fault.id: figures for figures in measure(seen)}
+        return [
+            {
+                "kind": fault.kind.value,
+                "targets": list(fault.targets),
+                "on_link": kind_of(fault.kind).family in {Family.PARTITION, Family.LINK},
+                "since": (since := now - known[fault.id].fault.injected if fault.id in known else 0),
+                "left": fault.record.lease - since,
+                "detected": known[fault.id].noticed if fault.id in known else None,
+            }
+            for fault in faults
+        ]
+
+    def _events(self) -> list[dict[str, str]]:
+        """The newest events of the managers' journal and of the faults, newest first: time, node, text."""
+        found = [
+            {"time": e["time"], "node": e.get("node", ""), "text": _sentence(e)}
+            for e in self._journal.last(MOST_EVENTS)
+        ]
+        found += [
+            {
+                "time": e.details["time"],
+                "node": ", ".join(e.details["targets"]),
+                "text": f"{e.details['kind']} {FAULT.get(e.name, e.name)}",
+            }
+            for e in read_events(self._lab.directory / fault_events.FILE).events[-MOST_EVENTS:]
+        ]
+        return sorted(found, key=lambda event: event["time"], reverse=True)[:MOST_EVENTS]
+
+    def _keep_looking(self) -> None:
+        while True:
+            try:
+                self._nodes, self._problem = [asdict(node) for node in self._lab.status()], ""
+            except (LabError, OSError) as error:
+                self._problem = str(error)
+            if self._ended.wait(LOOK_SECONDS):
+                return
+
+
+def _run(directory: Path) -> dict[str, Any]:
+    """The present run; ``killed`` when it did not end and its process is gone."""
+    run = _read(directory / RUN)
+    return {**run, "killed": not run["ended"] and not _is_running(run["pid"], run["began"])} if run else {}
+
+
+def _is_running(pid: int, began: float) -> bool:
+    try:
+        return abs(psutil.Process(pid).create_time() - began) < 1
+    except psutil.NoSuchProcess:
+        return False
+
+
+def _sentence(event: JournalEvent) -> str:
+    """An event of the managers' journal as a sentence."""
+    details = {key: event.get(key, "") for key in ("operation", "action", "state", "reason", "error")}
+    text = SENTENCES.get(event["event"], f"{event['event']} {{operation}} {{action}} {{state}}").format(**details)
+    why = details["error"] or details["reason"]
+    return " ".join(text.split()) + (f": {why}" if why else "")
+
+
+def _read(path: Path) -> dict[str, Any]:
+    """A file of JSON; nothing when it is not there, or just being replaced."""
+    try:
+        content: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
+    except (FileNotFoundError, ValueError):
+        return {}
+    return content

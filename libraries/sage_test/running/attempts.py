@@ -1,0 +1,167 @@
+"""Runs failed tests again: each attempt keeps its own files, all are merged, and late passes are flaky."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import textwrap
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from robot.api import ExecutionResult, ResultVisitor
+from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
+from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type hints
+
+from sage_results.recording.run import WHOLE
+from sage_results.recording.verdict import FLAKY, LEFT_OUT, Outcome, outcome_of, verdict_of
+from sage_results.report.merged import write_attempts
+from sage_results.report.page import FILE as PAGE
+from sage_test.running.robot_process import CONSOLE, WRONG_USAGE, run_robot
+from sage_test.running.rows import made
+
+OUTPUT, LOG, REPORT = "output.xml", "log.html", "report.html"
+PARTS = "pabot_results"
+"""Where suites side by side leave their files."""
+EARLIER = ".earlier"
+OF_A_RUN = (OUTPUT, PAGE, WHOLE, PARTS)
+NUMBERED = re.compile(r"attempt-(\d+)")
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """How one attempt of a test ended; ``log`` is where that is shown, from the directory of the merged result."""
+
+    number: int
+    outcome: Outcome
+    message: str
+    log: str
+
+    def __str__(self) -> str:
+        was = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
+        return f"attempt {self.number} {was}{self.outcome.value}"
+
+    @property
+    def report(self) -> str:
+        """The attempt with its message, indented, so that this does not count as the test's own."""
+        return f"{self} ({self.log}):\n{textwrap.indent(self.message or 'no message', '    ')}"
+
+
+@contextmanager
+def in_place_of_earlier(directory: Path) -> Iterator[Callable[[], None]]:
+    """Move the files of an earlier run aside, which could be mistaken for this one's, and remove them at the end.
+
+    Yields a function that puts them back, for when nothing was run.
+    """
+    aside = directory / EARLIER
+    _remove(aside)
+    kept = [path for path in directory.glob("*") if path.name in OF_A_RUN or NUMBERED.fullmatch(path.name)]
+    for path in kept:
+        aside.mkdir(exist_ok=True)
+        path.replace(aside / path.name)
+
+    def put_back() -> None:
+        for path in kept:
+            _remove(path)
+            (aside / path.name).replace(path)
+
+    yield put_back
+    _remove(aside)
+
+
+def _remove(path: Path) -> None:
+    if path.is_dir():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)
+
+
+def run_failed_again(directory: Path, options: Sequence[str], suites: Sequence[str], times: int) -> int:
+    """Run the tests that failed in ``directory`` again until all pass, at most so many times.
+
+    The first attempt's robot files move to ``attempt-1`` below it, the others' go beside that, and ``directory`` gets
+    the merged result. Returns robot's exit status: how many failed at last, or what ended it. Tests that passed after
+    all have the tag ``flaky``; of several failures the most severe counts.
+    """
+    status = 0
+    for _ in range(times):
+        earlier = ExecutionResult(directory / OUTPUT).suite
+        names = [test.name for test in earlier.all_tests if test.failed]
+        if not names:
+            break
+        number = len(_numbered(directory)) or 1
+        again = directory / f"attempt-{number + 1}"
+        # Suites that ran side by side were named by pabot, and tests are chosen by their full names.
+        failed = ["--rerunfailed", str(directory / OUTPUT), "--name", earlier.name]
+        status = run_robot(["--outputdir", str(again), *CONSOLE, *options, *made(names), *failed, *suites])
+        if not 0 <= status < WRONG_USAGE or not (again / OUTPUT).exists():  # below 0 it was killed
+            return status
+        if number == 1:
+            _put_aside(directory)
+        outputs = _numbered(directory)
+        merge(outputs, directory)
+        write_attempts(directory / OUTPUT, outputs)
+    return status
+
+
+def merge(outputs: Sequence[Path], directory: Path) -> None:
+    """Write one output.xml, log and report of these attempts, oldest first."""
+    rebot(*outputs, merge=True, output=OUTPUT, log=None, report=None, outputdir=directory, stdout=None)
+    merged = ExecutionResult(directory / OUTPUT)
+    merged.visit(_Judge(_attempts(outputs, directory)))
+    merged.save(directory / OUTPUT)
+    rebot(directory / OUTPUT, outputdir=directory, output=None, stdout=None)
+
+
+def _numbered(directory: Path) -> list[Path]:
+    """The outputs of all attempts, oldest first; none before a test was run again."""
+    found = {int(match[1]): path for path in directory.glob("*/") if (match := NUMBERED.fullmatch(path.name))}
+    return [path / OUTPUT for _, path in sorted(found.items()) if (path / OUTPUT).exists()]
+
+
+def _put_aside(directory: Path) -> None:
+    first = directory / "attempt-1"
+    first.mkdir(exist_ok=True)
+    for name in (LOG, REPORT, OUTPUT):
+        if (directory / name).exists():
+            (directory / name).replace(first / name)
+
+
+def _attempts(outputs: Sequence[Path], directory: Path) -> dict[str, list[Attempt]]:
+    found: dict[str, list[Attempt]] = {}
+    for number, output in enumerate(outputs, start=1):
+        log = os.path.relpath(output.with_name(LOG), directory)
+        for test in ExecutionResult(output).suite.all_tests:
+            attempt = Attempt(number, outcome_of(test.status, test.message), test.message.strip(), log)
+            found.setdefault(test.full_name, []).append(attempt)
+    return found
+
+
+class _Judge(ResultVisitor):  # type: ignore[misc]  # it has no type hints
+    """Replaces rebot's HTML message of each repeated test by the outcome of every attempt."""
+
+    def __init__(self, attempts: dict[str, list[Attempt]]) -> None:
+        self._attempts = attempts
+
+    def visit_test(self, test: TestCase) -> None:
+        attempts = self._attempts[test.full_name]
+        if len(attempts) == 1:
+            test.message = attempts[0].message  # rebot puts HTML before that of a test which only a later part has
+            return
+        *before, last = attempts
+        summary = ", ".join(map(str, attempts))
+        if last.outcome is Outcome.PASSED:
+            if not all(LEFT_OUT.match(one.message) for one in before):  # who never ran did not fail before
+                test.tags.add(FLAKY)
+            test.message = "\n\n".join([summary, *(one.report for one in before)])
+            return
+        test.status = test.FAIL  # a final skip does not prove that the failure is gone
+        outcome = verdict_of(attempt.outcome for attempt in attempts)
+        worst = next(attempt for attempt in reversed(attempts) if attempt.outcome is outcome)
+        others = [attempt.report for attempt in attempts if attempt is not worst]
+        test.tags.remove([f"verdict-{one.value}" for one in Outcome])
+        if outcome is not Outcome.FAILED:
+            test.tags.add(f"verdict-{outcome.value}")
+        test.message = "\n\n".join([worst.message, summary, *others])

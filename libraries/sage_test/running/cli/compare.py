@@ -1,0 +1,175 @@
+"""Commands that run the same again with something else in its place, and report what made the difference."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from sage_test.running.cli.options import finished_run, one_test, outputdir, whole_number
+
+
+@click.command("compare")
+@click.argument("runs", nargs=-1, required=True, type=click.Path(exists=True), metavar="RUN|SUITE...")
+@click.option("--ray", "releases", multiple=True, metavar="RELEASE", help="Run the suites on this release of Ray.")
+@click.option("--managers", multiple=True, metavar="FILE|MODULE", help="Run the suites with these managers.")
+@outputdir("results/compare")
+def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[str, ...], outputdir: Path) -> None:
+    """Print runs side by side, as a table in Markdown: the seconds of each test, or how it ended, and why.
+
+    A RUN is the directory where a run left its files; its name is the column's. With --ray or --managers these are
+    suites, which are run for each of them first, into a directory of its name. The exit status does not judge them.
+
+    \b
+    Examples:
+      sage-test compare --ray 2.49.2 --ray 2.60.1 robot/lifecycle.robot
+      sage-test compare --managers sage_cluster --managers resources/managers/ray-up.yaml robot/lifecycle.robot
+      sage-test compare results/monday results/tuesday
+    """
+    from sage_results.report.comparison import side_by_side
+    from sage_test.running.run import ended_tests
+    from sage_test.running.side_by_side import run_on_ray, run_with_managers
+
+    if releases and managers:
+        raise click.UsageError("--ray and --managers are compared apart; name either")
+    directories = [run_on_ray(release, outputdir, runs) for release in releases]
+    directories += [run_with_managers(name, outputdir, runs) for name in managers]
+    directories = directories or [Path(run) for run in runs]
+    names = [directory.name for directory in directories]
+    if len({*names}) < len(names):
+        raise click.UsageError(f"two of {', '.join(map(str, directories))} have one name; rename a directory")
+    click.echo(side_by_side(dict(zip(names, map(ended_tests, directories), strict=True))))
+
+
+@click.command("bisect")
+@click.argument("suite", type=click.Path(exists=True))
+@click.option("--good", required=True, metavar="RELEASE", help="A release of Ray on which the test passes.")
+@click.option("--bad", required=True, metavar="RELEASE", help="A later one on which it fails.")
+@one_test
+@whole_number("--tries", 3, "So many on each release.")
+@outputdir("results/bisect")
+def bisect(suite: str, good: str, bad: str, test: str, tries: int, outputdir: Path) -> None:
+    """Find the release of Ray since which a test fails, on as few releases as can be.
+
+    It counts as failed on a release when more than half of the tries there fail.
+
+    \b
+    Examples:
+      sage-test bisect --good 2.49.2 --bad 2.60.1 --test "Dashboard Answers" robot/lifecycle.robot
+    """
+    from sage_test.running.side_by_side import first_bad
+
+    click.echo(f"it fails since Ray {first_bad(good, bad, test, suite, tries, outputdir)}")
+
+
+@click.command("vary")
+@click.argument("suite", type=click.Path(exists=True))
+@click.option("--env", "setting", required=True, metavar="NAME=VALUE,...", help="A variable of Ray's, and its values.")
+@one_test
+@whole_number("--times", 20, "So many with each value.")
+@outputdir("results/vary")
+def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> None:
+    """Print how often a test passes with each value of a variable in the environment of Ray on all nodes.
+
+    Each share has its 95 % interval: where two of them overlap, the values may make no difference.
+
+    \b
+    Examples:
+      sage-test vary --env RAY_gcs_rpc_server_reconnect_timeout_s=5,60 --test "A Flapping*" robot/recovery.robot
+    """
+    from sage_results.report.comparison import share
+    from sage_test.running.side_by_side import run_with_setting
+
+    name, equals, values = setting.partition("=")
+    if not (name and equals):
+        raise click.UsageError(f"--env is {setting}, expected a name and values, such as RAY_x=5,60")
+    settings = [f"{name}={value}" for value in values.split(",")]
+    shares = [share(run_with_setting(one, test, suite, times, outputdir)) for one in settings]
+    click.echo("\n".join(f"{one}: {passed}" for one, passed in zip(settings, shares, strict=True)))
+
+
+@click.command("investigate")
+@finished_run
+@whole_number("--times", 5, "So many tries with each.")
+def investigate(directory: Path, times: int) -> None:
+    """Find out whose fault a failure is: the suites', the managers', Ray's, or none.
+
+    Each test that failed in this directory runs again as it is, and with the suites, the managers and the Ray of the
+    last green run of its suite there.
+
+    \b
+    Examples:
+      sage-test investigate results/lifecycle --times 10
+    """
+    from sage_results.recording.verdict import Outcome
+    from sage_results.report.green import last_green
+    from sage_test.running.investigation import blame, investigate
+    from sage_test.running.run import ended_tests
+
+    failed = [test for test in ended_tests(directory) if test.outcome is Outcome.FAILED]
+    green = last_green(directory, failed[0].name.partition(".")[0]) if failed else None
+    if failed and not green:
+        raise click.ClickException(f"{directory} knows no green run of this suite to compare with")
+    for test in failed:
+        click.echo(f"{test.name}: {test.reason}")
+        found = investigate(test, green or {}, times, Path.cwd(), directory / "investigation")
+        click.echo(f"  {blame(found)}")
+
+
+@click.command("defects")
+@click.argument("numbers", nargs=-1, type=int, metavar="[NUMBER]...")
+@click.option("--suite", help="Only defects that this suite must catch, such as connection.")
+@whole_number("--lanes", 1, "So many at once.")
+@click.option("--list", "only_list", is_flag=True, help="Only list the defects.")
+@outputdir("results/defects")
+def defects(numbers: tuple[int, ...], suite: str | None, lanes: int, only_list: bool, outputdir: Path) -> None:
+    """Put defects into a copy of the managers, one at a time: each must make its test fail.
+
+    What its test does not catch is tried on the whole suite. Each runs on a lab of its own. The exit status is 1 when
+    one was not caught. What became of them is in trials.json, and each one's log in the directory of its number.
+
+    \b
+    Examples:
+      sage-test defects --list
+      sage-test defects --suite connection
+      sage-test defects 17 42 --lanes 2
+    """
+    from sage_test.running.defects import read_defects, try_all
+
+    chosen = {
+        number: defect
+        for number, defect in enumerate(read_defects(), 1)
+        if (not numbers or number in numbers) and (not suite or defect.caught_by.startswith(f"{suite} / "))
+    }
+    if not chosen or {*numbers} - chosen.keys():
+        raise click.UsageError("there is no such defect; 'sage-test defects --list' shows all")
+    if only_list:
+        for number, defect in chosen.items():
+            click.echo(f"{number:4}  {defect.name}: {defect.harm}  [{defect.caught_by}]")
+        return
+    caught = sum(trial.verdict == "caught" for trial in try_all(chosen, lanes, outputdir))
+    click.echo(f"{caught} of {len(chosen)} defects were caught")
+    sys.exit(0 if caught == len(chosen) else 1)
+
+
+@click.command("negative-control")
+@click.argument("suites", nargs=-1, required=True, type=click.Path(exists=True))
+@outputdir("results/negative-control")
+def negative_control(suites: tuple[str, ...], outputdir: Path) -> None:
+    """Run suites with managers that do nothing at each `When` and say that it worked: every test has to fail.
+
+    Tests without such a step, and those tagged idempotent, in which nothing has to happen, are skipped. Tests that
+    pass prove nothing: they are listed, and the exit status is 1.
+
+    \b
+    Examples:
+      sage-test negative-control robot/lifecycle.robot
+    """
+    from sage_results.recording.verdict import Outcome
+    from sage_test.running.negative_control import run_idle
+
+    tests = [test for test in run_idle(suites, outputdir) if test.outcome is not Outcome.SKIPPED]
+    passed = [test.name for test in tests if test.outcome is Outcome.PASSED]
+    click.echo("\n".join([f"{len(passed)} of {len(tests)} tests passed although nothing was done", *passed]))
+    sys.exit(1 if passed or not tests else 0)

@@ -1,0 +1,102 @@
+"""Commands that plan or check a run without touching a machine."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from sage_cli import json_option, wants_json
+from sage_test.running.cli.options import selection, variables
+
+if TYPE_CHECKING:
+    from sage_test.running.durations import Durations
+    from sage_test.running.plan import PlannedTest
+
+HISTORY = ".jsonl"
+"""How the file of a history of work ends."""
+
+
+@click.command("check")
+@selection
+@variables
+def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
+    """Find misspelt keywords, faults, nodes and times, each with its place. Touches no machine and no results.
+
+    A history of work that a run left (results/work/*.jsonl) is judged again. The exit status is 1 when something is
+    wrong.
+
+    \b
+    Examples:
+      sage-test check robot
+      sage-test check --variable WORKER_COUNT:10 robot/scaling.robot
+      sage-test check results/work/001.jsonl
+    """
+    from sage_test.running.durations import so_many_tests
+
+    histories = [Path(suite) for suite in suites if suite.endswith(HISTORY)]
+    if histories:
+        if len(histories) < len(suites):
+            raise click.UsageError("suites and histories are checked apart; name either")
+        sys.exit(_judge_again(histories))
+    planned = _planned(suites, {}, **chosen)
+    wrong = [test for test in planned if test.problem]
+    for problem in dict.fromkeys(line for test in wrong for line in test.problem.splitlines()):
+        click.echo(problem)
+    found = f"{len(wrong)} of them cannot run" if wrong else "nothing is misspelt"
+    click.echo(f"{so_many_tests(len(planned))}, {found}")
+    sys.exit(1 if wrong else 0)
+
+
+@click.command("plan")
+@selection
+@variables
+@click.option(
+    "--results", type=click.Path(path_type=Path), default=Path("results"), help="The directory of earlier runs."
+)
+@json_option()
+def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> None:
+    """Print the tests, the nodes and faults in them, and the expected minutes. Touches no machine.
+
+    The exit status is 1 when a test could not run, because of a misspelt word for example.
+
+    \b
+    Examples:
+      sage-test plan --exclude slow robot
+      sage-test plan --include destructive --json robot
+    """
+    from sage_test.running.durations import earlier_durations, recordings
+    from sage_test.running.plan import as_json, as_text
+
+    planned = _planned(suites, earlier_durations(recordings(results)), **chosen)
+    click.echo(as_json(planned) if wants_json() else as_text(planned))
+    sys.exit(1 if any(test.problem for test in planned) else 0)
+
+
+def _planned(suites: tuple[str, ...], durations: Durations, **chosen: tuple[str, ...]) -> list[PlannedTest]:
+    from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
+
+    from sage_test.running.plan import plan
+
+    try:
+        return plan(suites, durations, **chosen)
+    except DataError as error:
+        raise click.UsageError(str(error)) from error
+
+
+def _judge_again(histories: list[Path]) -> int:
+    """Print of each history whether it keeps its promises. The exit status: 1 when one does not."""
+    from SageLibrary.work.history import read
+    from SageLibrary.work.judge import judge
+
+    try:
+        judgements = {path: judge(read(path)) for path in histories}
+    except ValueError as error:
+        raise click.UsageError(str(error)) from error
+    for path, judgement in judgements.items():
+        click.echo(f"{path}: {judgement.summary()}")
+        if judgement.broken:
+            click.echo(judgement.report())
+    return 1 if any(judgement.broken for judgement in judgements.values()) else 0

@@ -1,0 +1,183 @@
+"""Commands that run suites, or make one result of what ran, and end with its verdict."""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import re
+import sys
+from pathlib import Path
+
+import click
+
+from sage_results.report.__main__ import main as verdict
+from sage_test.running.cli.options import finished_run, outputdir, selection, variables, whole_number
+
+OWN_SUITES = Path(__file__).parents[4] / "resources"
+"""Where the suites of commands are, apart from those that prove a cluster."""
+
+
+@click.command("run")
+@selection
+@outputdir("results")
+@whole_number("--rerun", 0, "Run tests that failed up to so many times more.", least=0, envvar="RERUN")
+@whole_number("--processes", 1, "How many suites run at once, each on its own lab.", envvar="PROCESSES")
+@click.option("--shard", metavar="K/N", help="Run part K of N that take about as long, such as 2/3; see 'merge'.")
+@click.option("--repeat", type=click.IntRange(min=1), default=1, metavar="TIMES", help="How often each test is run.")
+@click.option("--exitonfailure", "-X", is_flag=True, help="Stop at the first test that fails.")
+@click.option("--pause-on-fail", is_flag=True, help="Wait for Enter at a failed step, and print how to inspect it.")
+@variables
+def run(
+    suites: tuple[str, ...],
+    include: tuple[str, ...],
+    exclude: tuple[str, ...],
+    tests: tuple[str, ...],
+    variables: tuple[str, ...],
+    outputdir: Path,
+    rerun: int,
+    processes: int,
+    shard: str | None,
+    repeat: int,
+    exitonfailure: bool,
+    pause_on_fail: bool,
+) -> None:
+    """Run suites with a line per test, and end with the verdict as text and exit status.
+
+    The statuses are those of `sage-test verdict`. A test that failed and passed when it was run again is flaky, which
+    is a verdict of its own; the files of each attempt are kept in attempt-1, attempt-2 and so on.
+
+    KEEP_LAB=1 in the environment keeps the lab, KEEP_LAB=on-fail keeps it when a test failed. Any other option of
+    robot may stand in ROBOT_OPTIONS.
+
+    A row of a table is chosen by the table's name and the row's first words.
+
+    \b
+    Examples:
+      sage-test run robot/lifecycle.robot
+      sage-test run --test "Processes: raylet killed" --repeat 20 robot/failure.robot
+      sage-test run --exclude slow --rerun 1 robot/failure.robot robot/recovery.robot
+      KEEP_LAB=on-fail sage-test run -X --test "Dashboard Answers" robot/lifecycle.robot
+    """
+    from sage_test.running.attempts import run_failed_again
+    from sage_test.running.robot_process import WRONG_USAGE
+    from sage_test.running.rows import TIME, made
+    from sage_test.running.run import robot_options, run, stop_if_ended
+    from sage_test.running.shards import shard as shard_option
+    from SageLibrary.keep_lab import PAUSE
+
+    again = [f"{name}{TIME}*" for name in tests] if repeat > 1 else []
+    chosen = {"include": include, "exclude": exclude, "test": (*tests, *again)}
+    options = [*(["--exitonfailure"] if exitonfailure else []), *robot_options(variable=variables)]
+    if pause_on_fail:
+        if processes > 1 or not sys.stdin.isatty():
+            raise click.UsageError("--pause-on-fail needs one process, and a terminal to press Enter at")
+        os.environ[PAUSE] = "1"
+    if processes > 1 and importlib.util.find_spec("pabot") is None:
+        raise click.UsageError("--processes needs pabot; install it with 'provision/controller/install.sh dev'")
+    changed = [*made(tests, repeat), *shard_option(shard, chosen)]
+    status = run(outputdir, [*options, *changed, *robot_options(**chosen)], suites, processes)
+    if rerun and status < WRONG_USAGE:
+        # The tests that failed are known by name now: options that choose by tags could only take some away.
+        stop_if_ended(run_failed_again(outputdir, options, suites, rerun), outputdir)
+    _judge(outputdir)
+
+
+@click.command("rerun")
+@finished_run
+@whole_number("--times", 1, "At most so often.")
+@variables
+def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
+    """Run those tests again that failed in a finished run, and merge the results there.
+
+    DIRECTORY is where that run left its files: results, unless another is named. Each attempt is kept; the verdict is
+    as that of `sage-test run --rerun`.
+    """
+    from sage_results.report.summary import ended_run
+    from sage_test.running.attempts import run_failed_again
+    from sage_test.running.run import output_of, robot_options, stop_if_ended
+
+    ran = ended_run(output_of(directory)).suite
+    suites = [str(suite.source) for suite in ([ran] if ran.source else ran.suites)]
+    stop_if_ended(run_failed_again(directory, robot_options(variable=variables), suites, times), directory)
+    _judge(directory)
+
+
+@click.command("merge")
+@click.argument("runs", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True, file_okay=False))
+@outputdir("results")
+def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
+    """Make one result of the parts of a run, and end with its verdict.
+
+    RUNS are the directories where the parts left their files; they stay, as the page leads there.
+
+    \b
+    Examples:
+      sage-test run --shard 1/2 --outputdir results/1 robot      on one machine
+      sage-test run --shard 2/2 --outputdir results/2 robot      on another one
+      sage-test merge results/1 results/2
+    """
+    from sage_test.running.shards import merge_shards
+
+    merge_shards(runs, outputdir)
+    _judge(outputdir)
+
+
+@click.command("try")
+@click.argument("job", type=click.Path(path_type=Path, exists=True, dir_okay=False))
+@click.option("--expect", default="", metavar="TEXT", help="What it prints when all is well.")
+@outputdir("results/try")
+def try_job(job: Path, expect: str, outputdir: Path) -> None:
+    """Run a Ray program of yours quietly, then once for each fault that it may meet.
+
+    It runs on the head of a lab, where `ray.init()` finds the cluster. For each fault you learn whether it came
+    through, how much longer it took, and if it did not, what would help. The exit status is 1 when it did not.
+
+    \b
+    Examples:
+      sage-test try my_job.py --expect 'answer 42'
+    """
+    from sage_results.recording.rows import PLACE
+    from sage_results.recording.verdict import STATUS, verdict_of
+    from sage_results.report.page import FILE as PAGE
+    from sage_test.running.run import ended_tests
+
+    _run_own_suite("try", outputdir, f"JOB:{job.resolve()}", f"EXPECT:{expect}")
+    tests = ended_tests(outputdir)
+    click.echo(f"\n{job.name}, fault by fault:")
+    for test in tests:
+        reason = re.sub(f"^{PLACE}", "", test.reason)
+        click.echo(f"  {test.name.rpartition('.')[2]}: {test.outcome.value}, {reason}")
+    click.echo(f"open: {(outputdir / PAGE).resolve()}")
+    sys.exit(STATUS[verdict_of(test.outcome for test in tests)])
+
+
+@click.command("explore")
+@click.option("--minutes", type=click.FloatRange(min=0, min_open=True), default=30.0, show_default=True)
+@click.option("--seed", type=click.IntRange(min=0), help="What an earlier exploration drew; else a new one.")
+@outputdir("results/explore")
+def explore(minutes: float, seed: int | None, outputdir: Path) -> None:
+    """Look for faults that work does not survive, and make what is found small enough for a row of a suite.
+
+    With the seed of an exploration that was ended it goes on where that one was.
+
+    \b
+    Examples:
+      sage-test explore --minutes 60
+    """
+    _run_own_suite("explore", outputdir, f"MINUTES:{minutes}", f"SEED:{'' if seed is None else seed}")
+    _judge(outputdir)
+
+
+def _run_own_suite(name: str, directory: Path, *variables: str) -> None:
+    from sage_test.running.run import robot_options, run
+
+    run(directory, robot_options(variable=variables), [str(OWN_SUITES / f"{name}.robot")])
+
+
+def _judge(directory: Path) -> None:
+    from sage_results.report.page import FILE as PAGE
+    from sage_test.running.attempts import OUTPUT, REPORT
+
+    page = next((page for page in (directory / PAGE, directory / REPORT) if page.exists()), directory)
+    click.echo(f"\nopen: {page.resolve()}")
+    click.get_current_context().invoke(verdict, output=directory / OUTPUT)

@@ -1,0 +1,141 @@
+"""The judge is judged: defects of the managers are put into a copy of them, one at a time, and a suite must fail."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass
+from itertools import repeat
+from pathlib import Path
+
+import click
+import yaml
+from robot.api import ExecutionResult
+
+import sage_cluster
+from sage_lab import sweep
+from sage_results.recording.verdict import Outcome, outcome_of
+
+ROOT = Path(__file__).parents[3]
+DEFECTS = ROOT / "resources/defects"
+MANAGERS = Path(sage_cluster.__file__).parent
+SECONDS = 900
+
+
+class DefectsError(ValueError):
+    """A defect cannot be applied to the managers; the message says which, and why."""
+
+
+@dataclass(frozen=True)
+class Defect:
+    """A planted defect: in ``file`` of `sage_cluster` the text ``put`` replaces ``find``.
+
+    ``harm`` is what a user would suffer, ``caught_by`` the test that has to fail: its suite's file and its name.
+    """
+
+    name: str
+    file: str
+    find: str
+    put: str
+    harm: str
+    caught_by: str
+    subtle: bool = False
+
+    def put_into(self, managers: Path) -> None:
+        """Change a copy of the managers. Raises DefectsError unless the text occurs there exactly once."""
+        path = managers / self.file
+        text = path.read_text(encoding="utf-8")
+        if text.count(self.find) != 1:
+            raise DefectsError(
+                f"'{self.name}': {self.file} has this text {text.count(self.find)} times, should be once: {self.find}"
+            )
+        path.write_text(text.replace(self.find, self.put), encoding="utf-8")
+
+
+@dataclass(frozen=True)
+class Trial:
+    """What became of a defect: ``caught``, ``survived``, ``timed out`` or ``blamed on the lab``, with the reason."""
+
+    defect: str
+    verdict: str
+    seconds: float
+    message: str = ""
+
+
+def read_defects() -> list[Defect]:
+    return [Defect(**one) for file in sorted(DEFECTS.glob("*.yaml")) for one in yaml.safe_load(file.read_text("utf-8"))]
+
+
+@contextmanager
+def defective(defect: Defect) -> Iterator[dict[str, str]]:
+    """The environment in which a Python process has the managers with this defect, and its children too."""
+    with tempfile.TemporaryDirectory(prefix="sage-defect-") as directory:
+        copy = Path(directory) / MANAGERS.name
+        shutil.copytree(MANAGERS, copy, ignore=shutil.ignore_patterns("*.pyc.*"))  # half-written, and soon renamed
+        defect.put_into(copy)
+        paths = filter(None, [directory, os.environ.get("PYTHONPATH")])
+        yield {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
+
+
+def run(defect: Defect, lab: str, results: Path, *, whole_suite: bool = False) -> Trial:
+    """Run the test that must catch a defect, or its whole suite, on a lab of this name, which is gone afterwards."""
+    suite, _, test = defect.caught_by.partition(" / ")
+    selection = [] if whole_suite else ["--test", test]
+    began = time.monotonic()
+    with defective(defect) as environ:
+        environ |= {"SAGE_LAB": lab}
+        environ.pop("ROBOT_OPTIONS", None)
+        argv = [sys.executable, "-m", "robot", "--outputdir", str(results), "--console", "none", *selection]
+        results.mkdir(parents=True, exist_ok=True)
+        try:
+            with (results / "robot.txt").open("wb") as output:
+                command = [*argv, str(ROOT / f"robot/{suite}.robot")]
+                subprocess.run(
+                    command, cwd=ROOT, env=environ, stdout=output, stderr=output, timeout=SECONDS, check=False
+                )
+        except subprocess.TimeoutExpired:
+            return Trial(defect.name, "timed out", SECONDS, f"robot had not ended after {SECONDS} s, see {results}")
+        finally:
+            sweep(lab)
+    ended = ExecutionResult(results / "output.xml").suite.all_tests
+    outcomes = {outcome_of(one.status, one.message): one.message for one in ended}
+    verdict = "survived"
+    if Outcome.FAILED in outcomes:
+        verdict = "caught"
+    elif outcomes.keys() & {Outcome.INFRA, Outcome.INCONCLUSIVE}:
+        verdict = "blamed on the lab"
+    message = next((text for outcome, text in outcomes.items() if outcome is not Outcome.PASSED), "")
+    return Trial(defect.name, verdict, round(time.monotonic() - began, 1), message)
+
+
+def try_all(defects: dict[int, Defect], lanes: int, directory: Path) -> list[Trial]:
+    """Run all of them by their numbers, ``lanes`` at once, then the whole suites of those that survived.
+
+    Each result is printed when it is known; trials.json in ``directory`` has them all, also after an interrupt.
+    """
+    trials: dict[int, Trial] = {}
+
+    def put_to_trial(number: int, whole_suite: bool) -> None:
+        results = directory.absolute() / f"{number:03}{'-whole-suite' if whole_suite else ''}"
+        trial = run(defects[number], f"defect-{os.getpid()}-{number}", results, whole_suite=whole_suite)
+        trials[number] = trial
+        click.echo(f"{number:4}  {trial.verdict:17}  {trial.seconds:6.1f} s  {trial.defect}")
+
+    try:
+        for whole_suite in (False, True):
+            numbers = [number for number in defects if not whole_suite or trials[number].verdict == "survived"]
+            with ThreadPoolExecutor(max_workers=lanes) as pool:
+                list(pool.map(put_to_trial, numbers, repeat(whole_suite)))
+    finally:
+        ordered = [trials[number] for number in defects if number in trials]
+        text = json.dumps([asdict(trial) for trial in ordered], indent=2, ensure_ascii=False)
+        (directory / "trials.json").write_text(text, encoding="utf-8")
+    return ordered

@@ -1,0 +1,88 @@
+"""How long tests take: by earlier runs here, else as it was measured elsewhere, else as their tags promise.
+
+`python -m sage_test.running.durations results` writes what was measured here into the file that ships.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+
+from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
+
+from sage_results.recording.run import FILE
+from sage_results.recording.verdict import Outcome
+
+SHIPPED = Path(__file__).with_name("measured-seconds.json")
+BY_TAG = {"quick": 5.0, "slow": 600.0}
+USUAL = 40.0
+Durations = dict[tuple[str, str], float]
+"""Seconds by the last part of the suite's name, and the test's name."""
+
+
+@dataclass(frozen=True)
+class Expected:
+    """Seconds; ``measured``, or else what the tags promise; and ``known`` when that was on this machine."""
+
+    seconds: float
+    known: bool
+    measured: bool = True
+
+
+def recordings(directory: Path) -> list[Path]:
+    """The recordings that earlier runs left in a directory, below it, and in those beside it."""
+    return [*directory.rglob(FILE), *directory.resolve().parent.glob(f"*/{FILE}")]
+
+
+def earlier_durations(files: Iterable[Path]) -> Durations:
+    """What the newest run of each test took, rather of one that passed. Broken recordings are skipped."""
+    passed: Durations = {}
+    ended: Durations = {}
+    for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
+        try:
+            for test in json.loads(path.read_text(encoding="utf-8"))["results"]:
+                taken = passed if test["outcome"] == Outcome.PASSED.value else ended
+                taken[test["suite"].rpartition(".")[2], test["name"]] = float(test["seconds"])
+        except (ValueError, KeyError, TypeError, AttributeError):
+            continue
+    return ended | passed
+
+
+def expected(durations: Durations, test: TestCase) -> Expected:
+    key = (test.parent.full_name.rpartition(".")[2] if test.parent else "", test.name)
+    if key in durations:
+        return Expected(durations[key], known=True)
+    if key in (elsewhere := measured_elsewhere()):
+        return Expected(elsewhere[key], known=False)
+    return Expected(next((BY_TAG[tag] for tag in BY_TAG if tag in test.tags), USUAL), known=False, measured=False)
+
+
+@cache
+def measured_elsewhere() -> Durations:
+    shipped = json.loads(SHIPPED.read_text(encoding="utf-8"))
+    return {(suite, test): seconds for suite, tests in shipped.items() for test, seconds in tests.items()}
+
+
+def ship(durations: Durations) -> None:
+    """Write them into the file that ships, beside what it has of other tests."""
+    suites: dict[str, dict[str, float]] = {}
+    for (suite, test), seconds in sorted({**measured_elsewhere(), **durations}.items()):
+        suites.setdefault(suite, {})[test] = round(seconds)
+    SHIPPED.write_text(json.dumps(suites, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+
+
+def so_many_tests(count: int) -> str:
+    return f"{count} test{'s' * (count != 1)}"
+
+
+def clock(seconds: float) -> str:
+    """Minutes and seconds as people read them: 3:07."""
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02d}"
+
+
+if __name__ == "__main__":
+    ship(earlier_durations(Path(sys.argv[1]).rglob(FILE)))

@@ -1,0 +1,95 @@
+"""Whose fault a failure is: the test again as it is, and with suites, managers or Ray of the last green run."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from importlib.metadata import version
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from sage_results.recording.verdict import Outcome
+from sage_results.report.green import Green
+from sage_results.report.summary import EndedTest
+from sage_test.running.robot_process import WRONG_USAGE, run_robot
+from sage_test.running.run import ended_tests
+from sage_test.running.side_by_side import RAY, again_and_again
+
+AS_IT_IS = "as it is"
+MANAGERS = "libraries/sage_cluster"
+
+
+@dataclass(frozen=True)
+class Change:
+    """What is different in a row of tries: its name, where the suites are, and variables of the environment."""
+
+    name: str
+    root: Path
+    environ: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Tries:
+    """How many of them failed; of none where it could not be tried."""
+
+    failed: int
+    of: int
+
+    def __str__(self) -> str:
+        return f"failed {self.failed} of {self.of} times" if self.of else "could not be tried"
+
+
+def investigate(test: EndedTest, green: Green, times: int, root: Path, results: Path) -> dict[str, Tries]:
+    """Run a failed test so many times with each change, and report the results. ``root`` is the project's directory."""
+    found = {}
+    with TemporaryDirectory(prefix="sage-green-") as directory:
+        for change in _changes(green, root, Path(directory)):
+            found[change.name] = _try(test, change, times, results / change.name.replace(" ", "-"))
+            click.echo(f"  {change.name}: {found[change.name]}")
+    return found
+
+
+def blame(found: Mapping[str, Tries]) -> str:
+    """One sentence: what made the difference, if anything did each time."""
+    now = found[AS_IT_IS]
+    if now.failed < now.of:
+        return f"sporadic, or this machine was busy then: it {now}"
+    cured = [name for name, tries in found.items() if tries.of and not tries.failed]
+    if cured:
+        return f"it is not so with {' or '.join(cured)}: see what changed there"
+    return (
+        "neither suites, managers nor Ray of the last green run make a difference: it is this machine, or what it runs"
+    )
+
+
+def _changes(green: Green, root: Path, directory: Path) -> Iterator[Change]:
+    yield Change(AS_IT_IS, root)
+    commit = green.get("commit", "").removesuffix("-dirty")
+    if commit:
+        old = directory / "project"
+        done = subprocess.run(["git", "archive", commit], cwd=root, capture_output=True, check=False)
+        if done.returncode:
+            raise click.ClickException(f"git does not have commit {commit}: {done.stderr.decode().strip()}")
+        old.mkdir()
+        subprocess.run(["tar", "--extract", "--directory", str(old)], input=done.stdout, check=True)
+        yield Change(f"the suites of {commit}", old)
+        (directory / "managers").mkdir()
+        (directory / "managers/sage_cluster").symlink_to(old / MANAGERS)
+        yield Change(f"the managers of {commit}", root, {"PYTHONPATH": str(directory / "managers")})
+    if green.get("ray") not in {None, "", version("ray")}:
+        yield Change(f"Ray {green['ray']}", root, {RAY: green["ray"]})
+
+
+def _try(test: EndedTest, change: Change, times: int, results: Path) -> Tries:
+    suite, name = change.root / test.place.rpartition(":")[0], test.name.rpartition(".")[2]
+    if not suite.exists():
+        return Tries(0, 0)
+    argv = ["--outputdir", str(results.absolute()), "--console", "none", *again_and_again(name, times), str(suite)]
+    if run_robot(argv, {**os.environ, **change.environ}) >= WRONG_USAGE:
+        return Tries(0, 0)
+    ended = [one for one in ended_tests(results) if one.outcome in {Outcome.PASSED, Outcome.FAILED}]
+    return Tries(sum(one.outcome is Outcome.FAILED for one in ended), len(ended))

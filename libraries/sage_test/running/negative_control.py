@@ -1,0 +1,29 @@
+"""Which tests pass although nothing was done: they would pass with any managers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from sage_results.report.summary import EndedTest
+from sage_test.running.defects import Defect, defective
+from sage_test.running.robot_process import CONSOLE, run_robot
+from sage_test.running.run import ended_tests
+from SageLibrary.listeners.idle_at_when import IDLE, IdleAtWhen
+
+IDLE_OPERATIONS = Defect(
+    name="operations do nothing and say that they worked",
+    file="operations/operations.py",
+    find="for part in work():",
+    put=f"for part in () if __import__('os').environ.get('{IDLE}') else work():",
+    harm="Nothing that is asked for happens.",
+    caught_by="",
+)
+
+
+def run_idle(suites: Sequence[str], directory: Path) -> list[EndedTest]:
+    """Run suites while all operations at `When` do nothing; the result is in ``directory``. Returns how tests ended."""
+    listener = f"{IdleAtWhen.__module__}.{IdleAtWhen.__name__}"
+    with defective(IDLE_OPERATIONS) as environ:
+        run_robot([*CONSOLE, "--listener", listener, "--outputdir", str(directory), *suites], environ)
+    return ended_tests(directory)

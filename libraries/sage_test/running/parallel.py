@@ -1,0 +1,58 @@
+"""Suites side by side by pabot, each process with a lab of its own."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NoReturn
+
+from sage_lab import default_name, sweep
+from sage_results.report.merged import write_side_by_side
+from sage_test.running.attempts import OUTPUT, PARTS
+from sage_test.running.robot_process import run_robot
+from SageLibrary import keep_lab
+
+LABS = "SAGE_PARALLEL_LABS"
+NAMES = Path(".pabotsuitenames")
+PROCESS = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
+
+
+def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int) -> int:
+    """Run so many suites at once, each on a lab of its own, and merge the results in ``directory``.
+
+    Returns robot's exit status. The labs are swept at the end, however that came.
+    """
+    keeps_labs = keep_lab.when()
+    prefix = default_name()[:29]  # a lab's name has at most 32 characters
+    argv = [
+        *("--no-pabotlib", "--processes", str(processes)),
+        *("--command", sys.executable, "-m", __name__, "--end-command"),
+        *("--outputdir", str(directory), *options, *suites),
+    ]
+    try:
+        status = run_robot(argv, {**os.environ, LABS: prefix}, program="pabot.pabot")
+        if (directory / OUTPUT).exists():
+            write_side_by_side(directory / OUTPUT, (directory / PARTS).glob("*/"))
+        return status
+    finally:
+        NAMES.unlink(missing_ok=True)  # pabot's memory of suites, which would outlive a change of theirs
+        if not keeps_labs:
+            for number in range(processes):
+                sweep(f"{prefix}-{number}")
+
+
+def main() -> NoReturn:
+    """Be one of the processes: robot on the lab with this process's number."""
+    arguments = Path(sys.argv[-1]) if len(sys.argv) > 1 else None  # pabot writes them into a file
+    found = PROCESS.search(arguments.read_text(encoding="utf-8")) if arguments and arguments.is_file() else None
+    if found is None:
+        sys.exit(f"{__name__} is what pabot runs: it needs its file of arguments, with PABOTEXECUTIONPOOLID")
+    os.environ["SAGE_LAB"] = f"{os.environ[LABS]}-{found[1]}"
+    os.execv(sys.executable, [sys.executable, "-m", "robot", *sys.argv[1:]])  # noqa: S606 - no shell is the point
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,169 @@
+"""What a run would do, without doing it: the tests, the nodes and faults in them, and how long they take."""
+
+from __future__ import annotations
+
+import json
+import textwrap
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from robot import result, running
+from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
+from robot.libraries.BuiltIn import BuiltIn
+
+from sage_lab.faults import FaultKind
+from sage_test.running.durations import Durations, Expected, clock, expected, so_many_tests
+from sage_test.running.rows import Rows
+from SageLibrary.arguments.node_name import is_node
+from SageLibrary.arguments.target import WORDS
+from SageLibrary.arguments.vocabulary import plain
+from SageLibrary.arguments.workload import names as workloads
+from SageLibrary.tags import faults_in
+
+FAULTS = {kind.value for kind in FaultKind}
+
+
+@dataclass(frozen=True)
+class PlannedTest:
+    """One test: what its lines and those of its keywords name; ``problem`` is why it cannot run, or empty.
+
+    ``met`` has each fault with each workload that runs in the same step.
+    """
+
+    suite: str
+    name: str
+    tags: tuple[str, ...]
+    nodes: tuple[str, ...]
+    faults: tuple[str, ...]
+    expected: Expected
+    problem: str
+    met: tuple[tuple[str, str], ...] = ()
+
+
+def plan(
+    paths: Sequence[str | Path],
+    durations: Durations,
+    *,
+    include: Sequence[str] = (),
+    exclude: Sequence[str] = (),
+    tests: Sequence[str] = (),
+    variables: Sequence[str] = (),
+) -> list[PlannedTest]:
+    """The tests of these files and directories that robot would run with the same options, by a dry run of it.
+
+    Touches no machine. Raises robot.errors.DataError for a path without a suite, or without such tests.
+    """
+    suite = running.TestSuite.from_file_system(*paths)
+    suite.visit(Rows(*tests))
+    suite.configure(include_tags=include or None, exclude_tags=exclude or None, include_tests=tests or None)
+    listener = _TestArguments()
+    done = suite.run(dryrun=True, output=None, console="none", listener=listener, variable=variables)
+    return [_planned(test, listener, durations) for test in done.suite.all_tests]
+
+
+class _TestArguments:
+    """A listener that gathers for each test the arguments of its keywords, and by their tags what they break."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self) -> None:
+        self.arguments: dict[str, list[str]] = defaultdict(list)
+        self.broken: dict[str, list[str]] = defaultdict(list)
+        self.met: dict[str, list[tuple[str, str]]] = defaultdict(list)
+        self._test = ""  # setups and teardowns of suites belong to no test
+
+    def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
+        self._test = data.full_name
+
+    def end_test(self, data: running.TestCase, _: result.TestCase) -> None:
+        del data
+        self._test = ""
+
+    def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
+        self.broken[self._test] += faults_in(keyword.tags)
+        self._gather(data)
+
+    def start_user_keyword(self, data: running.Keyword, _: running.UserKeyword, __: result.Keyword) -> None:
+        self._gather(data)
+
+    def _gather(self, data: running.Keyword) -> None:
+        values: list[str] = []
+        for argument in data.args:
+            try:
+                value = BuiltIn().replace_variables(argument)
+            except DataError:  # known only in a real run
+                continue
+            values += map(str, value) if isinstance(value, list) else [str(value)]
+        self.arguments[self._test] += values
+        works = [work for word in values for work in map(plain, word.split(",")) if work in workloads()]
+        faults = [fault for fault in map(_plain, values) if fault in FAULTS]
+        self.met[self._test] += [(fault, work) for fault in faults for work in works]
+
+
+def _planned(test: result.TestCase, listener: _TestArguments, durations: Durations) -> PlannedTest:
+    values = dict.fromkeys(map(_plain, listener.arguments[test.full_name]))
+    suite = test.parent.full_name if test.parent else ""
+    return PlannedTest(
+        suite,
+        test.name,
+        tuple(test.tags),
+        tuple(word for word in values if word in WORDS or is_node(word)),
+        tuple(dict.fromkeys([*(word for word in values if word in FAULTS), *listener.broken[test.full_name]])),
+        expected(durations, test),
+        "" if test.passed or test.skipped else test.message,
+        tuple(dict.fromkeys(listener.met[test.full_name])),
+    )
+
+
+def _plain(word: str) -> str:
+    """As a fault or a target is written, which may have hyphens."""
+    return " ".join(word.lower().split())
+
+
+def as_text(planned: Sequence[PlannedTest]) -> str:
+    """A line per test, below it its nodes and faults, and the sum; a time with ~ is a guess."""
+    lines: list[str] = []
+    suite = ""
+    for test in planned:
+        if test.suite != suite:
+            suite = test.suite
+            lines += ["", suite] if lines else [suite]
+        danger = "  (destructive)" if "destructive" in test.tags else ""
+        lines.append(f"  {_time(test.expected.seconds, known=test.expected.known):>7}  {test.name}{danger}")
+        for what, names in (("nodes", test.nodes), ("faults", test.faults)):
+            if names:
+                lines.append(f"           {what}: {', '.join(names)}")
+        if test.problem:
+            lines += textwrap.indent(f"CANNOT RUN: {test.problem}", " " * 11).splitlines()
+    seconds = sum(test.expected.seconds for test in planned)
+    guessed = sum(1 for test in planned if not test.expected.known)
+    more = f"; {guessed} never ran here, their times (~) are a guess" if guessed else ""
+    lines += _matrix(planned)
+    return "\n".join([*lines, "", f"{so_many_tests(len(planned))}, {_time(seconds, known=not guessed)} minutes{more}"])
+
+
+def _matrix(planned: Sequence[PlannedTest]) -> list[str]:
+    """Which fault meets which workload; nothing where none does. A cell without a mark is untested."""
+    met = {pair for test in planned for pair in test.met}
+    if not met:
+        return []
+    works = workloads()
+    faults = sorted({fault for fault, _ in met})
+    wide = max(map(len, faults))
+    rows = [
+        "  ".join([f"  {fault:{wide}}", *(("x" if (fault, work) in met else ".").center(len(work)) for work in works)])
+        for fault in faults
+    ]
+    return ["", "faults that meet work", f"  {'':{wide}}  {'  '.join(works)}", *(row.rstrip() for row in rows)]
+
+
+def as_json(planned: Sequence[PlannedTest]) -> str:
+    """The same as an object: ``tests``, and ``seconds`` of all; an expectation is ``seconds`` and ``known``."""
+    seconds = sum(test.expected.seconds for test in planned)
+    return json.dumps({"seconds": seconds, "tests": [asdict(test) for test in planned]}, indent=1)
+
+
+def _time(seconds: float, *, known: bool) -> str:
+    return f"{'' if known else '~'}{clock(seconds)}"

@@ -1,0 +1,57 @@
+"""Robot as a process of its own: it gets every signal that this one gets, once, so that its teardowns run."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from types import FrameType
+from typing import IO
+
+CONSOLE = ("--console", "sage_test.running.progress.Progress")
+FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+WRONG_USAGE = 252
+"""robot's own exit status for options or suites that are wrong; 254 and 255 are crashes."""
+INTERRUPTED = 253
+
+
+def run_robot(
+    arguments: Sequence[str], environ: Mapping[str, str] | None = None, *, program: str = "robot", typed: bool = False
+) -> int:
+    """Run robot, or the module that runs it, and return its exit status, INTERRUPTED after a signal that ends it.
+
+    Only from the main thread.
+
+    It is in a process group of its own: a terminal's Ctrl-C would reach it twice otherwise, and robot takes a second
+    one as the word to leave everything as it is. What a person types it gets only if so wanted, from here: a terminal
+    stops a process of another group that reads.
+    """
+    command = [sys.executable, "-m", program, *arguments]
+    with subprocess.Popen(command, env=environ, process_group=0, stdin=subprocess.PIPE if typed else None) as process:
+        if process.stdin:
+            threading.Thread(target=_pass_on, args=(process.stdin,), daemon=True).start()
+        interrupted = False
+
+        def forward(number: int, _: FrameType | None) -> None:
+            nonlocal interrupted
+            interrupted = True
+            process.send_signal(number)
+
+        before = {number: signal.signal(number, forward) for number in FORWARDED}
+        try:
+            status = process.wait()
+            return INTERRUPTED if interrupted else status
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler)
+
+
+def _pass_on(target: IO[bytes]) -> None:
+    with suppress(BrokenPipeError, ValueError):  # it has ended
+        while typed := os.read(sys.stdin.fileno(), 4096):
+            target.write(typed)
+            target.flush()

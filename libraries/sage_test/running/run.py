@@ -1,0 +1,75 @@
+"""A run of suites into a directory, with a line per test."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
+
+from sage_results.report.summary import EndedTest, ended_run
+from sage_test.running.attempts import OUTPUT, in_place_of_earlier
+from sage_test.running.parallel import run_parallel
+from sage_test.running.robot_process import CONSOLE, WRONG_USAGE, run_robot
+from SageLibrary.keep_lab import PAUSE
+
+
+def run(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int = 1) -> int:
+    """Run suites and return robot's exit status; exit where there is nothing to judge.
+
+    What an earlier run left in the directory goes.
+    """
+    options = [*CONSOLE, *_name(suites), *options]
+    with in_place_of_earlier(directory) as put_back:
+        if processes > 1:
+            status = run_parallel(directory, options, suites, processes)
+        else:
+            typed = bool(os.environ.get(PAUSE))
+            status = run_robot(["--outputdir", str(directory), *options, *suites], typed=typed)
+        if status == WRONG_USAGE:
+            put_back()
+    stop_if_ended(status, directory)
+    return status
+
+
+def _name(suites: Sequence[str]) -> list[str]:
+    """Robot's option for the name of several suites together.
+
+    Robot makes it of those that are left: parts of a run, which have not all of them, could not be put together.
+    A name in ROBOT_OPTIONS is the same for all parts, and would be overruled.
+    """
+    names = [TestSuite.name_from_source(Path(suite).absolute()) for suite in suites]
+    own = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
+    return ["--name", " & ".join(names)] if len(names) > 1 and not own else []
+
+
+def stop_if_ended(status: int, directory: Path) -> None:
+    """Exit where there is nothing to judge: the options were wrong, or robot itself ended early."""
+    if status == WRONG_USAGE:
+        sys.exit(2)
+    output = directory / OUTPUT
+    # Robot writes it while suites run: one that was killed leaves a part.
+    if not output.exists() or not output.read_bytes().rstrip().endswith(b"</robot>"):
+        click.echo(f"robot ended with status {status} and left no whole {OUTPUT}: nothing is proven", err=True)
+        sys.exit(4)
+
+
+def output_of(directory: Path) -> Path:
+    """The output.xml of a finished run. Raises click.UsageError where none ended."""
+    if not (directory / OUTPUT).is_file():
+        raise click.UsageError(f"{directory} has no {OUTPUT}, so no run ended there")
+    return directory / OUTPUT
+
+
+def ended_tests(directory: Path) -> list[EndedTest]:
+    """The tests of a finished run. Raises click.UsageError where none ended."""
+    return [EndedTest.of(test) for test in ended_run(output_of(directory)).suite.all_tests]
+
+
+def robot_options(**options: Sequence[str]) -> list[str]:
+    """Options as robot's command line has them, each value with its name before it."""
+    return [word for option, values in options.items() for value in values for word in (f"--{option}", value)]

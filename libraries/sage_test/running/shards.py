@@ -1,0 +1,70 @@
+"""A run in parts on several machines, which take about as long, and one result of all parts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from itertools import accumulate
+from pathlib import Path
+
+import click
+from robot.api import SuiteVisitor
+from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
+
+from sage_results.report.merged import write_side_by_side
+from sage_test.running.attempts import OUTPUT, in_place_of_earlier, merge
+from sage_test.running.durations import expected
+from sage_test.running.run import output_of
+
+OPTIONS = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
+"""What chooses tests, as robot's options and as `TestSuite.configure` name it."""
+
+
+class Shard(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
+    """Leaves the tests of one part. Given to robot as ``--prerunmodifier``, after those that make tests.
+
+    Every machine has to come to the same parts: so earlier runs, which each has its own, do not count.
+    """
+
+    def __init__(self, number: str, of: str, *chosen: str) -> None:
+        """``chosen`` are the options that choose tests, such as ``exclude=slow``."""
+        self._number, self._of = int(number), int(of)
+        self._chosen: dict[str, list[str]] = {}
+        for one in chosen:
+            option, _, value = one.partition("=")
+            self._chosen.setdefault(OPTIONS[option], []).append(value)
+
+    def visit_suite(self, suite: TestSuite) -> None:
+        suite.configure(**self._chosen)
+        tests = list(suite.all_tests)
+        seconds = [max(1.0, expected({}, test).seconds) for test in tests]
+        ends = list(accumulate(seconds))
+        for test, own, end in zip(tests, seconds, ends, strict=True):
+            if int((end - own / 2) / ends[-1] * self._of) != self._number - 1:
+                test.parent.tests.remove(test)
+        suite.remove_empty_suites()
+
+
+def shard(part: str | None, chosen: Mapping[str, Sequence[str]]) -> list[str]:
+    """Robot's option for a part such as "2/3" of the tests that are ``chosen``; nothing without one.
+
+    Raises click.UsageError for an invalid part.
+    """
+    if not part:
+        return []
+    found = re.fullmatch(r"([1-9]\d*)/([1-9]\d*)", part)
+    if not found or int(found[1]) > int(found[2]):
+        raise click.UsageError(f"--shard is {part}, expected a part such as 2/3")
+    options = [f"{option}={value}" for option, values in chosen.items() for value in values]
+    return ["--prerunmodifier", ";".join([f"{__name__}.{Shard.__name__}", found[1], found[2], *options])]
+
+
+def merge_shards(parts: Sequence[Path], directory: Path) -> None:
+    """Write one output.xml, log, report and page of the runs in these directories. Raises click.UsageError."""
+    outputs = [output_of(part) for part in parts]
+    if directory.resolve() in {part.resolve() for part in parts}:  # its files would be moved aside, and be lost
+        raise click.UsageError(f"{directory} is one of the parts; choose another --outputdir")
+    with in_place_of_earlier(directory):
+        directory.mkdir(parents=True, exist_ok=True)
+        merge(outputs, directory)
+    write_side_by_side(directory / OUTPUT, parts)

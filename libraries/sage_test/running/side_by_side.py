@@ -1,0 +1,93 @@
+"""The same tests on several releases of Ray, or with several managers."""
+
+from __future__ import annotations
+
+import bisect
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+from packaging.version import Version
+
+from sage_results.recording.verdict import Outcome
+from sage_results.report.summary import EndedTest
+from sage_test.running.robot_process import INTERRUPTED
+from sage_test.running.rows import TIME, made
+from sage_test.running.run import ended_tests, robot_options, run
+
+VARIABLE = "RAY_ENVIRONMENT"
+"""The variable of suites that has a variable of Ray's environment, see `Bring The Lab Up`."""
+RAY = "SAGE_LAB_RAY"
+"""The variable of the environment that says which Ray the nodes have."""
+
+
+def run_on_ray(release: str, outputdir: Path, suites: Sequence[str], options: Sequence[str] = ()) -> Path:
+    """Run suites on nodes with this release of Ray; returns where the run left its files."""
+    os.environ[RAY] = release
+    return _run(outputdir / release, options, suites)
+
+
+def run_with_managers(name: str, outputdir: Path, suites: Sequence[str]) -> Path:
+    """Run suites with these managers, and Ray's usual ports and directories, as not all managers know others."""
+    variables = robot_options(variable=[f"MANAGERS:{name}", "CONFIGURATION:documented"])
+    return _run(outputdir / Path(name).name.removesuffix(".yaml"), variables, suites)
+
+
+def run_with_setting(setting: str, test: str, suite: str, times: int, outputdir: Path) -> list[EndedTest]:
+    """Run a test so many times with a variable in the environment of Ray on all nodes, given as ``NAME=value``."""
+    options = [*again_and_again(test, times), *robot_options(variable=[f"{VARIABLE}:{setting}"])]
+    return ended_tests(_run(outputdir / setting, options, [suite]))
+
+
+def again_and_again(test: str, times: int) -> list[str]:
+    """Robot's options for one test, or a row of a table, so many times."""
+    return [*made([test], times), *robot_options(test=[test, f"{test}{TIME}*"])]
+
+
+def _run(directory: Path, options: Sequence[str], suites: Sequence[str]) -> Path:
+    if run(directory, options, suites) == INTERRUPTED:
+        raise KeyboardInterrupt
+    return directory
+
+
+def first_bad(good: str, bad: str, test: str, suite: str, tries: int, outputdir: Path) -> str:
+    """The first release of Ray on which a test fails in more than half of its tries. Reports each one that was tried.
+
+    Raises click.ClickException unless it passes on ``good`` and fails on ``bad``.
+    """
+    options = again_and_again(test, tries)
+
+    def fails(release: str) -> bool:
+        ended = ended_tests(run_on_ray(release, outputdir, [suite], options))
+        if unclear := [one for one in ended if one.outcome not in {Outcome.PASSED, Outcome.FAILED}]:
+            raise click.ClickException(f"on Ray {release} the test was {unclear[0].outcome.value}: {unclear[0].reason}")
+        failed = sum(one.outcome is Outcome.FAILED for one in ended)
+        click.echo(f"Ray {release}: {failed} of {len(ended)} failed")
+        return failed * 2 > len(ended)
+
+    releases = between(good, bad, _releases())
+    for release, expected in ((good, False), (bad, True)):
+        if fails(release) is not expected:
+            raise click.ClickException(f"on Ray {release} the test {'still passes' if expected else 'fails already'}")
+    return releases[bisect.bisect_left(releases, x=True, lo=1, hi=len(releases) - 1, key=fails)]
+
+
+def between(good: str, bad: str, releases: Sequence[str]) -> list[str]:
+    """The releases from one to the other, oldest first. Raises click.UsageError when no release lies between them."""
+    known = sorted(releases, key=Version)
+    if not {good, bad} <= {*known} or Version(good) >= Version(bad):
+        raise click.UsageError(f"{good} and {bad} are no earlier and later release; there are: {', '.join(known)}")
+    return known[known.index(good) : known.index(bad) + 1]
+
+
+def _releases() -> list[str]:
+    """Those of Ray that pip can install here."""
+    argv = [sys.executable, "-m", "pip", "--disable-pip-version-check", "index", "versions", "ray"]
+    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    if not (found := re.search(r"Available versions: (.*)", done.stdout)):
+        raise click.ClickException(f"pip does not list the releases of Ray: {done.stderr.strip()}")
+    return found[1].split(", ")
