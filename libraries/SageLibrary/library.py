@@ -44,10 +44,12 @@ from SageLibrary.keywords.track_record import TrackRecordKeywords
 from SageLibrary.keywords.work import WorkKeywords
 from SageLibrary.listeners.dry_run_places import PlacesListener
 from SageLibrary.listeners.evidence import EvidenceListener
+from SageLibrary.listeners.lab_reminder import LabReminder
 from SageLibrary.listeners.live import LiveListener
 from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
 from SageLibrary.listeners.timeouts import TimeoutListener
+from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import warnings_go_to_the_log
 from SageLibrary.work.promise import Promise
 
@@ -83,6 +85,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         self.context = context = Context()
         self.ROBOT_LIBRARY_LISTENER = [
             TimeoutListener(context),
+            VerdictListener(context),
+            LabReminder(context),
             EvidenceListener(context),
             LiveListener(context),
             PlacesListener(),

@@ -11,6 +11,7 @@ from SageLibrary.recording.run import RecordedTest, Run
 from SageLibrary.recording.verdict import Outcome
 from SageLibrary.report import failures
 from SageLibrary.report.page import page
+
 from tests.support.recorded_runs import a_test, past, recording, run_of
 
 MESSAGE = """status of worker-1 was 'lost' for 31 s, should be 'running' within 30 s

@@ -10,10 +10,10 @@ from types import ModuleType
 import click
 import pytest
 import yaml
+from SageLibrary.running.cli import main as sage_test
 
 from sage_cluster.cli.main import main as sage_cluster
 from sage_lab.cli.main import main as sage_lab
-from SageLibrary.running.cli import main as sage_test
 
 ROOT = Path(__file__).parents[2]
 DOCUMENTS = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]

@@ -12,6 +12,12 @@ from pathlib import Path
 
 import pytest
 from robot.api import ExecutionResult
+from SageLibrary.recording import history
+from SageLibrary.recording.figures import measure
+from SageLibrary.recording.recording import collect
+from SageLibrary.recording.run import Run
+from SageLibrary.report import green
+from SageLibrary.report.merged import write_attempts
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.operations.membership import Membership
@@ -20,12 +26,6 @@ from sage_lab.faults import events, record
 from sage_lab.ledger import UNDOERS, Ledger
 from sage_lab.providers.registry import Choice
 from sage_lab.state import is_complete, read_description
-from SageLibrary.recording import history
-from SageLibrary.recording.figures import measure
-from SageLibrary.recording.recording import collect
-from SageLibrary.recording.run import Run
-from SageLibrary.report import green
-from SageLibrary.report.merged import write_attempts
 from tests.releases import HERE, PLACEHOLDER, RELEASES, interface
 from tests.support.robot_runs import run_module
 

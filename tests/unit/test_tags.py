@@ -6,7 +6,6 @@ import re
 from pathlib import Path
 
 import pytest
-
 from SageLibrary.running.durations import measured_elsewhere
 from SageLibrary.running.plan import PlannedTest, plan
 

@@ -11,6 +11,7 @@ from sage_cluster import OperationResult
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.by_command import ManagersByCommand
+from SageLibrary.steps.operations import ensure_running
 from SageLibrary.tags import OPERATION
 from SageLibrary.waiting import stretched
 
@@ -31,11 +32,7 @@ class ClusterKeywords(Component):
 
         Where all runs already, nothing is asked of managers without a supervisor: not all leave alone what runs.
         """
-        if not self.context.is_supervised and self.context.cluster.status_cluster().healthy:
-            return
-        result = self.start_the_cluster()
-        if not result.success:
-            raise AssertionError(f"the cluster should run first, but '{result.operation}' failed:\n{result.message}")
+        ensure_running(self.context)
 
     @keyword(tags=[OPERATION])
     def let_nothing_run(self) -> None:

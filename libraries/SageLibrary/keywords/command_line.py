@@ -3,27 +3,14 @@
 from __future__ import annotations
 
 import json
-import shlex
-import warnings
-from pathlib import Path
 
 import yaml
-from click.testing import CliRunner, Result
-from robot.api import logger
 from robot.api.deco import keyword
 
-from sage_cluster.cli import main
 from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.keywords.background import result_of
 from SageLibrary.keywords.component import Component
+from SageLibrary.steps.commands import call, result_of, should_end_with
 from SageLibrary.tags import OPERATION
-
-ANSWERS = {"status", "wait", "setup-ssh"}
-"""Commands that say by their status what they found: they print it as an answer, not as an error."""
-ELSEWHERE = "/dev/null/config.yaml"
-"""The configuration that the environment names; ``--config`` takes precedence over it."""
-ENVIRON = {"SAGE_CONFIG": ELSEWHERE, "VISUAL": "true", "EDITOR": "true"}
-"""The editor changes nothing."""
 
 
 class CommandLineKeywords(Component):
@@ -39,23 +26,7 @@ class CommandLineKeywords(Component):
 
         | Command Should End With | 0 | worker list | worker-1 | worker-2 |
         """
-        self.should_end_with(self.context.lab.config_path, status, command, *parts)
-
-    def should_end_with(self, config: Path, status: int, command: str, *parts: str) -> None:
-        """The same for any configuration file. Python's warnings are judged with what is printed."""
-        with warnings.catch_warnings(record=True) as warned:
-            warnings.simplefilter("always")
-            done = self._call(command, config)
-        if done.exit_code != status:
-            raise AssertionError(f"the status of '{command}' was {done.exit_code}, should be {status}:\n{done.output}")
-        printed = "\n".join([done.output, *(str(one.message) for one in warned)])
-        missing = [part for part in parts if part not in printed]
-        if missing or "Traceback" in printed:
-            raise AssertionError(f"'{command}' printed '{printed}', should contain {missing} and no traceback")
-        # A result is an answer, good or bad.
-        answered = not status or "FAILED" in done.stdout or ANSWERS & {*shlex.split(command)}
-        if not answered and not done.stderr.strip():
-            raise AssertionError(f"'{command}' printed its error on standard output, should be on standard error")
+        should_end_with(self.context, self.context.lab.config_path, status, command, *parts)
 
     @keyword
     def answer_in_json_should_have(self, command: str, key: str, value: str) -> None:
@@ -63,7 +34,7 @@ class CommandLineKeywords(Component):
 
         | Answer In Json Should Have | status | workers.0.state | running |
         """
-        done = self._call(f"--json {command}")
+        done = call(self.context, f"--json {command}")
         found = json.loads(done.stdout)
         for part in filter(None, key.split(".")):
             found = found[int(part)] if isinstance(found, list) else found[part]
@@ -79,7 +50,7 @@ class CommandLineKeywords(Component):
         | Command Should Touch Only | worker restart worker-1 | worker-1 | head | worker-1 | worker-2 |
         """
         before = self.raylets()
-        done = self._call(f"--json {command}")
+        done = call(self.context, f"--json {command}")
         result = self.keep(result_of(done.stdout, command, done.output))
         after = self.raylets()
         if done.exit_code or not result.success:
@@ -95,13 +66,3 @@ class CommandLineKeywords(Component):
             raise AssertionError(f"the result of '{command}' did not name {sorted(unnamed)}, should name all")
         if (runs := [name for name, raylets in after.items() if raylets]) != list(running):
             raise AssertionError(f"Ray ran on {runs} after '{command}', should run on {list(running)}")
-
-    def _call(self, command: str, config: Path | None = None) -> Result:
-        link = self.context.results() / "link-to-config.yaml"  # a link to a configuration means the same cluster
-        link.unlink(missing_ok=True)
-        link.symlink_to((config or self.context.lab.config_path).absolute())
-        done = CliRunner(env=ENVIRON).invoke(main, ["--config", str(link), *shlex.split(command)])
-        logger.info(f"sage-cluster {command}\nstatus {done.exit_code}\n{done.output}")
-        if done.exception and not isinstance(done.exception, SystemExit):
-            raise AssertionError(f"'{command}' raised {done.exception!r}, should print an error") from done.exception
-        return done

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,6 +13,7 @@ from sage_lab import Capability, Completed
 from sage_results.report.log import links
 from SageLibrary.context import Context
 from SageLibrary.managers.choice import last_events
+from SageLibrary.steps.operations import keep_result
 
 EVENTS = 2000
 """How far back the journal is looked through."""
@@ -35,9 +35,7 @@ class Component:
 
     def keep(self, result: OperationResult) -> OperationResult:
         """Log the result of an operation, and let the expectations that follow judge it."""
-        self.context.last_result = result
-        logger.info(json.dumps(result.to_dict(), indent=2, default=str))
-        return result
+        return keep_result(self.context, result)
 
     def last_result(self) -> OperationResult:
         """The result that this test kept last. AssertionError when there is none."""

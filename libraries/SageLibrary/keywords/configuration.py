@@ -26,17 +26,18 @@ from sage_cluster import ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.config import is_known, unknown_key
 from sage_cluster.config.document import parse_value
-from sage_cluster.config.workers import parse_worker, parse_workers
+from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import ClusterBusyError, ConfigError
 from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state.paths import StatePaths
 from sage_lab.machine.user_namespace import is_root
 from SageLibrary.arguments.node_name import Host
-from SageLibrary.keywords.command_line import CommandLineKeywords
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import chosen, cluster_manager, config_manager
 from SageLibrary.patience import WAITS
+from SageLibrary.steps.commands import should_end_with
+from SageLibrary.steps.members import configure_workers, configured_workers
 from SageLibrary.waiting import as_text, patient
 
 FILE_OWNER = 65534 if is_root() else -1
@@ -109,13 +110,7 @@ class ConfigurationKeywords(Component):
 
         The lab's other nodes are then spares.
         """
-        config = self.context.cluster.config
-        wanted = [(worker.host, worker.port) for worker in parse_workers(",".join(workers))]
-        for host, port in config.get_workers_ssh_hosts():
-            if (host, port) not in wanted:
-                config.remove_worker_ssh_host(host, port)
-        for host, port in wanted:
-            config.add_worker_ssh_host(host, port)
+        configure_workers(self.context, *workers)
 
     @keyword
     def the_configured_workers_should_be(self, *workers: str) -> None:
@@ -127,7 +122,7 @@ class ConfigurationKeywords(Component):
     @keyword
     def the_configured_workers(self) -> list[str]:
         """The names of the workers in the configuration."""
-        return [host for host, _ in self.context.cluster.config.get_workers_ssh_hosts()]
+        return configured_workers(self.context)
 
     @keyword
     def keep_workers_in_the_configuration(self, most: int) -> None:
@@ -227,7 +222,7 @@ class ConfigurationKeywords(Component):
         path = self._file(text).path
         is_new = not text or "FILE" in command
         config = path.with_name(f"new-{path.name}") if is_new else path
-        CommandLineKeywords(self.context).should_end_with(config, status, command.replace("FILE", str(path)), *parts)
+        should_end_with(self.context, config, status, command.replace("FILE", str(path)), *parts)
         mode = config.stat().st_mode & 0o777
         if mode != (should := NEW_FILE_MODE if is_new else FILE_MODE):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {should:o}")
@@ -242,16 +237,16 @@ class ConfigurationKeywords(Component):
         """
         path = self._file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         parts = ("waiting for 'another operation'", "the cluster is busy")
-        operations, commands = Operations(path), CommandLineKeywords(self.context)
+        operations = Operations(path)
         with operations.exclusive("another operation"):
-            commands.should_end_with(path, 1, f"{command} --wait 0.1", *parts)
+            should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts)
             there = {**(operations.current() or {}), "host": "another-machine"}
             with ThreadPoolExecutor() as threads:  # another thread of this program is another caller
                 refused = type(threads.submit(operations.run, command, tuple).exception())
         if refused is not ClusterBusyError:
             raise AssertionError(f"another thread's answer was {refused.__name__}, should be that the cluster is busy")
         StatePaths.beside(path).operation_lock.write_text(json.dumps(there))
-        commands.should_end_with(path, 1, f"{command} --wait 0.1", *parts, "on another-machine")
+        should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts, "on another-machine")
 
     @keyword
     def terminal_should_ask(self, text: str, command: str, *parts: str) -> None:

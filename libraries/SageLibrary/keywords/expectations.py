@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import json
 import time
 from datetime import timedelta
 
 from robot.api import SkipExecution, logger
 from robot.api.deco import keyword
 
-from sage_cluster import ClusterStatus, NodeState
+from sage_cluster import NodeState
 from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.waiting import as_text, becomes, stays, stretched, wait_until
+from SageLibrary.steps.health import await_state, await_state_of_all, query_status
+from SageLibrary.waiting import as_text, stays, stretched
 
 NOW = timedelta(seconds=0)
 
@@ -104,7 +104,7 @@ class ExpectationKeywords(Component):
 
         | Node Should Be | worker-1 | running | within=1 minute |
         """
-        becomes(f"the state of {node}", lambda: self._state_of(node), state.value, within)
+        await_state(self.context, node, state, within)
 
     @keyword
     def node_should_stay(self, node: NodeName, state: NodeState, lasting: timedelta) -> None:
@@ -114,25 +114,19 @@ class ExpectationKeywords(Component):
     @keyword
     def every_node_should_be(self, state: NodeState, within: timedelta = NOW) -> None:
         """The head and every configured worker are in this state now, or become so in time."""
-        wait_until(
-            "the state of every node",
-            lambda: {node.name: node.state.value for node in self._status().nodes},
-            lambda seen: set(seen.values()) == {state.value},
-            within,
-            state.value,
-        )
+        await_state_of_all(self.context, state, within)
 
     @keyword
     def the_active_workers_should_be(self, *names: NodeName) -> None:
         """The workers that run are these, in the order of the configuration."""
-        active = self._status().active_workers
+        active = query_status(self.context).active_workers
         if active != list(names):
             raise AssertionError(f"the active workers were {as_text(active)}, should be {as_text(names)}")
 
     @keyword
     def the_session(self) -> str:
         """The name of the head's Ray session; empty when it does not run."""
-        return self._status().head.session
+        return query_status(self.context).head.session
 
     @keyword
     def the_dashboard_should_answer(self) -> str:
@@ -153,15 +147,4 @@ class ExpectationKeywords(Component):
         return self.context.timeline.recording(time.monotonic() - self.last_result().elapsed - 1).observations
 
     def _state_of(self, node: str) -> str:
-        return self._status().node(node).state.value
-
-    def _status(self) -> ClusterStatus:
-        self.context.last_status = status = self.context.cluster.status_cluster()
-        for node in status.nodes:
-            self.context.timeline.record(node.name, node.state.value)
-        if configured := {node.name for node in status.nodes} & {*status.unknown_nodes}:
-            raise AssertionError(
-                f"the unknown nodes were {as_text(sorted(configured))}, should be none that is configured"
-            )
-        logger.debug(json.dumps(status.to_dict(), indent=2))
-        return status
+        return query_status(self.context).node(node).state.value

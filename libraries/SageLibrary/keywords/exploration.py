@@ -14,7 +14,7 @@ from robot.api.deco import keyword
 from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, inject, kind_of
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.work import WorkKeywords
+from SageLibrary.steps.work import Work
 from SageLibrary.stress.schedule import Planned, Schedule, draw, shrink
 from SageLibrary.stress.seed import the_seed
 from SageLibrary.tags import breaks
@@ -85,7 +85,7 @@ class ExplorationKeywords(Component):
         if any(kind_of(FaultKind(one.kind)).supported(self.context.lab) for one in schedule.faults):
             return ""
         work = Workload.parse(", ".join(schedule.work))
-        judgement = WorkKeywords(self.context).live_through(work, should, lambda: self._disturb(schedule.faults))
+        judgement = Work(self.context).live_through(work, should, lambda: self._disturb(schedule.faults))
         return judgement.report()
 
     def _harm_without_faults(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:

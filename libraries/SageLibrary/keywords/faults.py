@@ -11,14 +11,14 @@ from robot.api.deco import keyword
 from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNWELL
 from sage_lab import Capability
-from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all, inject, kind_of
+from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all, inject
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
-from SageLibrary.keywords.cluster import ClusterKeywords
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.expectations import ExpectationKeywords
-from SageLibrary.keywords.nodes import no_process_should_be_left
-from SageLibrary.keywords.supervisor import HEALTHY, SupervisorKeywords
+from SageLibrary.steps.faults import hold_fault, inject_and_heal, inject_into
+from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state
+from SageLibrary.steps.operations import ensure_running
+from SageLibrary.steps.processes import no_process_should_be_left
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import as_text, stretched, wait_until
 
@@ -118,10 +118,10 @@ class FaultKeywords(Component):
             return
         waits = ("recovery.heartbeat_interval", "recovery.suspect_after")
         least = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in waits))
-        SupervisorKeywords(self.context).every_node_should_be_seen_running()
+        await_seen_running(self.context)
         began = time.monotonic()
-        self.let_it_come_and_go(kind, target, max(lasting, least))
-        SupervisorKeywords(self.context).everything_should_run()
+        inject_and_heal(self.context, kind, target, max(lasting, least))
+        await_healthy(self.context)
         alarms = [f"{e['node']}: {e['state']}: {e['reason']}" for e in self.events("observed", since=began)]
         if alarms:
             raise AssertionError(f"the alarms during '{kind.value}' were {as_text(alarms)}, should be none")
@@ -132,7 +132,7 @@ class FaultKeywords(Component):
 
         | Fault Should Come And Go | kernel panic | one worker |
         """
-        self._inject(kind, target, AT_ONCE).heal()
+        inject_into(self.context, kind, target, AT_ONCE).heal()
 
     @keyword(tags=breaks())
     def fault_should_show_as(
@@ -144,10 +144,10 @@ class FaultKeywords(Component):
 
         | Fault Should Show As | gcs stopped | the head | worker-1 | unregistered |
         """
-        ClusterKeywords(self.context).let_the_cluster_run()
-        fault = self._inject(kind, target, AT_ONCE)
+        ensure_running(self.context)
+        fault = inject_into(self.context, kind, target, AT_ONCE)
         try:
-            ExpectationKeywords(self.context).node_should_be(node, state, within)
+            await_state(self.context, node, state, within)
         finally:
             fault.heal()
 
@@ -157,7 +157,7 @@ class FaultKeywords(Component):
 
         A fault that does not take effect makes the test inconclusive; one that this lab cannot do skips it.
         """
-        self._inject(kind, target, AT_ONCE)
+        inject_into(self.context, kind, target, AT_ONCE)
 
     @keyword
     def heal_every_fault(self) -> None:
@@ -187,13 +187,6 @@ class FaultKeywords(Component):
         for node in nodes:  # one that was killed takes a moment to end
             no_process_should_be_left(self.context.lab, node)
 
-    def let_it_come_and_go(self, kind: FaultKind, target: Target, lasting: timedelta) -> None:
-        fault = self._inject(kind, target, lasting)
-        try:
-            self._let_it_last(min(fault.injected_at.values()), lasting)
-        finally:
-            fault.heal()
-
     def _live_through(
         self, kind: FaultKind, target: Target, lasting: timedelta, noticed: timedelta, over: timedelta, reason: str = ""
     ) -> list[str]:
@@ -201,17 +194,17 @@ class FaultKeywords(Component):
         if not self.context.is_supervised:
             return self._live_through_unsupervised(kind, target, lasting, over)
         lasting = stretched(lasting)  # on slow nodes the managers wait as much longer before they act
-        SupervisorKeywords(self.context).every_node_should_be_seen_running()
-        fault = self._inject(kind, target, lasting)
+        await_seen_running(self.context)
+        fault = inject_into(self.context, kind, target, lasting)
         began = min(fault.injected_at.values())
         try:
             self.context.timeline.expect(fault.id, stretched(noticed).total_seconds(), stretched(over).total_seconds())
             first = self._first_alarm(fault, began, noticed, reason)
-            self._let_it_last(began, lasting)
+            hold_fault(began, lasting)
         finally:
             fault.heal()
         ended = time.monotonic() if lasting else began
-        SupervisorKeywords(self.context).everything_should_run(over)
+        await_healthy(self.context, over)
         self._should_be_the_last_incident(kind, began)
         logger.info(
             f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first - began:.2f} s, "
@@ -234,10 +227,10 @@ class FaultKeywords(Component):
         self, kind: FaultKind, target: Target, lasting: timedelta, over: timedelta
     ) -> list[str]:
         """Inject, heal, see all run again in time, whoever repaired it. Returns the nodes that have a new raylet."""
-        ClusterKeywords(self.context).let_the_cluster_run()  # an earlier fault that nobody repaired is not this one's
+        ensure_running(self.context)  # an earlier fault that nobody repaired is not this one's
         raylets = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
         programs = {name: self._programs_on(name) for name in raylets}
-        fault = self._inject(kind, target, lasting)
+        fault = inject_into(self.context, kind, target, lasting)
 
         def states() -> dict[str, str]:
             found = {}
@@ -250,7 +243,7 @@ class FaultKeywords(Component):
 
         try:
             self.context.timeline.expect(fault.id, None, stretched(over).total_seconds())
-            self._let_it_last(min(fault.injected_at.values()), lasting)
+            hold_fault(min(fault.injected_at.values()), lasting)
         finally:
             fault.heal()
         wait_until(
@@ -266,21 +259,6 @@ class FaultKeywords(Component):
         """Of which programs something runs there, but for Ray's workers and the status's probe, which come and go."""
         names = {name for _, name in cluster_processes(self.context.lab, node)}
         return {name for name in names if not name.startswith(("ray::IDLE", "sage-probe"))}
-
-    def _inject(self, kind: FaultKind, target: Target, lasting: timedelta) -> Fault:
-        reason = kind_of(kind).supported(self.context.lab)
-        if reason:
-            raise SkipExecution(f"this lab cannot do '{kind.value}': {reason}")
-        if kind is FaultKind.DASHBOARD_KILLED and self.context.cluster.config.get("head.dashboard") is False:
-            raise SkipExecution(f"this cluster cannot have '{kind.value}': head.dashboard is false")
-        lab = self.context.lab
-        nodes = target.nodes(lab.nodes)
-        of_cluster = {
-            "gcs port": self.context.cluster.config.get("head.head_port"),
-            "temp dir": self.context.ray_directory(nodes[0]),
-        }
-        options = {one.name: of_cluster[one.of_cluster] for one in kind_of(kind).options if one.of_cluster}
-        return inject(lab, kind, *nodes, duration=lasting.total_seconds() or None, **options)
 
     def _first_alarm(self, fault: Fault, began: float, noticed: timedelta, reason: str) -> float:
         def alarms() -> list[tuple[float, str, str]]:
@@ -299,9 +277,3 @@ class FaultKeywords(Component):
         if first - began > most:
             raise AssertionError(f"it was detected after {first - began:.2f} s, should be {most:g} s")
         return first
-
-    @staticmethod
-    def _let_it_last(began: float, lasting: timedelta) -> None:
-        left = began + lasting.total_seconds() - time.monotonic()
-        if left > 0:
-            time.sleep(left)

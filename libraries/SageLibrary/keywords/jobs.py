@@ -11,11 +11,10 @@ from robot.api.deco import keyword
 from sage_lab import CommandTimeoutError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
+from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.waiting import as_text, stretched
 
 JOBS = Path(__file__).parents[3] / "resources/jobs"
-WITHOUT_TOKEN = {"RAY_AUTH_MODE": "disabled"}
-"""Ray's programs want a token by themselves since 2.61."""
 JOB_SECONDS = 90.0
 BEGIN_SECONDS = 60.0
 JOB_TIME = timedelta(seconds=JOB_SECONDS)
@@ -44,7 +43,9 @@ class JobKeywords(Component):
     def run_job(self, script: str) -> str:
         """Run a Ray driver from ``resources/jobs`` on the head as the cluster's user; returns what it printed."""
         source = (JOBS / script).read_text(encoding="utf-8")
-        return self._run_driver(script, [self.python(), "-", self.address()], JOB_SECONDS, source)
+        return self._run_driver(
+            script, [driver_python(self.context), "-", gcs_address(self.context)], JOB_SECONDS, source
+        )
 
     @keyword
     def job_begins(self, script: str, *arguments: str) -> None:
@@ -54,7 +55,11 @@ class JobKeywords(Component):
             "until grep -q running /tmp/job.out 2>/dev/null; do sleep 0.1; done"
         )
         source = (JOBS / script).read_text(encoding="utf-8")
-        self._run_driver(script, ["sh", "-c", begin, self.python(), source, self.address(), *arguments], BEGIN_SECONDS)
+        self._run_driver(
+            script,
+            ["sh", "-c", begin, driver_python(self.context), source, gcs_address(self.context), *arguments],
+            BEGIN_SECONDS,
+        )
 
     @keyword
     def job_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
@@ -80,25 +85,12 @@ class JobKeywords(Component):
         try:
             done = self.run_on("head", [*self._env(), *argv], "sage", seconds, stdin)
         except CommandTimeoutError as error:  # it waits for Ray: the cluster's failure, not the lab's
-            raise AssertionError(f"{script} got nowhere with Ray at {self.address()} within {seconds:g} s") from error
+            address = gcs_address(self.context)
+            raise AssertionError(f"{script} got nowhere with Ray at {address} within {seconds:g} s") from error
         if done.returncode:
             raise AssertionError(f"{script} ended with status {done.returncode}: {done.stderr[-2000:]}")
         return done.stdout
 
-    def python(self) -> str:
-        return str(self.context.cluster.config.get("head.python_path"))
-
-    def environ(self) -> dict[str, str]:
-        """Environment variables of a driver: the cluster's authentication token, or that there is none."""
-        if not self.context.cluster.config.get("cluster.auth_token_path"):
-            return dict(WITHOUT_TOKEN)
-        return self.context.cluster.head.client_environ()
-
-    def address(self) -> str:
-        """Where the head's GCS listens."""
-        head = self.context.lab.node("head").cluster_address
-        return f"{head}:{self.context.cluster.config.get('head.head_port')}"
-
     def _env(self) -> list[str]:
         """What has to stand before a driver's command."""
-        return ["env", *(f"{name}={value}" for name, value in self.environ().items())]
+        return ["env", *(f"{name}={value}" for name, value in driver_environ(self.context).items())]

@@ -11,15 +11,14 @@ from typing import Literal
 from robot.api.deco import keyword
 
 from sage_cluster import ConfigManager
-from sage_lab import Lab
 from sage_lab.faults import cluster_processes
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.waiting import as_text, becomes, stays, wait_until
+from SageLibrary.steps.processes import no_process_should_be_left
+from SageLibrary.waiting import as_text, stays, wait_until
 
 SHORT_WHILE = timedelta(seconds=30)
 START_SECONDS = 60.0
-END = timedelta(seconds=5)
 PLAIN_START = "plain ray start"
 RAY_PROGRAMS = ("raylet", "gcs_server")
 
@@ -162,8 +161,3 @@ def plain_start(config: ConfigManager, worker: str, head_address: str, own_addre
         if (value := config.get(f"worker.{key}")) is not None:
             argv.append(f"--{option}={value}")
     return [*argv, *config.get("worker.ray_args")]
-
-
-def no_process_should_be_left(lab: Lab, node: str) -> None:
-    """No process of the cluster's user is left on a node; one that was killed takes a moment to end."""
-    becomes(f"Ray's processes on {node}", lambda: cluster_processes(lab, node), [], END)

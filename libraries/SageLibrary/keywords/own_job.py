@@ -14,9 +14,9 @@ from sage_lab.faults import FaultKind
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.faults import FaultKeywords
-from SageLibrary.keywords.jobs import JobKeywords
-from SageLibrary.keywords.supervisor import SupervisorKeywords
+from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
+from SageLibrary.steps.faults import inject_and_heal
+from SageLibrary.steps.health import await_seen_running
 from SageLibrary.tags import breaks
 from SageLibrary.work.driver import Driver, Ended
 
@@ -72,12 +72,12 @@ class OwnJobKeywords(Component):
 
         | The Job Should Come Through | raylet killed | the busiest worker | 0 s |
         """
-        SupervisorKeywords(self.context).every_node_should_be_seen_running()
+        await_seen_running(self.context)
         began = time.monotonic()
         job = self._begin()
         try:
             time.sleep(self._quiet_seconds / 2)
-            FaultKeywords(self.context).let_it_come_and_go(kind, target, lasting)
+            inject_and_heal(self.context, kind, target, lasting)
         finally:
             ended = job.wait(3 * self._quiet_seconds + PATIENCE_SECONDS)
         seconds = time.monotonic() - began
@@ -87,9 +87,8 @@ class OwnJobKeywords(Component):
         BuiltIn().set_test_message(f"right after {seconds:.1f} s, {slower:.1f} times as long as quietly")
 
     def _begin(self) -> Driver:
-        jobs = JobKeywords(self.context)
-        environ = {"RAY_ADDRESS": jobs.address(), **jobs.environ()}
-        return Driver(self.context.lab, jobs.python(), [self._job], [self._job.name], environ)
+        environ = {"RAY_ADDRESS": gcs_address(self.context), **driver_environ(self.context)}
+        return Driver(self.context.lab, driver_python(self.context), [self._job], [self._job.name], environ)
 
 
 def problem_of(ended: Ended, expected: str) -> str:

@@ -12,8 +12,8 @@ from sage_lab.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
+from SageLibrary.steps.members import configure_workers
 from SageLibrary.waiting import POLL_SECONDS, as_text, patient, stretched
 
 
@@ -31,14 +31,13 @@ class ScalingKeywords(Component):
     def only_these_keep_running(self, *workers: str) -> None:
         """Stop Ray on the lab's other nodes but the head; the configuration then names these workers."""
         others = [node.name for node in self.context.lab.nodes if node.role != "head" and node.name not in workers]
-        configuration = ConfigurationKeywords(self.context)
         running = [name for name in others if self.context.lab.run(name, ["ps", "-C", "raylet"]).returncode == 0]
         if running:
-            configuration.only_these_are_configured(*workers, *running)
+            configure_workers(self.context, *workers, *running)
             result = self.context.cluster.workers.stop_workers(names=running)
             if not result.success:
                 raise AssertionError(f"{', '.join(running)} could not be stopped:\n{result.message}")
-        configuration.only_these_are_configured(*workers)
+        configure_workers(self.context, *workers)
 
     @keyword
     def worker_should_have_been_drained(self, *workers: str) -> None:

@@ -17,8 +17,8 @@ from sage_results.report import trend
 from sage_results.report.log import Row, table
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.configuration import ConfigurationKeywords
-from SageLibrary.keywords.supervisor import SupervisorKeywords
+from SageLibrary.steps.health import supervisor_pid
+from SageLibrary.steps.members import configured_workers
 from SageLibrary.stress.long_manager import LongManager
 from SageLibrary.stress.model import Action, Operation
 from SageLibrary.stress.sampling import Growth, allowances, judge, sample
@@ -42,7 +42,7 @@ class SoakKeywords(Component):
         all is well again: threads, file descriptors, connections and memory of both processes, processes and files on
         the nodes. The slope over all of these samples is judged. It begins with a cluster of which everything runs.
         """
-        workers = ConfigurationKeywords(self.context).the_configured_workers()
+        workers = configured_workers(self.context)
         chance = random.Random(the_seed(seed))  # noqa: S311 - to be repeated, not to be secret
         samples: list[tuple[float, dict[str, float]]] = []
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
@@ -50,7 +50,7 @@ class SoakKeywords(Component):
         with LongManager(self.context.lab.config_path) as manager:
             processes = {
                 "manager": psutil.Process(manager.pid),
-                "supervisor": psutil.Process(SupervisorKeywords(self.context).the_supervisor()),
+                "supervisor": psutil.Process(supervisor_pid(self.context)),
             }
             # It keeps a connection to each node that it worked on: the first one is not growth.
             manager.perform(Operation(Action.ADD, SPARE))

@@ -10,18 +10,15 @@ import psutil
 from robot.api import logger
 from robot.api.deco import keyword
 
-from sage_cluster import NodeState
-from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.supervision.health import Health
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.keywords.expectations import ExpectationKeywords
 from SageLibrary.observers.operation_check import supervisors_of
+from SageLibrary.steps.health import HEALTHY, await_healthy, supervised_states, supervisor_pid
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import as_text, becomes, wait_until
 
-HEALTHY = timedelta(seconds=120)
 NOTICED = timedelta(seconds=5)
 
 
@@ -35,9 +32,7 @@ class SupervisorKeywords(Component):
     @keyword
     def the_supervisor(self) -> int:
         """The process that supervises the cluster now, by its pid; it fails when there is none."""
-        if not self.context.supervision.is_running():
-            raise AssertionError("the supervisor was gone, should run")
-        return self.context.supervision.pid()
+        return supervisor_pid(self.context)
 
     @keyword(tags=breaks("supervisor killed"))
     def kill_the_supervisor(self) -> None:
@@ -98,17 +93,17 @@ class SupervisorKeywords(Component):
     @keyword
     def everything_should_run(self, within: timedelta = HEALTHY) -> None:
         """The supervisor calls every node running, and so do the node and Ray; where there is none, they alone."""
-        self.every_node_should_be_seen_running(within)
-        status = self.context.cluster.status_cluster()
-        if not status.healthy:
-            raise AssertionError(
-                f"the states were {as_text({n.name: n.state.value for n in status.nodes})}, should be running"
-            )
+        await_healthy(self.context, within)
 
     @keyword
     def node_should_be_supervised_as(self, node: NodeName, state: Health, within: timedelta) -> None:
         """The supervisor calls a node running, suspect, lost, recovering or quarantined within a time."""
-        becomes(f"the supervisor's view of {node}", lambda: self._states().get(node, "none"), state.value, within)
+        becomes(
+            f"the supervisor's view of {node}",
+            lambda: supervised_states(self.context).get(node, "none"),
+            state.value,
+            within,
+        )
 
     @keyword
     def worker_should_be_back_without_help(self, worker: NodeName, within: timedelta) -> None:
@@ -121,27 +116,9 @@ class SupervisorKeywords(Component):
             worker,
         )
 
-    def every_node_should_be_seen_running(self, within: timedelta = HEALTHY) -> None:
-        """The supervisor calls the head and every configured worker running within a time; without one, the status."""
-        if not self.context.is_supervised:
-            ExpectationKeywords(self.context).every_node_should_be(NodeState.RUNNING, within)
-            return
-        config = self.context.cluster.config.load()
-        names = {node.name for node in (head_node(config), *worker_nodes(config))}
-        wait_until(
-            "the supervisor's view",
-            self._states,
-            lambda states: set(states) == names and set(states.values()) == {"running"},
-            within,
-            "running everywhere",
-        )
-
     def _signal(self, number: signal.Signals) -> None:
         pid = self.the_supervisor()
         process = psutil.Process(pid)  # from here on no other one can be meant
         if pid not in supervisors_of(self.context.lab.config_path):
             raise AssertionError(f"process {pid} was another one, should be this cluster's supervisor")
         process.send_signal(number)
-
-    def _states(self) -> dict[str, str]:
-        return {name: view["state"] for name, view in self.context.supervision.states().items()}

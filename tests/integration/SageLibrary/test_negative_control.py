@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 from robot.result import Result
-
 from SageLibrary.recording.verdict import Outcome, outcome_of
 from SageLibrary.running.defects import read_defects
 

@@ -9,7 +9,6 @@ import pytest
 from robot import run
 from robot.api import ExecutionResult
 from robot.result import TestCase as Test
-
 from SageLibrary.recording.verdict import Outcome, outcome_of
 from SageLibrary.running.attempts import merge, run_failed_again
 

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 from robot import result, running
+from SageLibrary.recording.verdict import InconclusiveError
 
 from sage_cluster import OperationResult
 from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
-from SageLibrary.listeners.evidence import EvidenceListener
-from SageLibrary.recording.verdict import InconclusiveError
+from SageLibrary.listeners.verdict import VerdictListener
 
 SHORT = timedelta(seconds=0.3)
 LONG = timedelta(seconds=20)
@@ -53,7 +53,7 @@ def test_an_earlier_result_does_not_stand_for_an_operation_that_goes_on(
 def test_an_earlier_test_s_result_is_not_this_one_s() -> None:
     context = Context()
     context.last_result = OperationResult("start cluster")
-    EvidenceListener(context).start_test(running.TestSuite("Suite").tests.create("Test"), result.TestCase())
+    VerdictListener(context).start_test(running.TestSuite("Suite").tests.create("Test"), result.TestCase())
     assert context.last_result is None
 
 

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from robot.api import TestSuite as Suite
-
 from SageLibrary.running import defects
 from SageLibrary.running.cli import main
 from SageLibrary.running.defects import MANAGERS, ROOT, Defect, DefectsError, defective, read_defects, try_all
 from SageLibrary.running.negative_control import IDLE_OPERATIONS
+
 from tests.support.robot_runs import run_module
 
 DEFECTS = read_defects()

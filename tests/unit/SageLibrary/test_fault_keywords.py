@@ -13,7 +13,6 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords import faults
 from SageLibrary.keywords.faults import FaultKeywords
-from SageLibrary.keywords.supervisor import SupervisorKeywords
 
 
 @pytest.mark.parametrize(("said", "lasted"), [(1, 3.5), (5, 5)])
@@ -21,16 +20,16 @@ def test_a_fault_that_should_do_no_harm_lasts_until_a_dead_node_is_noticed(
     said: float, lasted: float, context: Context, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With a heartbeat each second, and a node that is suspect after 2.5 s of silence."""
-    monkeypatch.setattr(SupervisorKeywords, "every_node_should_be_seen_running", lambda _: None)
-    monkeypatch.setattr(SupervisorKeywords, "everything_should_run", lambda _: None)
+    monkeypatch.setattr(faults, "await_seen_running", lambda _: None)
+    monkeypatch.setattr(faults, "await_healthy", lambda _: None)
     let = []
-    monkeypatch.setattr(FaultKeywords, "let_it_come_and_go", lambda *row: let.append(row[-1]))
+    monkeypatch.setattr(faults, "inject_and_heal", lambda *row: let.append(row[-1]))
     FaultKeywords(context).fault_should_do_no_harm(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=said))
     assert let == [timedelta(seconds=lasted)]
 
 
 def test_a_dashboard_that_is_turned_off_is_not_killed(context, monkeypatch):
-    monkeypatch.setattr(faults, "kind_of", lambda _: SimpleNamespace(supported=lambda _: ""))
+    monkeypatch.setattr("SageLibrary.steps.faults.kind_of", lambda _: SimpleNamespace(supported=lambda _: ""))
     context.cluster.config.set("head.dashboard", False)
     with pytest.raises(SkipExecution, match=r"head\.dashboard is false"):
         FaultKeywords(context).inject_fault(FaultKind.DASHBOARD_KILLED, Target("the head"))

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 from typing import cast
 
 import pytest
+from SageLibrary.recording.verdict import InconclusiveError
 
 from sage_lab import Completed
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.context import Context
-from SageLibrary.keywords import moments
-from SageLibrary.keywords.moments import Moments
-from SageLibrary.recording.verdict import InconclusiveError
+from SageLibrary.steps import moments
+from SageLibrary.steps.moments import Moments
 
 
 class Operation:
@@ -21,17 +21,17 @@ class Operation:
     def __init__(self, _: Context) -> None:
         self.known: list[str] = []
 
-    def begin_operation(self, *words: str) -> None:
+    def begin(self, *words: str) -> None:
         self.known.append(" ".join(words))
 
     def messages(self) -> str:
         self.known.append(f"worker-{len(self.known)}: draining")
         return "\n".join(self.known)
 
-    def operation_should_end(self, _: object) -> None:
+    def await_end(self, _: object) -> None:
         self.known.append("let end")
 
-    def end_every_operation(self) -> None:
+    def kill_all(self) -> None:
         self.known.append("ended")
 
 
@@ -51,7 +51,7 @@ class Logs:
 
 @pytest.fixture
 def found(monkeypatch: pytest.MonkeyPatch) -> Moments:
-    monkeypatch.setattr(moments, "BackgroundKeywords", Operation)
+    monkeypatch.setattr(moments, "BackgroundOperations", Operation)
     monkeypatch.setattr(moments, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(moments, "LONGEST_SECONDS", 0.2)
     context = SimpleNamespace(lab=Logs(), ray_directory=lambda node: f"/tmp/ray_{node}")

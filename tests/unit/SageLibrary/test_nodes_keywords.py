@@ -11,6 +11,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from SageLibrary.recording.verdict import InfraError, judged
 
 from sage_cluster import ConfigManager
 from sage_cluster.nodes.spec import worker_nodes
@@ -23,7 +24,6 @@ from sage_lab.model import Completed, nodes_of
 from SageLibrary.context import Context
 from SageLibrary.keywords.faults import KILL_ALL
 from SageLibrary.keywords.nodes import NodeKeywords, plain_start
-from SageLibrary.recording.verdict import InfraError, judged
 
 
 class OneAnswer:

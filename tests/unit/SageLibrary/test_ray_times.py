@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from SageLibrary.recording.figures import ray_noticed
+from SageLibrary.recording.recording import Fault, RayObservation
 
 from SageLibrary.observers.ray_watch import RayWatch
 from SageLibrary.observers.timeline import Timeline
-from SageLibrary.recording.figures import ray_noticed
-from SageLibrary.recording.recording import Fault, RayObservation
 
 
 def fault(ident: str, at: float, node: str = "w1", ineffective: bool = False) -> Fault:

@@ -7,6 +7,11 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
+from SageLibrary.reference.arguments import ARGUMENTS
+from SageLibrary.reference.cli import search
+from SageLibrary.reference.keywords import keywords, write_page
+from SageLibrary.reference.markdown import page
+from SageLibrary.reference.values import Value, values
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
@@ -15,11 +20,6 @@ from sage_lab.faults import FaultKind
 from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import plain, word_of
 from SageLibrary.keywords.connection import SshProblem
-from SageLibrary.reference.arguments import ARGUMENTS
-from SageLibrary.reference.cli import search
-from SageLibrary.reference.keywords import keywords, write_page
-from SageLibrary.reference.markdown import page
-from SageLibrary.reference.values import Value, values
 
 ROOT = Path(__file__).parents[3]
 PAGE = page()

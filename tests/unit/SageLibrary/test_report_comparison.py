@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-
 from SageLibrary.recording.verdict import Outcome
 from SageLibrary.report.comparison import side_by_side, wilson
 from SageLibrary.report.summary import EndedTest

@@ -16,15 +16,15 @@ from typing import cast
 import pytest
 from click.testing import CliRunner
 from robot import run as robot
-
-from sage_lab import Lab
-from SageLibrary.listeners.evidence import collect
 from SageLibrary.recording.run import RecordedTest
 from SageLibrary.recording.verdict import Outcome
 from SageLibrary.report import baseline, failures, green
 from SageLibrary.report.__main__ import main
 from SageLibrary.report.moments import Moment, moments
 from SageLibrary.report.page import page
+
+from sage_lab import Lab
+from SageLibrary.observers.evidence import collect
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of
 

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 from benchmarks.reliability_tables import BUDGETS
-
-from sage_lab.faults import catalogue
 from SageLibrary.recording.events import read_events
 from SageLibrary.recording.figures import Figures, Kept, Times, measure
 from SageLibrary.recording.recording import Fault, Limits, Observation, Recording, collect
 from SageLibrary.report import wording
+
+from sage_lab.faults import catalogue
 
 
 def write(path: Path, *events: dict[str, Any]) -> Path:

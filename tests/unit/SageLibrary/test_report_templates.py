@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 from jinja2 import UndefinedError
-
-import SageLibrary
-from SageLibrary import report
 from SageLibrary.report import trend
 from SageLibrary.report.frame import render
 from SageLibrary.report.log import links, table
+
+import SageLibrary
+from SageLibrary import report
 from tests.support.pages import Page
 
 ROOT = Path(__file__).parents[3]

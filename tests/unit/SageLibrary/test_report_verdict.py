@@ -12,17 +12,6 @@ import pytest
 from robot import rebot
 from robot import run as robot
 from robot.api import ExecutionResult, SkipExecution
-
-from sage_cluster.config.workers import parse_worker
-from sage_cluster.errors import NodeError
-from sage_cluster.operations.journal import Journal
-from sage_lab import Lab, Topology
-from sage_lab.errors import NodeNotReadyError, UnknownNodeError
-from sage_lab.faults import FaultNotEffectiveError
-from sage_lab.machine import kernel
-from SageLibrary import SageLibrary
-from SageLibrary.listeners.recorder import Files, Recorder
-from SageLibrary.observers.timeline import Timeline
 from SageLibrary.recording import history
 from SageLibrary.recording.rows import called, named
 from SageLibrary.recording.verdict import (
@@ -35,6 +24,17 @@ from SageLibrary.recording.verdict import (
     raised_by_the_lab,
     verdict_of,
 )
+
+from sage_cluster.config.workers import parse_worker
+from sage_cluster.errors import NodeError
+from sage_cluster.operations.journal import Journal
+from sage_lab import Lab, Topology
+from sage_lab.errors import NodeNotReadyError, UnknownNodeError
+from sage_lab.faults import FaultNotEffectiveError
+from sage_lab.machine import kernel
+from SageLibrary import SageLibrary
+from SageLibrary.listeners.recorder import Files, Recorder
+from SageLibrary.observers.timeline import Timeline
 
 
 @pytest.mark.parametrize(

@@ -16,11 +16,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from robot import running
-
-from SageLibrary.arguments.workload import names
 from SageLibrary.running.cli import main
 from SageLibrary.running.progress import Remaining
 from SageLibrary.running.run import stop_if_ended
+
+from SageLibrary.arguments.workload import names
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
 START_SECONDS = 60

@@ -13,7 +13,6 @@ from click.testing import CliRunner
 from robot import run as robot
 from robot import running
 from robot.api import ExecutionResult
-
 from SageLibrary.recording.recording import Recording
 from SageLibrary.recording.run import FILE, RecordedTest, Run
 from SageLibrary.recording.verdict import Outcome

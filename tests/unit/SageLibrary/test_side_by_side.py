@@ -7,7 +7,6 @@ from pathlib import Path
 import click
 import pytest
 from click.testing import CliRunner
-
 from SageLibrary.running import side_by_side
 from SageLibrary.running.cli import main
 from SageLibrary.running.side_by_side import RAY, between, first_bad

@@ -9,13 +9,13 @@ from typing import Any, cast
 import paramiko
 import pytest
 from robot.api import ExecutionResult
+from SageLibrary.recording.verdict import InfraError
 
 from sage_lab import Topology, files
 from sage_lab.model import nodes_of
 from SageLibrary.context import Context
 from SageLibrary.keywords import connection
 from SageLibrary.keywords.connection import SshLoginKeywords
-from SageLibrary.recording.verdict import InfraError
 from tests.support.robot_runs import ROOT, run_module
 
 SUITE = """*** Settings ***

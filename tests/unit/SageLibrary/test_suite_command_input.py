@@ -8,7 +8,6 @@ import pytest
 from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-
 from SageLibrary.running import attempts, cli
 
 WORDS = st.sampled_from(

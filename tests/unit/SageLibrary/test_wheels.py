@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from SageLibrary.recording.verdict import InfraError
 
 from SageLibrary import wheels
-from SageLibrary.recording.verdict import InfraError
 
 
 def test_wheels_are_fetched_again_only_when_others_are_wanted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,10 +6,10 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-
-from SageLibrary.arguments.workload import Workload, names
 from SageLibrary.recording.recording import Fault
 from SageLibrary.recording.verdict import InconclusiveError
+
+from SageLibrary.arguments.workload import Workload, names
 from SageLibrary.work import history
 from SageLibrary.work.judge import judge
 from SageLibrary.work.promise import Promise

@@ -11,8 +11,7 @@ from datetime import timedelta
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.context import Context
-from SageLibrary.keywords.background import BackgroundKeywords
-from SageLibrary.keywords.component import Component
+from SageLibrary.steps.background import BackgroundOperations
 from SageLibrary.waiting import POLL_SECONDS, patient
 
 LONGEST_SECONDS = 60.0
@@ -20,12 +19,12 @@ END = timedelta(minutes=3)
 COUNT = "cat {directory}/session_latest/logs/*.* 2>/dev/null | grep -cF -- {text} || true"
 
 
-class Moments(Component):
+class Moments:
     """Finds the moment."""
 
     def __init__(self, context: Context) -> None:
-        super().__init__(context)
-        self._operations = BackgroundKeywords(context)
+        self.context = context
+        self._operations = BackgroundOperations(context)
 
     @contextmanager
     def during(self, operation: str, when: Moment) -> Iterator[float]:
@@ -46,7 +45,7 @@ class Moments(Component):
             return time.monotonic() - began >= when.seconds
 
         if operation:
-            self._operations.begin_operation(*shlex.split(operation))
+            self._operations.begin(*shlex.split(operation))
         try:
             while not has_come():
                 if time.monotonic() - began > patient(LONGEST_SECONDS):
@@ -54,9 +53,9 @@ class Moments(Component):
                 time.sleep(POLL_SECONDS)
             yield time.monotonic() - began
             if operation:
-                self._operations.operation_should_end(END)
+                self._operations.await_end(END)
         finally:
-            self._operations.end_every_operation()
+            self._operations.kill_all()
 
     def _written(self, text: str) -> int:
         """How many lines with this text Ray's logs have on all nodes."""

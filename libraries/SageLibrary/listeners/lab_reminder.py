@@ -1,0 +1,23 @@
+"""Names a lab that stays up because no suite has left it."""
+
+from __future__ import annotations
+
+from robot.api import logger
+
+from SageLibrary.context import Context
+from SageLibrary.keep_lab import how_to_end
+
+
+class LabReminder:
+    """Prints the command that takes the lab down, when the run ends."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def close(self) -> None:
+        """The run is over."""
+        if self._context.has_lab and self._context.owns_lab:
+            end = how_to_end(self._context.lab.name)
+            logger.console(f"The lab stays up: no suite said 'Leave The Lab' in its teardown. Take it down with: {end}")

@@ -1,0 +1,52 @@
+"""Each node's logs, processes and network, in files of bounded size."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from sage_lab import Lab, LabError
+from sage_results.report.failures import BEGIN, HEADING
+
+FILE_BYTES = 500_000
+COLLECT_SECONDS = 10.0
+QUERIES = {
+    "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,args --forest | cut -c 1-300",
+    "network.txt": "ip -brief address; ip route; ip -s link; ss -tanp; nft list ruleset",
+    "kernel.txt": "dmesg --ctime | tail -n 100",
+    "disk.txt": "df -h / /dev/shm /tmp; ls -laR /tmp | head -n 200",
+    "ray_logs.txt": f'date -d "{{seconds}} seconds ago" "+{HEADING}%F %T {BEGIN}"; cd /tmp/ray; '
+    "find -path '*/session_2*/logs/*' -type f -newermt '{seconds} seconds ago' -printf '%P\\n' | "
+    "grep -E '(out|err|log)$' | sort | while read -r log; "
+    f'do [ -s "$log" ] && date -r "$log" "+{HEADING}%F %T $log" && tail -n 200 "$log"; done; true',
+}
+
+
+def collect(lab: Lab, directory: Path, begin: float, names: Collection[str] = tuple(QUERIES)) -> None:
+    """Write the state of every node into ``directory``; a node that does not answer leaves its error.
+
+    ``begin`` is when the test began, in seconds on the monotonic clock; the node converts it to its own clock.
+    """
+
+    def query(node: str) -> None:
+        (directory / node).mkdir(parents=True, exist_ok=True)
+        for name in names:
+            try:
+                script = QUERIES[name].replace("{seconds}", f"{time.monotonic() - begin + 1:.0f}")
+                done = lab.run(node, ["sh", "-c", script], timeout=COLLECT_SECONDS)
+                text = done.stdout + done.stderr
+            except LabError as error:
+                text = str(error)
+            (directory / node / name).write_bytes(text.encode()[:FILE_BYTES])
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(query, [node.name for node in lab.nodes]))
+
+
+def copy_files(files: Mapping[str, Path], directory: Path) -> None:
+    """Copy the end of each of this machine's files that exists into ``directory``, under the given name."""
+    for name, path in files.items():
+        if path.exists():
+            (directory / name).write_bytes(path.read_bytes()[-FILE_BYTES:])

@@ -1,0 +1,96 @@
+"""Operations of `sage-cluster` in processes of their own, beside the suite."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import sys
+from dataclasses import dataclass
+from datetime import timedelta
+from pathlib import Path
+
+from robot.api import logger
+
+from sage_cluster import OperationResult
+from sage_results.report.log import links
+from SageLibrary.context import Context
+from SageLibrary.steps.commands import result_of
+from SageLibrary.steps.operations import keep_result
+from SageLibrary.waiting import stretched
+
+
+@dataclass(frozen=True)
+class Background:
+    """An operation in a process of its own, as an operator's at another terminal; what it writes goes to two files."""
+
+    words: str
+    process: subprocess.Popen[bytes]
+    answer: Path
+    progress: Path
+
+    def messages(self) -> str:
+        return self.progress.read_text(encoding="utf-8", errors="replace")
+
+    def result(self) -> OperationResult:
+        """What became of it; an operation that was refused has no more than an error."""
+        answer = self.answer.read_text(encoding="utf-8")
+        return result_of(answer, self.words, self.messages() or f"it ended with status {self.process.poll()}")
+
+    def wait(self, within: timedelta) -> int:
+        """Its exit status. AssertionError when it has not ended in time."""
+        seconds = stretched(within).total_seconds()
+        try:
+            return self.process.wait(seconds)
+        except subprocess.TimeoutExpired:
+            raise AssertionError(
+                f"'{self.words}' ran on, should end within {seconds:g} s; its output:\n{self.messages()}"
+            ) from None
+
+
+class BackgroundOperations:
+    """The operations that one caller has begun."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._begun: list[Background] = []
+
+    def begin(self, *words: str) -> None:
+        """Begin ``sage-cluster`` with these words on the lab's configuration."""
+        directory = self._context.results() / "operations"
+        directory.mkdir(parents=True, exist_ok=True)
+        name = f"{len(list(directory.glob('*.json'))) + 1:03d}-{words[0]}"
+        answer, progress = directory / f"{name}.json", directory / f"{name}.txt"
+        config = str(self._context.lab.config_path)
+        argv = [sys.executable, "-m", "sage_cluster.cli", "--config", config, "--json", *words]
+        with answer.open("wb") as out, progress.open("wb") as err:
+            process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True)
+        self._context.last_result = None  # else an earlier operation would be judged in the place of this one
+        self._begun.append(Background(shlex.join(words), process, answer, progress))
+        files = {"result": f"operations/{answer.name}", "progress": f"operations/{progress.name}"}
+        logger.info(links(f"process {process.pid}", files), html=True)
+
+    def last(self) -> Background:
+        """The operation that was begun last. Raises AssertionError when there is none."""
+        if not self._begun:
+            raise AssertionError("no operation runs beside the suite; say 'Begin Operation' first")
+        return self._begun[-1]
+
+    def messages(self) -> str:
+        """The messages so far of the operation that was begun last."""
+        return self.last().messages()
+
+    def await_end(self, within: timedelta) -> OperationResult:
+        """The result of the last operation, kept for the expectations. Raises AssertionError when it runs on."""
+        operation = self.last()
+        operation.wait(within)
+        logger.info(operation.messages())
+        return keep_result(self._context, operation.result())
+
+    def kill_all(self) -> None:
+        """Kill what still runs."""
+        for operation in self._begun:
+            if operation.process.poll() is None:
+                operation.process.kill()
+                operation.process.wait()
+                logger.warn(f"'{operation.words}' still ran and was killed; its output:\n{operation.messages()}")
+        self._begun.clear()

@@ -1,0 +1,25 @@
+"""What a Ray driver on the head needs to find the cluster."""
+
+from __future__ import annotations
+
+from SageLibrary.context import Context
+
+WITHOUT_TOKEN = {"RAY_AUTH_MODE": "disabled"}
+"""Ray's programs want a token by themselves since 2.61."""
+
+
+def driver_python(context: Context) -> str:
+    """The head's Python, which has Ray."""
+    return str(context.cluster.config.get("head.python_path"))
+
+
+def driver_environ(context: Context) -> dict[str, str]:
+    """Environment variables of a driver: the cluster's authentication token, or that there is none."""
+    if not context.cluster.config.get("cluster.auth_token_path"):
+        return dict(WITHOUT_TOKEN)
+    return context.cluster.head.client_environ()
+
+
+def gcs_address(context: Context) -> str:
+    """Where the head's GCS listens."""
+    return f"{context.lab.node('head').cluster_address}:{context.cluster.config.get('head.head_port')}"

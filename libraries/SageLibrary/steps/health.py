@@ -1,0 +1,79 @@
+"""The state of the nodes, as the managers and their supervisor report it."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+
+from robot.api import logger
+
+from sage_cluster import ClusterStatus, NodeState
+from sage_cluster.nodes.spec import head_node, worker_nodes
+from SageLibrary.context import Context
+from SageLibrary.waiting import as_text, becomes, wait_until
+
+HEALTHY = timedelta(seconds=120)
+
+
+def query_status(context: Context) -> ClusterStatus:
+    """The managers' status, recorded in the timeline. Raises AssertionError when it calls a configured node unknown."""
+    context.last_status = status = context.cluster.status_cluster()
+    for node in status.nodes:
+        context.timeline.record(node.name, node.state.value)
+    if configured := {node.name for node in status.nodes} & {*status.unknown_nodes}:
+        raise AssertionError(f"the unknown nodes were {as_text(sorted(configured))}, should be none that is configured")
+    logger.debug(json.dumps(status.to_dict(), indent=2))
+    return status
+
+
+def await_state(context: Context, node: str, state: NodeState, within: timedelta) -> None:
+    """Raise AssertionError unless the node is in this state, or gets there in time."""
+    becomes(f"the state of {node}", lambda: query_status(context).node(node).state.value, state.value, within)
+
+
+def await_state_of_all(context: Context, state: NodeState, within: timedelta) -> None:
+    """Raise AssertionError unless the head and every configured worker are in this state, or get there in time."""
+    wait_until(
+        "the state of every node",
+        lambda: {node.name: node.state.value for node in query_status(context).nodes},
+        lambda seen: set(seen.values()) == {state.value},
+        within,
+        state.value,
+    )
+
+
+def supervised_states(context: Context) -> dict[str, str]:
+    """The supervisor's state of each node."""
+    return {name: view["state"] for name, view in context.supervision.states().items()}
+
+
+def await_seen_running(context: Context, within: timedelta = HEALTHY) -> None:
+    """Raise AssertionError unless the supervisor, or without one the status, calls every node running in time."""
+    if not context.is_supervised:
+        await_state_of_all(context, NodeState.RUNNING, within)
+        return
+    config = context.cluster.config.load()
+    names = {node.name for node in (head_node(config), *worker_nodes(config))}
+    wait_until(
+        "the supervisor's view",
+        lambda: supervised_states(context),
+        lambda states: set(states) == names and set(states.values()) == {"running"},
+        within,
+        "running everywhere",
+    )
+
+
+def await_healthy(context: Context, within: timedelta = HEALTHY) -> None:
+    """As `await_seen_running`, and then the status has to agree."""
+    await_seen_running(context, within)
+    status = context.cluster.status_cluster()
+    if not status.healthy:
+        states = {node.name: node.state.value for node in status.nodes}
+        raise AssertionError(f"the states were {as_text(states)}, should be running")
+
+
+def supervisor_pid(context: Context) -> int:
+    """The pid of the supervisor. Raises AssertionError when none runs."""
+    if not context.supervision.is_running():
+        raise AssertionError("the supervisor was gone, should run")
+    return context.supervision.pid()
