@@ -2,19 +2,19 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help lifecycle lifecycle-compose lifecycle-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work deployment scaling stress reliability
-.PHONY: test nightly fresh trends lint unit mutants bench docs constraints release clean
+.PHONY: test nightly wheel fresh trends lint unit mutants bench docs constraints release clean
 
 help:           ## This list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## */\t/' | expand -t 20
 
 lifecycle:      ## Bring the lab up, run the lifecycle suite on it, take it down; the report is in results/
 	@provision/controller/install.sh
-	@provision/controller/acceptance.sh lifecycle robot/lifecycle.robot
+	@scripts/acceptance.sh lifecycle robot/lifecycle.robot
 
 lifecycle-compose: ## The lifecycle suite under Docker Compose, on this machine's engine or one started for it
 	@provision/controller/install.sh
-	@LAB_OPTIONS="--provider compose --workers 2 --spare new-worker" provision/controller/with-docker.sh \
-		provision/controller/acceptance.sh lifecycle-compose robot/lifecycle.robot
+	@LAB_OPTIONS="--provider compose --workers 2 --spare new-worker" scripts/with-docker.sh \
+		scripts/acceptance.sh lifecycle-compose robot/lifecycle.robot
 
 box:            ## Build the virtual machines' box from Debian's packages, with Ray; the first `vagrant up` does it too
 	@provision/controller/install.sh vm
@@ -25,16 +25,16 @@ uml-box:        ## Make the kernel and the disk of machines by User Mode Linux, 
 	@provision/uml/prepare.sh
 
 lifecycle-uml: uml-box ## Lifecycle and machine faults on full machines with kernels of their own, without a hypervisor
-	@SAGE_LAB_PROVIDER=uml SAGE_LAB_TOPOLOGY=resources/topologies/default.yaml provision/controller/acceptance.sh \
+	@SAGE_LAB_PROVIDER=uml SAGE_LAB_TOPOLOGY=resources/topologies/default.yaml scripts/acceptance.sh \
 	    lifecycle-uml robot/lifecycle.robot robot/machines.robot
 
 lifecycle-vm:   ## Lifecycle and machine faults on virtual machines, beside a libvirtd of their own; needs root
 	@provision/controller/install.sh vm
-	@provision/box/lifecycle-vm.sh
+	@scripts/lifecycle-vm.sh
 
 quick:          ## The tests that take seconds each: configuration and connections
 	@provision/controller/install.sh
-	@provision/controller/acceptance.sh quick --include quick robot/configuration.robot robot/connection.robot
+	@scripts/acceptance.sh quick --include quick robot/configuration.robot robot/connection.robot
 
 plan:           ## What a run would do and how long it takes, without a machine: make plan SUITES=robot/failure.robot
 	@provision/controller/install.sh
@@ -42,45 +42,48 @@ plan:           ## What a run would do and how long it takes, without a machine:
 
 parallel:       ## SUITES (lifecycle and connection) side by side, PROCESSES (2) at once, each on a lab of its own
 	@provision/controller/install.sh dev
-	@PROCESSES=$(or $(PROCESSES),2) provision/controller/acceptance.sh parallel \
+	@PROCESSES=$(or $(PROCESSES),2) scripts/acceptance.sh parallel \
 	    $(or $(SUITES),robot/lifecycle.robot robot/connection.robot)
 
 failure:        ## Break things on purpose and watch the cluster heal: failure and recovery suites
 	@provision/controller/install.sh
-	@provision/controller/acceptance.sh failure --exclude slow robot/failure.robot robot/recovery.robot
+	@scripts/acceptance.sh failure --exclude slow robot/failure.robot robot/recovery.robot
 
 failure-slow:   ## The long ones: faults that outlast Ray's patience, ten minutes of full load (25 min)
 	@provision/controller/install.sh
-	@provision/controller/acceptance.sh failure-slow --include slow robot/failure.robot robot/recovery.robot
+	@scripts/acceptance.sh failure-slow --include slow robot/failure.robot robot/recovery.robot
 
 deployment:     ## The real SAGE package goes to every node: first, again, changed, cut, corrupt, rolled back
 	@provision/controller/install.sh
-	@provision/controller/acceptance.sh deployment robot/deployment.robot
+	@scripts/acceptance.sh deployment robot/deployment.robot
 
 scaling:        ## Workers join and leave, one and many; ten go up, restart one after another, and go down
 	@provision/controller/install.sh
 	@export SAGE_LAB_TOPOLOGY=resources/topologies/ten-workers.yaml; .venv/bin/sage-lab doctor --topology $$SAGE_LAB_TOPOLOGY && \
-	    provision/controller/acceptance.sh scaling robot/scaling.robot
+	    scripts/acceptance.sh scaling robot/scaling.robot
 
 work:           ## Jobs run while things break: do they get through, are they right, how long does anybody wait
 	@provision/controller/install.sh
-	@provision/controller/acceptance.sh work robot/work.robot
+	@scripts/acceptance.sh work robot/work.robot
 
 stress:         ## Many workers, OPERATIONS (100) at random from a SEED, eight callers at once, a SOAK (15m) of random faults
 	@provision/controller/install.sh
-	@LAB_WORKERS=$(LAB_WORKERS) SEED=$(SEED) OPERATIONS=$(OPERATIONS) ROUNDS=$(ROUNDS) SOAK=$(SOAK) provision/controller/stress.sh
+	@LAB_WORKERS=$(LAB_WORKERS) SEED=$(SEED) OPERATIONS=$(OPERATIONS) ROUNDS=$(ROUNDS) SOAK=$(SOAK) scripts/stress.sh
 
 test:           ## Lint, types, unit tests, coverage, and the smoke tests on real nodes
 	@provision/controller/install.sh dev
-	@provision/controller/test.sh
+	@scripts/test.sh
 
 nightly:        ## As test, with all tests on real nodes that take less than minutes each (an hour)
 	@provision/controller/install.sh dev
-	@provision/controller/test.sh all
+	@scripts/test.sh all
+
+wheel:          ## Install the wheel outside of the checkout, start a project there, and run its tests
+	@scripts/wheel.sh
 
 fresh:          ## The two commands on bare roots of DISTRIBUTIONS (Debian, Ubuntu); COMMANDS=lifecycle is the quick form
 	@provision/controller/install.sh fresh
-	@COMMANDS="$(COMMANDS)" provision/controller/fresh.sh $(DISTRIBUTIONS)
+	@COMMANDS="$(COMMANDS)" scripts/fresh.sh $(DISTRIBUTIONS)
 
 reliability:    ## The lifecycle and failure suites RUNS times (20): pass rate, flaky tests, times
 	@provision/controller/install.sh dev
@@ -88,11 +91,11 @@ reliability:    ## The lifecycle and failure suites RUNS times (20): pass rate, 
 
 trends:         ## How tests did over all runs that were remembered: results/trends.html; each run above is remembered
 	@provision/controller/install.sh dev
-	@provision/controller/trends.sh
+	@scripts/trends.sh
 
 lint:           ## Only lint and types (after an install)
 	@provision/controller/install.sh dev
-	@provision/controller/lint.sh
+	@scripts/lint.sh
 
 unit:           ## Only the tests that need no machine
 	@provision/controller/install.sh dev
@@ -108,10 +111,10 @@ bench:          ## The benchmarks beside their peers; a table and results/benchm
 
 docs:           ## Make the documents that come from the source: configuration reference, list of errors, keywords
 	@provision/controller/install.sh dev
-	@provision/controller/docs.sh
+	@scripts/docs.sh
 
 constraints:    ## Write constraints.txt anew: the newest versions that pyproject.toml allows
-	@provision/controller/constraints.sh
+	@scripts/constraints.sh
 
 release:        ## Record COMMIT as a release that later code has to stay compatible with; needs root
 	@provision/controller/install.sh dev

@@ -49,7 +49,7 @@ jobs:
         if: always()
         run: |
           sudo chown -R "$USER" results
-          provision/controller/summary.sh results/lifecycle
+          scripts/summary.sh results/lifecycle
       - name: Sweep
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
@@ -73,7 +73,7 @@ jobs:
         if: always()
         run: |
           sudo chown -R "$USER" results
-          provision/controller/summary.sh results
+          scripts/summary.sh results
       - name: Sweep
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
@@ -96,7 +96,7 @@ jobs:
         run: |
           sudo chown -R "$USER" results
           .venv/bin/pip freeze --exclude-editable >results/versions.txt
-          provision/controller/summary.sh results
+          scripts/summary.sh results
       - if: always()
         uses: actions/upload-artifact@v6
         with:
@@ -134,7 +134,7 @@ jobs:
         if: always()
         run: |
           sudo chown -R "$USER" results
-          provision/controller/summary.sh results/lifecycle-compose
+          scripts/summary.sh results/lifecycle-compose
       - name: Sweep
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
@@ -156,7 +156,7 @@ jobs:
         if: always()
         run: |
           sudo chown -R "$USER" results
-          provision/controller/summary.sh results/lifecycle-uml
+          scripts/summary.sh results/lifecycle-uml
       - name: Sweep
         if: always()
         run: sudo .venv/bin/sage-lab sweep --all
@@ -197,7 +197,7 @@ jobs:
           robot/lifecycle.robot robot/machines.robot robot/failure.robot robot/scaling.robot
       - name: Summary
         if: always()
-        run: provision/controller/summary.sh results/kvm
+        run: scripts/summary.sh results/kvm
       - name: Sweep
         if: always()
         run: vagrant destroy -f

@@ -1,10 +1,14 @@
-"""Whether the lab stays up after a run, by KEEP_LAB in the environment, and how to inspect it then."""
+"""Whether the lab stays up after a run, by KEEP_LAB in the environment, and how to inspect it then.
+
+For scripts, ``python -m SageLibrary.keep_lab STATUS`` exits with 0 if the lab stays after a run with that exit status.
+"""
 
 from __future__ import annotations
 
 import os
 import re
 import shlex
+import sys
 from collections.abc import Mapping, Sequence
 
 VARIABLE = "KEEP_LAB"
@@ -20,6 +24,11 @@ def when() -> str:
     if value.lower() not in MEANING:
         raise ValueError(f"{VARIABLE} was '{value}', should be 1 (keep it) or {ON_FAIL} (keep it when a test failed)")
     return MEANING[value.lower()]
+
+
+def is_kept(*, failed: bool) -> bool:
+    """Whether the lab stays after a run that ended so. Raises ValueError for an unknown KEEP_LAB."""
+    return when() == ALWAYS or (failed and when() == ON_FAIL)
 
 
 def worth_a_look(failures: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
@@ -47,3 +56,10 @@ def how_to_end(lab: str) -> str:
 def _program() -> str:
     home = os.environ.get("SAGE_LAB_HOME")
     return f"{f'SAGE_LAB_HOME={shlex.quote(home)} ' if home else ''}sage-lab"
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(not is_kept(failed=sys.argv[1] != "0"))
+    except ValueError as error:
+        sys.exit(str(error))

@@ -26,7 +26,7 @@ declare -A package_of=(
 )
 # A rootless lab needs none of these.
 [[ $EUID -eq 0 ]] || unset "package_of[runc]" "package_of[sshd]" "package_of[tini]"
-[[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish [chromium]=chromium)
+[[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish [chromium]=chromium [shellcheck]=shellcheck)
 [[ "$extra" != *bench ]] || package_of[rsync]=rsync
 [[ "$extra" != fresh ]] || package_of=([mmdebstrap]=mmdebstrap [git]=git [unshare]=util-linux)
 [[ "$machines" != uml ]] || package_of[mke2fs]=e2fsprogs

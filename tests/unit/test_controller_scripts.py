@@ -5,12 +5,14 @@ from __future__ import annotations
 import hashlib
 import shutil
 import subprocess
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 
-SCRIPTS = Path(__file__).parents[2] / "provision" / "controller"
+ROOT = Path(__file__).parents[2]
+PYTHON = f'#!/bin/sh\nexec {sys.executable} "$@"\n'
 INSTALLED = ("runc", "sshd", "ssh", "ip", "nft", "tini", "nsenter", "ping")
 COMPLETE = hashlib.sha256(b"--constraint constraints.txt\n").hexdigest() + " run\n"
 LOGS = '#!/bin/sh\necho "${0##*/} $*" >>"$LOG"\n'
@@ -26,8 +28,8 @@ def run(
 ) -> tuple[int, list[str]]:
     """Run a script of a project that has only these programs besides the system's: its status, and what they logged."""
     place, own, log = project / "provision" / "controller", project / "programs", project / "log"
-    place.mkdir(parents=True)
-    shutil.copy(SCRIPTS / script, place)
+    for directory in ("provision/controller", "scripts"):
+        shutil.copytree(ROOT / directory, project / directory, symlinks=True)
     own.mkdir()
     (project / ".venv" / "bin").mkdir(parents=True, exist_ok=True)
     (project / ".venv" / "bin" / "activate").write_text("# ROBOT_OPTIONS\n")
@@ -45,10 +47,19 @@ def run(
 def test_a_lab_that_is_somebody_s_outlives_a_run_that_it_refuses(
     tmp_path: Path, up: str, status: int, swept: bool
 ) -> None:
-    programs = {"sage-lab": f'{LOGS}[ "$1" != up ] || {up or "true"}\n', "sage-test": LOGS}
+    programs = {"sage-lab": f'{LOGS}[ "$1" != up ] || {up or "true"}\n', "sage-test": LOGS, "python": PYTHON}
     ended, calls = run(tmp_path, programs, "acceptance.sh", "name")
     assert ended == status
     assert ("sage-lab sweep" in calls) is swept
+
+
+@pytest.mark.parametrize(
+    ("keep", "status", "swept"), [("True", 0, False), ("On-Fail", 1, False), ("on-fail", 0, True), ("no", 1, True)]
+)
+def test_keep_lab_means_to_the_script_what_it_means_to_suites(tmp_path, keep, status, swept):
+    programs = {"sage-lab": LOGS, "sage-test": f"#!/bin/sh\nexit {status}\n", "python": PYTHON}
+    ended, calls = run(tmp_path, programs, "acceptance.sh", "name", KEEP_LAB=keep)
+    assert (ended, "sage-lab sweep" in calls) == (status, swept)
 
 
 @pytest.mark.parametrize("installed", ["", COMPLETE], ids=["interrupted", "complete"])

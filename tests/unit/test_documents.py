@@ -10,17 +10,17 @@ from types import ModuleType
 import click
 import pytest
 import yaml
-from SageLibrary.running.cli import main as sage_test
 
 from sage_cluster.cli.main import main as sage_cluster
 from sage_lab.cli.main import main as sage_lab
+from sage_test.running.cli import main as sage_test
 
 ROOT = Path(__file__).parents[2]
 DOCUMENTS = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
 
 
 def _script(name: str) -> ModuleType:
-    spec = importlib.util.spec_from_file_location(name, ROOT / "provision" / "controller" / f"{name}.py")
+    spec = importlib.util.spec_from_file_location(name, ROOT / "scripts" / f"{name}.py")
     assert spec
     assert spec.loader
     module = importlib.util.module_from_spec(spec)

@@ -18,7 +18,7 @@ Guide = Callable[[str], str]
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The suites and their words, to write into."""
     place = tmp_path_factory.mktemp("guide")
-    for name in ("robot", "resources", "provision/controller"):
+    for name in ("robot", "resources", "scripts"):
         shutil.copytree(ROOT / name, place / name)
     shutil.copy(ROOT / "pyproject.toml", place)
     return place
@@ -73,5 +73,5 @@ def test_the_wrong_row_is_answered_as_the_guide_says(guide: Guide, project: Path
 
 def test_the_guide_names_every_rule_of_ours() -> None:
     text = (ROOT / "docs/writing-tests.md").read_text(encoding="utf-8")
-    rules = re.findall(r'rule_id = "(\w+)"', (ROOT / "provision/controller/style_rules.py").read_text(encoding="utf-8"))
+    rules = re.findall(r'rule_id = "(\w+)"', (ROOT / "scripts/style_rules.py").read_text(encoding="utf-8"))
     assert set(rules) | {"KW01"} == set(re.findall(r"^\| (\w+\d\d) \|", text, re.MULTILINE))

@@ -50,10 +50,10 @@ def test_a_dry_run_of_all_suites_passes_and_makes_no_lab(tmp_path: Path) -> None
 
 def named_by_scripts() -> list[tuple[str, str, str]]:
     """Each module that a script names, with what it takes of it, and the script."""
-    named = r"(?:-m |from |libdoc --quiet )((?:sage_lab|sage_cluster|SageLibrary)[\w.]*)(?: import (\w+))?"
+    named = r"(?:-m |from |libdoc --quiet )((?:sage_[a-z]+|SageLibrary)[\w.]*)(?: import (\w+))?"
     return [
         (script.name, module, name)
-        for script in sorted(ROOT.glob("provision/**/*.sh"))
+        for script in sorted([*ROOT.glob("provision/**/*.sh"), *ROOT.glob("scripts/*.sh")])
         for module, name in re.findall(named, script.read_text(encoding="utf-8"))
     ]
 

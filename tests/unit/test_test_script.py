@@ -15,13 +15,13 @@ import pytest
 from tests.support.programs import make_program
 from tests.support.waiting import wait_for
 
-SCRIPT = Path(__file__).parents[2] / "provision" / "controller" / "test.sh"
+SCRIPT = Path(__file__).parents[2] / "scripts" / "test.sh"
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the script refuses everybody but root")
 
 
 def project(root: Path, **programs: str) -> Path:
     """The script in a project whose programs are these lines of shell; the others do nothing."""
-    place = root / "provision" / "controller"
+    place = root / "scripts"
     for directory in (place, root / "results", root / ".venv" / "bin"):
         directory.mkdir(parents=True)
     (root / ".venv" / "bin" / "activate").write_text(f"PATH={place}:$PATH\n")

@@ -22,7 +22,7 @@ Says Some
 
 @pytest.fixture(scope="module")
 def check() -> ModuleType:
-    spec = importlib.util.spec_from_file_location("unused_words", ROOT / "provision/controller/unused_words.py")
+    spec = importlib.util.spec_from_file_location("unused_words", ROOT / "scripts/unused_words.py")
     assert spec
     assert spec.loader
     module = importlib.util.module_from_spec(spec)

@@ -3,9 +3,9 @@
 # Never more at once than two processors carry: what waits for a processor misses its deadlines, and says so of the cluster.
 # Unit tests run once. In a smoke run, up to three failed tests on nodes are run once more, alone, and are named as flaky
 # when they pass then; with 'all', a flaky test fails the run.
-# usage: provision/controller/test.sh [smoke|all]      which of the tests that need nodes; smoke by default
+# usage: scripts/test.sh [smoke|all]      which of the tests that need nodes; smoke by default
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 
 if [[ $EUID -ne 0 ]]; then
     echo "The container lab needs root. Run: sudo make test" >&2
@@ -57,7 +57,7 @@ collect() {   # wait for all layers, and say how each went
 
 rm -f results/{lint,unit,integration,acceptance,coverage,layers,skipped}*.{txt,xml} results/output.xml
 say "lint and unit tests, then integration tests beside acceptance suites; what they say: results/LAYER.txt"
-start lint provision/controller/lint.sh
+start lint scripts/lint.sh
 collect
 # Unit tests wait for half of their time: for deadlines, and for processes that they started.
 unit unit --numprocesses "$((2 * $(nproc)))" --dist loadgroup --cov --cov-report=
@@ -89,7 +89,7 @@ amount[coverage]=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
 
 # Whatever did not run or did not pass is named in the last lines, which is all that some logs keep.
 echo
-python provision/controller/list_skipped.py results/{unit,integration,output}.xml | tee results/skipped.txt || true
+python scripts/list_skipped.py results/{unit,integration,output}.xml | tee results/skipped.txt || true
 grep -hE '^(FAILED|ERROR) ' results/{unit,integration}*.txt || true
 sage-test verdict results/output.xml || true   # what it means; it counts above
 failed=0

@@ -2,14 +2,14 @@
 # Run the commands of the README on bare machines: roots of distributions that have git, make, Python and certificates only.
 # Each root has mount and process namespaces of its own; kernel and network are this machine's. The last commit is cloned
 # into it. All that was made is removed, whatever happens; only downloaded packages are kept, for the next time.
-# usage: provision/controller/fresh.sh DISTRIBUTION...      debian-12, debian-13, debian-forky, ubuntu-24.04, ubuntu-26.04
-# COMMANDS, if set, are what is run in each: lifecycle and test are the targets of make, user is 'make lifecycle' by one who
+# usage: scripts/fresh.sh DISTRIBUTION...      debian-12, debian-13, debian-forky, ubuntu-24.04, ubuntu-26.04
+# COMMANDS, if set, are what is run in each: lifecycle, test and wheel are targets of make, user is 'make lifecycle' by one who
 # may not become root, box (Debian 12 and 13) installs Vagrant and builds the box, guest (Debian forky only) is guest.sh.
 # MIRROR, if set, is where packages come from.
 # Logs and the table are in results/fresh. It exits with 1 when a command failed, or a Debian root could not be made; a root
 # of another vendor whose archive cannot be reached is skipped.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 checkout="$PWD"
 results="$checkout/results/fresh"
 cache=/var/cache/sage-cluster-lab
@@ -53,7 +53,7 @@ flock --nonblock 9 || { echo "another 'make fresh' is at work on this machine: w
 inside=
 within() {   # ROOT DIRECTORY COMMAND...: run it there, in the background of this shell, so that a signal is heeded at once
     setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child --propagation private -- \
-        "$checkout/provision/controller/fresh.sh" --inside "$@" 9>&- </dev/null &
+        "$checkout/scripts/fresh.sh" --inside "$@" 9>&- </dev/null &
     inside=$!
     local status=0
     wait "$inside" || status=$?
@@ -116,7 +116,7 @@ as_user='
 '
 execute() {   # ROOT COMMAND
     case "$2" in
-        guest) within "$1" "$clone" env FRESH=1 provision/controller/guest.sh ;;
+        guest) within "$1" "$clone" env FRESH=1 scripts/guest.sh ;;
         user) within "$1" "$clone" bash -euxo pipefail -c "$as_user" ;;
         *) within "$1" "$clone" make "$2" ;;
     esac
@@ -149,7 +149,7 @@ for distribution in "$@"; do
         rm -rf --one-file-system -- "$root"
         continue
     fi
-    commands="${COMMANDS:-lifecycle test user}"
+    commands="${COMMANDS:-lifecycle test wheel user}"
     [[ -n "${COMMANDS:-}" || "$distribution" != debian-forky ]] || commands+=" guest"
     [[ -n "${COMMANDS:-}" || "$distribution" != debian-1[23] ]] || commands+=" box"
     for command in $commands; do

@@ -2,9 +2,9 @@
 # Test what the container lab does with nodes, cgroups and faults under cgroup v2 alone, in a guest by User Mode Linux: a
 # kernel that is a program, so neither a hypervisor nor a reboot is needed. Its root is this machine's own file system, so it
 # runs in a root that 'make fresh' made and removes. Needs Debian's package user-mode-linux of 6.16 or later (seccomp mode).
-# usage: FRESH=1 provision/controller/guest.sh      exits as pytest does
+# usage: FRESH=1 scripts/guest.sh      exits as pytest does
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 verdict=results/guest.status
 modules=/usr/lib/uml/modules
 
@@ -39,6 +39,6 @@ ln -sfn "$modules"/* /lib/modules/
 rm -f "$verdict"
 # Its console is this command's output; with standard input at its end, nothing waits for a person.
 timeout --kill-after=5 1800 linux.uml seccomp=on mem=3072M root=none rootfstype=hostfs rootflags=/ rw con=null con0=fd:0,fd:1 \
-    quiet init=/bin/bash -- "$PWD/provision/controller/guest.sh" --inside </dev/null
+    quiet init=/bin/bash -- "$PWD/scripts/guest.sh" --inside </dev/null
 [[ -s "$verdict" ]] || { echo "the guest ended without a verdict" >&2; exit 1; }
 exit "$(cat "$verdict")"

@@ -2,7 +2,7 @@
 
 What a message says to do is its ``fix`` in the source, or, where that has none, its entry in docs/fixes.yaml, which
 has the cause too, where one is worth telling.
-usage: python provision/controller/list_errors.py >docs/errors.md
+usage: python scripts/list_errors.py >docs/errors.md
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import yaml
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[1]
 FIXES = ROOT / "docs" / "fixes.yaml"
 PACKAGES = {
     "sage_cluster": "sage-cluster",

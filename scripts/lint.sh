@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Lint, formats, types, who may import whom, whether suites say every word there is, and whether every test can be collected.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 . .venv/bin/activate
 trap wait EXIT
 # With the default signal: what a script runs in the background ignores an interrupt.
@@ -10,9 +10,11 @@ types=$!
 ruff check .
 ruff format --check .
 lint-imports --verbose | tail -n 4
+shellcheck --severity=warning scripts/*.sh provision/*/*.sh provision/*/*/*.sh .ci/run
+shellcheck scripts/wheel.sh
 vermin --quiet --no-tips --violations --target=3.9- libraries/*/on_node libraries/*/*/on_node
 robocop format --check --diff robot resources
 robocop check robot resources
-python provision/controller/unused_words.py
+python scripts/unused_words.py
 pytest --collect-only --quiet --disable-warnings | grep -v ::
 wait "$types"

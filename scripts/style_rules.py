@@ -19,7 +19,7 @@ LANGUAGES = Languages("zh-CN", add_english=True).languages
 LIBRARIES = (
     "SageLibrary",
     "SageLibrary.chinese.Chinese",
-    *sorted((Path(__file__).parents[2] / "resources").rglob("*.resource")),
+    *sorted((Path(__file__).parents[1] / "resources").rglob("*.resource")),
 )
 SHELL = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
 """The keywords that run a command on a node, and which of their arguments is the first one that may be it."""

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Write constraints.txt anew: the newest versions that pyproject.toml allows, for every supported Python.
-# usage: provision/controller/constraints.sh
+# usage: scripts/constraints.sh
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 tools="$(mktemp -d)"
 trap 'rm -rf -- "$tools"' EXIT
 python3 -m venv "$tools"

@@ -2,7 +2,7 @@
 
 The floors are those of the layers contracts in pyproject.toml, the arrows come from the source. An arrow is left out
 where others lead to the same package.
-usage: python provision/controller/draw_packages.py >docs/packages.svg
+usage: python scripts/draw_packages.py >docs/packages.svg
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from xml.sax.saxutils import escape
 
 import grimp
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[1]
 BOX, GAP, FLOOR, MARGIN = 140, 14, 74, 16
 STYLE = """
 text { font: 13px system-ui, sans-serif; fill: #1c2430; text-anchor: middle; }

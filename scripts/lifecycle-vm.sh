@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Suites on virtual machines, beside a libvirtd of their own. The machines boot once: a snapshot of them is where every
 # suite begins. KVM where it works; SAGE_ACCELERATION=qemu is software emulation.
-# usage: provision/box/lifecycle-vm.sh [SUITE...]      default: the lifecycle, and the faults of whole machines
+# usage: scripts/lifecycle-vm.sh [SUITE...]      default: the lifecycle, and the faults of whole machines
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 export PATH="$PATH:/usr/sbin:/sbin"
 
 if [[ "${1:-}" != --inside ]]; then
@@ -27,6 +27,6 @@ sage-lab save fresh
 status=0
 for suite in "$@"; do
     sage-lab rollback fresh
-    provision/controller/acceptance.sh "$(basename "$suite" .robot)-vm" "$suite" || status=$?
+    scripts/acceptance.sh "$(basename "$suite" .robot)-vm" "$suite" || status=$?
 done
 exit "$status"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Remember the last run in each results directory, and write results/trends.html about all that are remembered.
-# usage: provision/controller/trends.sh
+# usage: scripts/trends.sh
 set -euo pipefail
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/.."
 . .venv/bin/activate
 outputs=()
 for output in results/output.xml results/*/output.xml; do
