@@ -15,6 +15,7 @@ from sage_cli.formats import STAMP
 from sage_lab import compat, failure_logs, files, fingerprint, slowdown
 from sage_lab.errors import LabError, LabExistsError, LabNotUpError, UnknownNodeError
 from sage_lab.ledger import Ledger
+from sage_lab.machine import namespaces
 from sage_lab.machine.commands import usual_umask
 from sage_lab.model import Completed, NodeHealth, nodes_of
 from sage_lab.progress import Report, silent, step
@@ -206,13 +207,36 @@ class Lab(compat.FormerLab):
     def enter(self) -> None:
         """Join the lab's network and resolve its names, from the calling thread on; may be repeated.
 
-        Threads and processes that it starts later join too. The lab's own work is not affected.
+        Threads and processes that it starts later join too. The lab's own work is not affected. `entered`
+        and `inside` are the forms that end.
         """
         self._provider.enter()
 
-    def inside(self, work: Callable[[], Result]) -> Result:
-        """Do the work (sockets, not files) in the lab's network, in a thread of its own, and return its result."""
-        return self._provider.inside(work)
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """As `enter`, until the block ends; then the calling thread is back in its own network.
+
+        Raises LabError for a rootless lab with a network of its own, from which there is no way back.
+        """
+        if not self._provider.can_leave() and not self._is_entered():
+            raise LabError(
+                "without root, a thread that enters the lab's network cannot leave it again",
+                where=f"lab {self.name}",
+                fix="use lab.inside(work, resolve_names=True), or start the program by 'sage-lab exec -- PROGRAM'",
+            )
+        with namespaces.restored():
+            if not self._is_entered():
+                self.enter()
+            yield
+
+    def inside(self, work: Callable[[], Result], *, resolve_names: bool = False) -> Result:
+        """Do the work (sockets, not files) in the lab's network, in a thread of its own, and return its result.
+
+        With ``resolve_names`` the nodes' names resolve too, as after `enter`. The calling thread stays where it is.
+        """
+        if not resolve_names:
+            return self._provider.inside(work)
+        return work() if self._is_entered() else namespaces.in_thread(self.enter, work)
 
     def unsupported_reason(self, capability: Capability) -> str:
         """Why the machines of this lab lack the capability; empty when they have it."""
@@ -317,6 +341,9 @@ class Lab(compat.FormerLab):
             return not self._node_problems()
         except (LabError, OSError):
             return False
+
+    def _is_entered(self) -> bool:
+        return namespaces.sees_hosts(self.directory / namespaces.HOSTS)
 
     def _has_faults(self) -> bool:
         return any((self.directory / "faults").glob("*.json"))

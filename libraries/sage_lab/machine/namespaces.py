@@ -6,10 +6,11 @@ lab's own work (mounts, containers) in a short-lived thread that returns to the 
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ParamSpec, TypeVar
@@ -75,6 +76,31 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
     _Entered.host = host
     if network is not None:
         _join_network(network)
+
+
+@contextlib.contextmanager
+def restored() -> Iterator[None]:
+    """Afterwards the calling thread has the namespaces that it has now. Raises OSError without the right to return."""
+    before = _open_namespaces("thread-self")
+    try:
+        yield
+    finally:
+        try:
+            if not _is_current(before.mount, "mnt"):
+                directory = Path.cwd()
+                kernel.unshare(kernel.CLONE_FS)
+                kernel.setns(before.mount, kernel.CLONE_NEWNS)
+                os.chdir(directory)
+            if not _is_current(before.network, "net"):
+                kernel.setns(before.network, kernel.CLONE_NEWNET)
+        finally:
+            os.close(before.mount)
+            os.close(before.network)
+
+
+def sees_hosts(hosts: Path) -> bool:
+    """Whether the calling thread has this file as /etc/hosts, as after `enter`."""
+    return hosts.exists() and Path("/etc/hosts").exists() and hosts.samefile("/etc/hosts")
 
 
 def in_network(network: Path) -> bool:
@@ -145,6 +171,10 @@ def _join_network(network: Path) -> None:
         kernel.setns(descriptor, kernel.CLONE_NEWNET)
     finally:
         os.close(descriptor)
+
+
+def _is_current(descriptor: int, kind: str) -> bool:
+    return os.path.samestat(os.fstat(descriptor), Path("/proc/thread-self/ns", kind).stat())
 
 
 def _open_namespaces(process: str) -> HostNamespaces:

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, TypeVar
 
 from sage_lab import slowdown
 from sage_lab.errors import UnsupportedError
-from sage_lab.machine import namespaces
+from sage_lab.machine import namespaces, user_namespace
 from sage_lab.model import Completed, LabNode, Lifetime, NodeHealth
 from sage_lab.progress import Report
 from sage_lab.topology import Topology
@@ -179,6 +179,10 @@ class Provider(ABC):
     def enter(self) -> None:
         """Let the calling thread, and what it starts from now on, reach the nodes, by address and by name."""
         namespaces.enter(self._network(), self.directory / namespaces.HOSTS, hidden=self.directory.parent)
+
+    def can_leave(self) -> bool:
+        """Whether a thread can return after `enter`: only this machine's root may join this machine's network."""
+        return self._network() is None or user_namespace.is_root()
 
     def inside(self, work: Callable[[], Result]) -> Result:
         """Do the work (sockets, not files) where the nodes can be reached, and return its result."""
