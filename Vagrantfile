@@ -4,7 +4,8 @@
 require "json"
 
 here = File.dirname(File.expand_path(__FILE__))
-dotfiles = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), here)
+project = $sage_project || here # the Vagrantfile of `sage-test init` sets it, and loads this one
+dotfiles = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), project)
 python = ENV.fetch("SAGE_PYTHON", "#{here}/.venv/bin/python")
 command = ARGV.find { |word| !word.start_with?("-") }
 ENV["VAGRANT_DEFAULT_PROVIDER"] ||= "libvirt"
@@ -12,7 +13,7 @@ ENV["VAGRANT_DEFAULT_PROVIDER"] ||= "libvirt"
 # Before any machine boots: check this host, make the key and the box, and choose the settings that are read below.
 if %w[up reload resume provision].include?(command) && (ARGV & %w[-h --help]).empty?
   unless Vagrant.has_plugin?("vagrant-libvirt")
-    abort "Vagrant has no libvirt plugin\n  -> #{here}/provision/controller/install.sh vm"
+    abort "Vagrant has no libvirt plugin\n  -> 'sage-lab doctor' prints the command that installs it"
   end
   unless ENV["SAGE_PYTHON"] || File.exist?("#{here}/.venv/installed")
     system("#{here}/provision/controller/install.sh", "vm", out: :err) || abort

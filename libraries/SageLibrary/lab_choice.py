@@ -3,26 +3,42 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 
 import psutil
 from robot.api import logger
 
+from sage_cli.data import project_root, shipped
 from sage_lab import Lab, Topology
 from sage_lab.errors import LabExistsError
 from sage_lab.provider_names import FULL_MACHINES, UML, VAGRANT
 from sage_lab.providers.registry import DEFAULT
 from sage_lab.state import directory_of, is_complete, vagrant_project_of
+from SageLibrary.arguments.spare import SPARE
 
+DEFAULT_TOPOLOGY = "resources/topologies/default.yaml"
+"""In a user's project: the sizes and further spares of every lab."""
 _BUILDER = "built-by-suite"
 """The file in a lab's directory with the pid of the run that built it."""
 
 
-def obtain(nodes: Topology) -> tuple[Lab, bool]:
+def wanted_nodes(workers: int) -> Topology:
+    """The topology that SAGE_LAB_TOPOLOGY names, else so many workers and the spare. Raises TopologyError."""
+    if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
+        return Topology.load(file)
+    spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
+    if (own := project_root() / DEFAULT_TOPOLOGY).is_file() and project_root() != shipped():
+        sizes = Topology.load(own)
+        return replace(sizes, workers=workers, spares=tuple(dict.fromkeys((*sizes.spares, *spares))))
+    return Topology.of(workers, spares)
+
+
+def obtain(nodes: Topology, name: str | None = None) -> tuple[Lab, bool]:
     """The lab for this run, and whether the run may take it down. Raises LabError.
 
     A lab that an earlier run has left is reused or replaced; any other that is up is never changed.
     """
-    name = directory_of(None).name
+    name = directory_of(name).name
     if vagrant_project_of(name) or (is_complete(name) and not _is_left_by_a_run(name)):
         lab = Lab.attach(name)
         _check_kind(lab, nodes)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any
 
+from sage_cli.data import DataNotFoundError, find
 from sage_lab.errors import TopologyError, YamlFileError
 
 MIB = 1024**2
@@ -45,9 +47,18 @@ class Topology:
 
     @classmethod
     def load(cls, path: str | Path) -> Topology:
-        """Read a topology file; raises TopologyError that names the file, the key and the value."""
+        """Read a topology by its path, or by its name in ``resources/topologies``: the project's, else ours.
+
+        Raises TopologyError that names the file, the key and the value.
+        """
         from sage_lab.yaml_file import read_yaml  # noqa: PLC0415 - for this alone
 
+        if not os.path.lexists(path):
+            try:
+                path = find("resources/topologies", path, ".yaml")
+            except DataNotFoundError as error:
+                if Path(path).parent == Path():
+                    raise TopologyError(str(error), where="topology", fix="correct the name or the path") from error
         try:
             _, content = read_yaml(Path(path))
         except OSError as error:

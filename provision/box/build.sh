@@ -42,14 +42,14 @@ needs=(mmdebstrap:mmdebstrap mke2fs:e2fsprogs debugfs:e2fsprogs)
 [[ "$what" == disk ]] || needs+=(qemu-img:qemu-utils vagrant:vagrant)
 for need in "${needs[@]}"; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "${need%:*}" >/dev/null ||
-        fail "${need%:*} is not installed" "provision/controller/install.sh vm, or: apt-get install ${need#*:}"
+        fail "${need%:*} is not installed" "apt-get install ${need#*:}"
 done
 if [[ "$what" != disk ]]; then
     export SAGE_VAGRANT_KEY="${SAGE_VAGRANT_KEY:-$(vagrant_key)}"
     [[ -r "$SAGE_VAGRANT_KEY" ]] || fail "Vagrant's public key is not found" "see whether 'vagrant validate' runs; else install Vagrant again"
 fi
 if [[ $EUID -ne 0 ]]; then   # as root of a user namespace: the files of a system belong to several users
-    command -v newuidmap >/dev/null || fail "newuidmap is not installed" "provision/controller/install.sh vm, or: apt-get install uidmap"
+    command -v newuidmap >/dev/null || fail "newuidmap is not installed" "apt-get install uidmap"
     grep -q "^$(id -un):" /etc/subuid || fail "$(id -un) has no subordinate user ids" "sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 $(id -un)"
     exec unshare --user --map-root-user --map-auto --mount --pid --fork --kill-child --mount-proc "$0" "$@"
 fi

@@ -7,6 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 export PATH="$PATH:/usr/sbin:/sbin"
 out="${SAGE_BOX_DIRECTORY:-$PWD/results/box}"
+export SAGE_PYTHON="${SAGE_PYTHON:-$PWD/.venv/bin/python}"
 umask 022     # whatever the operator's is: another user runs the kernel
 suite=forky   # the first with seccomp mode, without which several machines are too slow
 
@@ -15,7 +16,7 @@ say() { printf '%6s s  %s\n' "$SECONDS" "$*"; }
 as_root=()
 if [[ $EUID -ne 0 ]]; then
     as_root=(unshare --user --map-root-user --mount)
-    "${as_root[@]}" mount -t tmpfs tmpfs /run 2>/dev/null || { .venv/bin/sage-lab doctor; exit 1; } >&2
+    "${as_root[@]}" mount -t tmpfs tmpfs /run 2>/dev/null || { "$SAGE_PYTHON" -m sage_lab.cli doctor; exit 1; } >&2
 fi
 [[ ! -e "$out/uml" || ! -e "$out/sage-lab.raw" ]] || { say "kernel and disk are in $out"; exit; }   # maybe another user's
 command -v mmdebstrap >/dev/null || { printf 'prepare.sh: mmdebstrap is not installed\n  -> apt-get install mmdebstrap\n' >&2; exit 1; }
@@ -38,6 +39,6 @@ if [[ ! -e "$out/uml" ]]; then
 fi
 if [[ ! -e "$out/sage-lab.raw" ]]; then
     say "disk"
-    SAGE_PYTHON=.venv/bin/python provision/box/build.sh disk 9>&-
+    provision/box/build.sh disk 9>&-
 fi
 say "kernel and disk are in $out"

@@ -1,4 +1,4 @@
-# One head and two workers: what `sage-lab up` builds by default.
+# One head and two workers: the machines of `vagrant up`. Suites take the sizes; WORKER_COUNT says how many workers they use.
 workers: 2
 spares: []
 memory: 2 GiB          # what the processes of a node may use

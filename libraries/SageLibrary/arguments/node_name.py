@@ -6,15 +6,14 @@ import difflib
 import os
 import re
 from functools import cache
-from pathlib import Path
 from typing import Self
 
+from sage_cli.data import listing
 from sage_lab import Topology
 from sage_lab.inventory import Inventory
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.vocabulary import nearest
 
-TOPOLOGIES = Path(__file__).parents[3] / "resources/topologies"
 USUAL = re.compile(r"head|worker-[1-9]\d*|new-worker(-[1-9]\d*)?")
 EXAMPLES = ["head", *(f"worker-{number}" for number in range(1, 11)), SPARE]
 MISSPELT = 0.75  # how alike a host and a node's name are, from 0 to 1, when the one is taken for the other
@@ -23,7 +22,8 @@ MISSPELT = 0.75  # how alike a host and a node's name are, from 0 to 1, when the
 class NodeName(str):
     """A node's name: head, worker-1, worker-2 and so on, new-worker, a spare of a topology, a machine of an inventory.
 
-    Topologies are the files in ``resources/topologies``, the inventory is what SAGE_LAB_INVENTORY names.
+    Topologies are the files in ``resources/topologies`` and the one that SAGE_LAB_TOPOLOGY names; the inventory is
+    what SAGE_LAB_INVENTORY names.
     """
 
     __slots__ = ()
@@ -72,8 +72,10 @@ def names() -> list[str]:
 @cache
 def _others() -> tuple[str, ...]:
     found = [SPARE]
-    for path in sorted(TOPOLOGIES.glob("*.yaml")):
+    for path in listing("resources/topologies", ".yaml").values():
         found += Topology.load(path).spares
+    if topology := os.environ.get("SAGE_LAB_TOPOLOGY"):
+        found += Topology.load(topology).spares
     if inventory := os.environ.get("SAGE_LAB_INVENTORY"):
         found += [machine.name for machine in Inventory.load(inventory).machines]
     return tuple(dict.fromkeys(found))

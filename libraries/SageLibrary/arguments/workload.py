@@ -1,37 +1,48 @@
-"""What runs while things break: one or several of the programs in ``resources/workloads``."""
+"""What runs while things break: programs in ``resources/workloads``, or given by their paths."""
 
 from __future__ import annotations
 
-from functools import cache
 from pathlib import Path
 from typing import Self
 
+from sage_cli.data import find, listing
 from SageLibrary.arguments.vocabulary import nearest, plain
 
-WORKLOADS = Path(__file__).parents[3] / "resources/workloads"
+DIRECTORY = "resources/workloads"
 
 
 class Workload(str):
-    """A program of ``resources/workloads`` by its name, or several: ``tasks``, ``tasks, objects``."""
+    """A program of ``resources/workloads`` by its name, or by its path, or several: ``tasks``, ``tasks, load/mine.py``.
+
+    Your project's ``resources/workloads`` comes before the standard one.
+    """
 
     __slots__ = ()
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """One or several names, with commas between them; ValueError for any other."""
-        found = [plain(name) for name in text.split(",")]
+        """One or several names or paths, with commas between them; ValueError for any other."""
+        found = [name.strip() if name.rstrip().endswith(".py") else plain(name) for name in text.split(",")]
         for name in found:
-            if name not in names():
-                raise ValueError(
-                    f"unknown workload '{name}'{nearest(name, names())} Workloads are: {', '.join(names())}"
-                )
+            _program(name)
         return cls(", ".join(dict.fromkeys(found)))
 
     @property
     def programs(self) -> list[Path]:
-        return [WORKLOADS / f"{name.replace(' ', '_')}.py" for name in self.split(", ")]
+        return [_program(name) for name in self.split(", ")]
 
 
-@cache
 def names() -> tuple[str, ...]:
-    return tuple(sorted(path.stem.replace("_", " ") for path in WORKLOADS.glob("*.py")))
+    return tuple(sorted(_programs()))
+
+
+def _programs() -> dict[str, Path]:
+    return {plain(stem): path for stem, path in listing(DIRECTORY, ".py").items()}
+
+
+def _program(name: str) -> Path:
+    if name.endswith(".py"):
+        return find(DIRECTORY, name, ".py")
+    if name not in names():
+        raise ValueError(f"unknown workload '{name}'{nearest(name, names())} Workloads are: {', '.join(names())}")
+    return _programs()[name]

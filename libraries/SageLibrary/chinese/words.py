@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import yaml
 from robot import running
 
-CHINESE = Path(__file__).parents[3] / "resources/zh-CN"
+from sage_cli.data import shipped
+
+CHINESE = shipped("resources/zh-CN")
 VALUE = re.compile(r"\\\{(\w+)\\\}")
 """A value in a sentence that was escaped for a pattern."""
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from robot.api import logger
 from robot.api.deco import keyword
 
+from sage_cli.data import find
 from sage_cluster import OperationResult
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
@@ -17,7 +18,6 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.waiting import as_text
 from SageLibrary.wheels import fetch
 
-PROJECTS = Path(__file__).parents[3] / "resources/projects"
 DEPLOY = "/home/sage/.sage/deploy"
 CURRENT = f"{DEPLOY}/current"
 RELEASES = f"{DEPLOY}/releases"
@@ -65,9 +65,12 @@ class DeploymentKeywords(Component):
 
     @keyword
     def the_project_is_a_copy_of(self, name: str) -> None:
-        """What is deployed from now on: a fresh copy of a project in ``resources/projects``."""
-        copy = self._new_directory() / name
-        shutil.copytree(PROJECTS / name, copy, ignore=shutil.ignore_patterns("__pycache__"))
+        """What is deployed from now on: a fresh copy of a project in ``resources/projects``, or at a path."""
+        project = find("resources/projects", name).resolve()
+        copy = self._new_directory() / project.name
+        # The copy lies below the results, which may lie in the project.
+        skipped = shutil.ignore_patterns("__pycache__", ".git", ".venv", self.context.results().name)
+        shutil.copytree(project, copy, ignore=skipped)
         self._use(copy)
 
     @keyword

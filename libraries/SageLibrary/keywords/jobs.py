@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import json
 from datetime import timedelta
-from pathlib import Path
 
 from robot.api.deco import keyword
 
+from sage_cli.data import find
 from sage_lab import CommandTimeoutError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.waiting import as_text, stretched
 
-JOBS = Path(__file__).parents[3] / "resources/jobs"
+JOBS = "resources/jobs"
 JOB_SECONDS = 90.0
 BEGIN_SECONDS = 60.0
 JOB_TIME = timedelta(seconds=JOB_SECONDS)
@@ -42,7 +42,7 @@ class JobKeywords(Component):
     @keyword
     def run_job(self, script: str) -> str:
         """Run a Ray driver from ``resources/jobs`` on the head as the cluster's user; returns what it printed."""
-        source = (JOBS / script).read_text(encoding="utf-8")
+        source = find(JOBS, script, ".py").read_text(encoding="utf-8")
         return self._run_driver(
             script, [driver_python(self.context), "-", gcs_address(self.context)], JOB_SECONDS, source
         )
@@ -54,7 +54,7 @@ class JobKeywords(Component):
             'rm -f /tmp/job.*; setsid "$0" -c "$@" </dev/null >/tmp/job.out 2>&1 & '
             "until grep -q running /tmp/job.out 2>/dev/null; do sleep 0.1; done"
         )
-        source = (JOBS / script).read_text(encoding="utf-8")
+        source = find(JOBS, script, ".py").read_text(encoding="utf-8")
         self._run_driver(
             script,
             ["sh", "-c", begin, driver_python(self.context), source, gcs_address(self.context), *arguments],

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from datetime import timedelta
 
 from robot.api import logger
@@ -10,11 +9,10 @@ from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
-from sage_lab import Capability, Topology
+from sage_lab import Capability
 from sage_lab.model import nodes_of
 from SageLibrary import keep_lab, lab_choice
 from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.arguments.spare import SPARE
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.odd_configuration import DOCUMENTED
@@ -60,11 +58,8 @@ class LabKeywords(Component):
         self._users += 1
         self.context.timeline.clear()
         if not self.context.has_lab:
-            file = os.environ.get("SAGE_LAB_TOPOLOGY")
-            provider = os.environ.get("SAGE_LAB_PROVIDER")
-            spares = () if provider == "static" else (SPARE,)
             workers = workers or int(BuiltIn().get_variable_value("${WORKER COUNT}", WORKERS))
-            nodes = Topology.load(file) if file else Topology.of(workers, spares)
+            nodes = lab_choice.wanted_nodes(workers)
             lab, self.context.owns_lab = lab_choice.obtain(nodes)
             self.context.expected_nodes = [node.name for node in nodes_of(nodes)]
             is_static = lab.provider == "static"

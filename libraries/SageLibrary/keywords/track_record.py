@@ -11,6 +11,7 @@ from packaging.version import Version
 from robot.api import logger
 from robot.api.deco import keyword
 
+from sage_cli.data import shipped
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 from sage_lab.state import default_name
@@ -18,7 +19,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build
 
-REPRODUCTIONS = Path(__file__).parents[3] / "resources" / "track-record"
+REPRODUCTIONS = shipped("resources/track-record")
 SHOWS = 42
 """The status with which a reproduction ends where the bug is there."""
 SECONDS = 180.0

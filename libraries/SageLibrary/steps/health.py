@@ -64,7 +64,7 @@ def await_seen_running(context: Context, within: timedelta = HEALTHY) -> None:
 
 
 def await_healthy(context: Context, within: timedelta = HEALTHY) -> None:
-    """As `await_seen_running`, and then the status has to agree."""
+    """As `await_seen_running`, and then the status has to agree. Raises AssertionError."""
     await_seen_running(context, within)
     status = context.cluster.status_cluster()
     if not status.healthy:

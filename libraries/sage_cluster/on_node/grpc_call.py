@@ -89,7 +89,7 @@ class Message:
         return self._values.get(number, [b""])[-1]
 
     def double(self, number: int) -> float:
-        """A floating-point number of 64 bits."""
+        """A floating-point number of 64 bits. Raises ValueError for a field of another type."""
         try:
             return float(struct.unpack("<d", self.raw(number) or bytes(8))[0])
         except struct.error as error:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 from dataclasses import asdict
-from pathlib import Path
 from typing import NoReturn
 
 import click
@@ -13,7 +12,7 @@ import click
 from sage_cli import json_option, log_options, print_json, wants_json
 from sage_cli.remote import PASS_ON, remote_line
 from sage_lab.cli.faults import faults
-from sage_lab.cli.options import name_option, nodes
+from sage_lab.cli.options import name_option, nodes, topology_option
 from sage_lab.cli.plugins import OpenCommandLine
 from sage_lab.cli.up import describe, up
 
@@ -194,9 +193,9 @@ def rollback(snapshot: str, name: str | None) -> None:
 
 @main.command("doctor")
 @click.option("--workers", type=click.IntRange(min=0), help="For how many; 2 by default.")
-@click.option("--topology", type=click.Path(path_type=Path, exists=True, dir_okay=False), help="A YAML file.")
+@topology_option
 @json_option()
-def doctor_command(workers: int | None, topology: Path | None) -> None:
+def doctor_command(workers: int | None, topology: str | None) -> None:
     """Check whether this machine can run a lab, and print the fix for what is missing.
 
     For root that is a container lab; what only a lab of virtual machines needs is listed separately and does not affect
@@ -209,7 +208,7 @@ def doctor_command(workers: int | None, topology: Path | None) -> None:
       sage-lab doctor --topology resources/topologies/ten-workers.yaml
     """
     from sage_lab.cli.tables import print_findings
-    from sage_lab.doctor import container, vm
+    from sage_lab.doctor import container, packages, vm
     from sage_lab.machine.user_namespace import is_root
     from sage_lab.topology import Topology
 
@@ -218,11 +217,22 @@ def doctor_command(workers: int | None, topology: Path | None) -> None:
     wanted = Topology.load(topology) if topology else Topology.of(2 if workers is None else workers)
     findings = container.examine(wanted) + vm.examine(wanted) if is_root() else vm.examine_for_user(wanted)
     fit = container.fit(findings)
+    install = packages.install_commands([findings[0].group, "VM lab"])
     if wants_json():
-        print_json({"fit": fit, "findings": [asdict(finding) for finding in findings]})
+        print_json({"fit": fit, "findings": [asdict(finding) for finding in findings], "install": install})
     else:
         print_findings(findings, fit=fit)
+        for group, command in install.items():
+            click.echo(f"to install what a {group} lacks:\n  {command}")
     sys.exit(0 if fit else 1)
+
+
+@main.command("vagrantfile", hidden=True)
+def vagrantfile() -> None:
+    """Print, as JSON, what the Vagrantfile of `sage-test init` needs: the product's own, and this Python."""
+    from sage_cli.data import shipped
+
+    print_json({"vagrantfile": str(shipped("Vagrantfile")), "python": sys.executable})
 
 
 def _print_removed(removed: dict[str, list[str]]) -> None:

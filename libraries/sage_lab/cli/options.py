@@ -7,6 +7,7 @@ import contextlib
 import click
 from click.shell_completion import CompletionItem
 
+from sage_cli.named_file import NamedFile
 from sage_lab.errors import LabError
 
 
@@ -49,4 +50,9 @@ name_option = click.option(
     callback=_not_empty,
     shell_complete=labs,
     help="The lab's name; else $SAGE_LAB, else one for this environment.",
+)
+
+
+topology_option = click.option(
+    "--topology", type=NamedFile("resources/topologies", ".yaml"), help="A YAML file, or its name."
 )

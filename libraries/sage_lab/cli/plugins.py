@@ -32,7 +32,7 @@ class OpenCommandLine(CommandLine):
             command: click.Command = added.load()
         except ImportError as error:
             raise click.ClickException(
-                f"{cmd_name}: {added.value} cannot be loaded: {error}; 'make lint' installs what is missing"
+                f"{cmd_name}: {added.value} cannot be loaded: {error}; install sage-cluster-lab again"
             ) from error
         return command
 

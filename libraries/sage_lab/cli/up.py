@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from sage_cli import json_option, print_json, wants_json
-from sage_lab.cli.options import name_option
+from sage_lab.cli.options import name_option, topology_option
 from sage_lab.provider_names import FULL_MACHINES, PROVIDERS, STATIC
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @click.command("up")
 @click.option("--workers", type=click.IntRange(min=0), help="How many workers; 2, or all of an inventory.")
 @click.option("--spare", "spares", multiple=True, metavar="NAME", help="A node outside of the cluster.")
-@click.option("--topology", type=click.Path(path_type=Path, exists=True, dir_okay=False), help="A YAML file.")
+@topology_option
 @click.option(
     "--provider",
     type=click.Choice([*PROVIDERS, FULL_MACHINES]),
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 def up(
     workers: int | None,
     spares: tuple[str, ...],
-    topology: Path | None,
+    topology: str | None,
     provider: str | None,
     inventory: Path | None,
     ray: str | None,

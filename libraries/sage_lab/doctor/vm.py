@@ -87,6 +87,14 @@ def libvirt_plugin() -> Finding:
     return _vm("vagrant-libvirt plugin", good, found, _how_to_get_plugin() if not good else "")
 
 
+def missing_vagrant_packages() -> set[str]:
+    """Those of Vagrant and its plugin that are not installed, where the distribution has them."""
+    if HASHICORP.is_dir() or not _is_packaged("vagrant"):
+        return set()
+    status = ["dpkg-query", "--show", "--showformat=${Status}\n"]
+    return {name for name in ("vagrant", "vagrant-libvirt") if not prints([*status, name], "ok installed")[0]}
+
+
 def _how_to_get_vagrant() -> str:
     if _is_packaged("vagrant"):
         return "apt-get install vagrant"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import stat
 import sys
 from pathlib import Path
 
@@ -22,7 +23,13 @@ def shared_directories() -> list[Path]:
         raise LabError(
             "Ray does not start from a directory whose path has a space, and the nodes run it from this one",
             where=sys.prefix,
-            fix="clone the project to a path without spaces",
+            fix="install the project to a path without spaces",
+        )
+    if not Path(sys.prefix, "bin").stat().st_mode & Path(sys.prefix).stat().st_mode & stat.S_IXOTH:
+        raise LabError(
+            "the nodes run Ray from this Python environment as another user, who may not read it",
+            where=sys.prefix,
+            fix=f"chmod -R o+rX {sys.prefix}",
         )
     wanted = [Path(sys.prefix), other_ray.CACHE, Path(sys.base_prefix)]
     wanted += [link.parent.parent for link in _links(Path(sys.executable))]

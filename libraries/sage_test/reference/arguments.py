@@ -53,7 +53,7 @@ ARGUMENTS = {
     "rolling": "Yes, to restart one worker after another.",
     "rounds": "How often all callers operate.",
     "running": "The nodes on which Ray runs afterwards, and on no other.",
-    "script": "The name of a file in resources/jobs.",
+    "script": "A file in resources/jobs, your project's before the standard one, or a path.",
     "seed": "A number that repeats what an earlier run drew; nothing for a new one, which is shown.",
     "session": "A Ray session, by its name.",
     "should": "What is asked of the work, such as 'lose nothing' and 'stall at most 10 s'.",

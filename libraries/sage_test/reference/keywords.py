@@ -10,10 +10,11 @@ from typing import Any
 from robot.libdocpkg import LibraryDocumentation
 from robot.utils import secs_to_timestr
 
+from sage_cli.data import shipped
 from SageLibrary.chinese.words import words, words_of_resource
 from SageLibrary.library import SageLibrary
 
-ROOT = Path(__file__).parents[3]
+ROOT = shipped()
 RESOURCES = ROOT / "resources"
 
 

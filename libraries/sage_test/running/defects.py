@@ -21,11 +21,12 @@ import yaml
 from robot.api import ExecutionResult
 
 import sage_cluster
+from sage_cli.data import checkout, shipped
 from sage_lab import sweep
 from sage_results.recording.verdict import Outcome, outcome_of
 
-ROOT = Path(__file__).parents[3]
-DEFECTS = ROOT / "resources/defects"
+ROOT = shipped()
+DEFECTS = ROOT / "tests/defects"
 MANAGERS = Path(sage_cluster.__file__).parent
 SECONDS = 900
 
@@ -71,6 +72,9 @@ class Trial:
 
 
 def read_defects() -> list[Defect]:
+    """The planted defects. Raises DefectsError outside of a checkout, since they are part of its tests."""
+    if checkout() is None:
+        raise DefectsError("the planted defects are not installed; run this command in a clone of sage-cluster-lab")
     return [Defect(**one) for file in sorted(DEFECTS.glob("*.yaml")) for one in yaml.safe_load(file.read_text("utf-8"))]
 
 

@@ -136,5 +136,5 @@ def test_a_chain_of_links_is_followed_step_by_step(tmp_path: Path) -> None:
 
 def test_an_environment_from_which_ray_does_not_start_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "prefix", "/home/someone/My Projects/lab/.venv")
-    with pytest.raises(LabError, match=r"path has a space.*\n?.*clone the project to a path without spaces"):
+    with pytest.raises(LabError, match=r"path has a space.*\n?.*install the project to a path without spaces"):
         environment.shared_directories()

@@ -59,7 +59,7 @@ def test_a_night_and_a_push_do_not_wait_for_each_other() -> None:
     assert "github.event_name" in WORKFLOW["concurrency"]["group"]
 
 
-@pytest.mark.parametrize("file", [FILE, PROJECT / "Makefile", PROJECT / "provision" / "controller" / "test.sh"])
+@pytest.mark.parametrize("file", [FILE, PROJECT / "Makefile", PROJECT / "scripts" / "test.sh"])
 def test_unit_tests_that_belong_together_stay_in_one_process(file: Path) -> None:
     """Without this pytest ignores their marks `xdist_group`, and they miss their deadlines."""
     lines = [line for line in file.read_text(encoding="utf-8").splitlines() if "--numprocesses" in line]
@@ -81,7 +81,7 @@ def test_a_lab_is_swept_and_its_results_are_kept_whatever_happened(name: str) ->
     always = [step for step in JOBS[name]["steps"] if step.get("if") == "always()"]
     assert any("sage-lab sweep" in step.get("run", "") for step in always)
     assert any(step.get("uses", "").startswith("actions/upload-artifact@") for step in always)
-    assert any("provision/controller/summary.sh results" in step.get("run", "") for step in always)
+    assert any("scripts/summary.sh results" in step.get("run", "") for step in always)
 
 
 def test_the_self_hosted_runner_has_one_run_at_a_time_and_no_machine_before_or_after_it() -> None:

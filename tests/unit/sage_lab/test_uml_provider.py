@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from sage_cli.data import shipped
 from sage_lab import LabError, Topology
 from sage_lab.errors import CommandTimeoutError, NodeNotReadyError
 from sage_lab.progress import silent
-from sage_lab.providers.uml.kernel import PROJECT, try_kernel
+from sage_lab.providers.uml.kernel import try_kernel
 from sage_lab.providers.uml.provider import UmlProvider
 from sage_lab.providers.uml.runtime import RootlessRuntime, command
 from sage_lab.topology import MIB
@@ -29,7 +30,7 @@ def test_without_a_kernel_and_a_disk_nothing_is_made_and_the_command_that_makes_
 ) -> None:
     with pytest.raises(LabError, match=r"there is no linux\.uml and no sage-lab\.raw") as raised:
         provider.build(silent)
-    assert raised.value.fix == "make uml-box"
+    assert "'sage-lab up --provider uml' builds" in raised.value.fix
     assert not (tmp_path / "lab").exists()
 
 
@@ -112,7 +113,9 @@ def test_another_user_can_run_the_kernel_whatever_the_umask_of_who_made_its_dire
     for name, text in programs.items():
         make_program(own / name, f"#!/bin/sh\n{text}")
     environment = {"PATH": f"{own}:/usr/bin:/bin", "SAGE_BOX_DIRECTORY": str(out)}
-    subprocess.run([PROJECT / "provision" / "uml" / "prepare.sh"], env=environment, umask=0o077, check=True, timeout=60)
+    subprocess.run(
+        [shipped() / "provision" / "uml" / "prepare.sh"], env=environment, umask=0o077, check=True, timeout=60
+    )
     assert (out / "uml" / "box").stat().st_mode & 0o777 == 0o755
 
 

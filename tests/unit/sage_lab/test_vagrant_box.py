@@ -74,16 +74,16 @@ def test_the_wheels_of_the_documents_are_for_the_machines_and_have_a_dashboard()
 
 def test_after_a_suite_that_is_stopped_no_other_begins_and_the_machines_go(tmp_path: Path) -> None:
     """By Ctrl-C or the job's time limit; the suite ends with a status, as after any failure."""
-    scripts, controller = tmp_path / "provision" / "box", tmp_path / "provision" / "controller"
+    scripts = tmp_path / "scripts"
     programs = tmp_path / ".venv" / "bin"
-    for directory in (scripts, controller, programs):
+    for directory in (scripts, programs):
         directory.mkdir(parents=True)
     (programs / "activate").touch()
     lab = replay(programs, "sage-lab", [{"words": []}])
-    suite = controller / "acceptance.sh"
+    suite = scripts / "acceptance.sh"
     suite.write_text("#!/bin/sh\necho began\nkill -INT $PPID\nexit 4\n")
     suite.chmod(0o755)
-    script = str(shutil.copy(BOX / "lifecycle-vm.sh", scripts))
+    script = str(shutil.copy(PROJECT / "scripts" / "lifecycle-vm.sh", scripts))
     ended = subprocess.run(
         ["env", "--default-signal=INT", script, "--inside", "a.robot", "b.robot"],
         capture_output=True,

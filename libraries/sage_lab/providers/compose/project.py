@@ -8,11 +8,12 @@ from typing import Any
 
 import yaml
 
+from sage_cli.data import shipped
 from sage_lab.model import LabNode
 from sage_lab.providers.container.runc import available_capabilities
 from sage_lab.topology import Topology
 
-PROJECT_FILE = Path(__file__).resolve().parents[4] / "compose.yaml"
+PROJECT_FILE = shipped("compose.yaml")
 WRITABLE = ("etc", "home", "opt", "root", "srv", "tmp", "var")
 """The directories of a node's root that lie on its disk; all others are read-only."""
 _READ_ONLY = {"read_only": True}

@@ -13,13 +13,14 @@ import stat
 from collections.abc import Sequence
 from pathlib import Path
 
+from sage_cli.data import shipped
 from sage_lab import files
 from sage_lab.errors import ProvisionError
 from sage_lab.machine import commands
 from sage_lab.model import Completed
 from sage_lab.providers.namespaced import USERS
 
-PROVISION = Path(__file__).resolve().parents[4] / "provision" / "node"
+PROVISION = shipped("provision/node")
 STEPS = Path("/run/provision")
 """Where a node that is being provisioned sees PROVISION."""
 EMPTY = {

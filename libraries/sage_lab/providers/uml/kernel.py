@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from sage_cli.data import cache_directory
 from sage_lab.errors import CommandTimeoutError
 from sage_lab.machine import commands, user_namespace
 
@@ -16,14 +17,13 @@ OTHER = "SAGE_UML_KERNEL"
 """The environment variable that names another kernel than that of the box."""
 DISK = "sage-lab.raw"
 """The disk that every machine starts with, in the directory of the box."""
-PROJECT = Path(__file__).resolve().parents[4]
 TUN = Path("/dev/net/tun")
 _DEADLINE = 60.0
 
 
 def box_directory() -> Path:
-    """The directory of the kernel and the disk that ``make uml-box`` makes."""
-    return Path(os.environ.get("SAGE_BOX_DIRECTORY") or PROJECT / "results" / "box").absolute()
+    """The directory of the kernel, the disk and the box, which are built on first use."""
+    return Path(os.environ.get("SAGE_BOX_DIRECTORY") or cache_directory() / "box").absolute()
 
 
 def kernel_directory() -> Path:
@@ -46,7 +46,7 @@ def how_to_get() -> str:
     """What to do when the kernel or the disk is missing, or the kernel does not boot."""
     if os.environ.get(OTHER) and kernel_directory().exists() and (box_directory() / DISK).exists():
         return f"let {OTHER} name a Linux that was built with ARCH=um, or unset it"
-    return "make uml-box"
+    return f"remove {kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 
 
 def owner() -> int:

@@ -10,9 +10,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar
 
+from sage_cli.data import shipped
 from sage_lab import files
 from sage_lab.errors import LabError, NodeNotReadyError
-from sage_lab.machine import cgroups, commands, user_namespace
+from sage_lab.machine import box_scripts, cgroups, commands, user_namespace
 from sage_lab.machine.namespaces import on_host, outside
 from sage_lab.model import Completed, LabNode
 from sage_lab.progress import Report, step
@@ -24,7 +25,6 @@ from sage_lab.providers.uml.kernel import (
     DISK,
     OTHER,
     PROGRAM,
-    PROJECT,
     TUN,
     USER,
     box_directory,
@@ -89,6 +89,13 @@ class UmlProvider(ContainerProvider):
         absent = [path for path, made in self.describe().items() if not made]
         return f"there is no {' and no '.join(absent)}" if absent else ""
 
+    def prepare(self, report: Report) -> None:
+        """Build the kernel and the disk unless they are there. Raises HostCommandError."""
+        if not (self.kernel.exists() and self.disk.exists()):
+            report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
+            script = shipped("provision/uml/prepare.sh")
+            box_scripts.run(script, directory=self.disk.parent, report=report, fix="correct what these lines name")
+
     def build(self, report: Report) -> None:
         """Make all machines and wait until each answers over SSH; raises LabError."""
         if missing := self.missing():
@@ -142,9 +149,9 @@ class UmlProvider(ContainerProvider):
 
     def _make_machine(self, node: LabNode, authorized_key: str, template: dict[str, Any]) -> None:
         own = self.files_of(node)
-        shutil.copytree(PROJECT / "provision" / "node", own / "steps")
-        shutil.copy(PROJECT / "provision" / "box" / "machine" / "40-lab-sshd.sh", own / "steps")
-        shutil.copy(PROJECT / "provision" / "uml" / "start.sh", own)
+        shutil.copytree(shipped("provision/node"), own / "steps")
+        shutil.copy(shipped("provision/box/machine/40-lab-sshd.sh"), own / "steps")
+        shutil.copy(shipped("provision/uml/start.sh"), own)
         shutil.copy(self.directory / "hosts", own)
         for key in (self.directory / "keys" / node.name).iterdir():
             shutil.copy(key, own)

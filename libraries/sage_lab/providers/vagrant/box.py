@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from sage_lab.errors import HostCommandError, LabError
-from sage_lab.machine import commands, lock
+from sage_cli.data import shipped
+from sage_lab.errors import LabError
+from sage_lab.machine import box_scripts, lock
 from sage_lab.progress import Report
-from sage_lab.providers.uml.kernel import PROJECT, box_directory
+from sage_lab.providers.uml.kernel import box_directory
 
-BUILD = PROJECT / "provision" / "box" / "build.sh"
+BUILD = shipped("provision/box/build.sh")
 _OTHER_BUILD = 3600.0
 """Seconds to wait for another process that builds the box."""
 
@@ -59,23 +58,5 @@ def provide(report: Report) -> Box:
 
 
 def _build(what: str, report: Report) -> None:
-    """Run the build script, with this process's proxies and package indexes. Raises HostCommandError."""
-    lines: list[str] = []
-    with subprocess.Popen(
-        commands.killed_with_parent([str(BUILD), what]),
-        env={**os.environ, "SAGE_PYTHON": sys.executable},
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        errors="replace",
-    ) as process:
-        for line in process.stdout or ():
-            lines.append(line.rstrip())
-            report(lines[-1])
-    if process.returncode:
-        raise HostCommandError(
-            "the box was not built:\n  " + "\n  ".join(lines[-10:]),
-            where=str(BUILD),
-            fix="correct what these lines name, or name another box in SAGE_BOX",
-        )
+    fix = "correct what these lines name, or name another box in SAGE_BOX"
+    box_scripts.run(BUILD, what, directory=box_directory(), report=report, fix=fix)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import yaml
 
+from sage_cli.data import shipped
 from sage_lab import files
 from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError, NodeStateError
 from sage_lab.ledger import Ledger
@@ -36,7 +37,6 @@ from sage_lab.vagrant_project import VagrantProject
 if TYPE_CHECKING:
     from sage_lab.providers.vagrant.command import VagrantCommand
 
-PROJECT = Path(__file__).resolve().parents[4]
 BATCH = 2 * (os.cpu_count() or 1)
 """How many machines boot at once: for half of the time each waits for Vagrant or for its network."""
 _ENVIRONMENT = "/opt/sage"
@@ -72,7 +72,7 @@ class VagrantProvider(Provider):
     def describe(self) -> Mapping[str, Any]:
         """The box and the acceleration that the environment selects, and the digest of the sources."""
         wanted = {key: os.environ.get(key, "") for key in ("SAGE_BOX", "SAGE_ACCELERATION")}
-        sources = [PROJECT / "Vagrantfile", *sorted((PROJECT / "provision" / "box" / "machine").glob("*.sh"))]
+        sources = [shipped("Vagrantfile"), *sorted(shipped("provision/box/machine").glob("*.sh"))]
         return {**wanted, "sources": hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()}
 
     def prepare(self, report: Report) -> None:
@@ -254,7 +254,7 @@ class VagrantProvider(Provider):
             # The locks and states of the machines go with the lab.
             "VAGRANT_DOTFILE_PATH": str(self.project.dotfiles),
         }
-        return VagrantCommand(PROJECT, settings, self.directory / "vagrant.log")
+        return VagrantCommand(shipped(), settings, self.directory / "vagrant.log")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from sage_cli.data import find
 from sage_cli.formats import STAMP
 from sage_lab import files
 from sage_lab.errors import LabError
@@ -17,7 +18,6 @@ from sage_lab.machine import lock
 from sage_lab.model import SPARE, LabNode, nodes_of
 from sage_lab.progress import Report
 from sage_lab.providers import free_networks
-from sage_lab.providers.uml.kernel import PROJECT
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import requested_acceleration
 from sage_lab.providers.vm_access import LAB_PORT
@@ -39,7 +39,7 @@ def wanted_topology(project: VagrantProject) -> Topology:
     saved = project.settings() if project.machines() else {}
     if saved and not os.environ.get("SAGE_TOPOLOGY"):
         return Topology.from_mapping(saved["topology"], where=str(project.settings_path))
-    return Topology.load(os.environ.get("SAGE_TOPOLOGY") or PROJECT / "resources" / "topologies" / "default.yaml")
+    return Topology.load(os.environ.get("SAGE_TOPOLOGY") or find("resources/topologies", "default", ".yaml"))
 
 
 def save(project: VagrantProject, topology: Topology, report: Report) -> None:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import click
 
-from sage_test.running.cli.options import finished_run, one_test, outputdir, whole_number
+from sage_test.running.cli.options import SUITE, finished_run, one_test, outputdir, whole_number
 
 
 @click.command("compare")
-@click.argument("runs", nargs=-1, required=True, type=click.Path(exists=True), metavar="RUN|SUITE...")
+@click.argument("runs", nargs=-1, required=True, type=SUITE, metavar="RUN|SUITE...")
 @click.option("--ray", "releases", multiple=True, metavar="RELEASE", help="Run the suites on this release of Ray.")
 @click.option("--managers", multiple=True, metavar="FILE|MODULE", help="Run the suites with these managers.")
 @outputdir("results/compare")
@@ -43,7 +43,7 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
 
 
 @click.command("bisect")
-@click.argument("suite", type=click.Path(exists=True))
+@click.argument("suite", type=SUITE)
 @click.option("--good", required=True, metavar="RELEASE", help="A release of Ray on which the test passes.")
 @click.option("--bad", required=True, metavar="RELEASE", help="A later one on which it fails.")
 @one_test
@@ -64,7 +64,7 @@ def bisect(suite: str, good: str, bad: str, test: str, tries: int, outputdir: Pa
 
 
 @click.command("vary")
-@click.argument("suite", type=click.Path(exists=True))
+@click.argument("suite", type=SUITE)
 @click.option("--env", "setting", required=True, metavar="NAME=VALUE,...", help="A variable of Ray's, and its values.")
 @one_test
 @whole_number("--times", 20, "So many with each value.")
@@ -154,7 +154,7 @@ def defects(numbers: tuple[int, ...], suite: str | None, lanes: int, only_list: 
 
 
 @click.command("negative-control")
-@click.argument("suites", nargs=-1, required=True, type=click.Path(exists=True))
+@click.argument("suites", nargs=-1, required=True, type=SUITE)
 @outputdir("results/negative-control")
 def negative_control(suites: tuple[str, ...], outputdir: Path) -> None:
     """Run suites with managers that do nothing at each `When` and say that it worked: every test has to fail.

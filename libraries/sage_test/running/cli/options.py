@@ -8,7 +8,12 @@ from typing import Any
 
 import click
 
+from sage_cli.named_file import NamedFile
+
 Command = Callable[..., Any]
+
+
+SUITE = NamedFile("robot", ".robot", dir_okay=True)
 
 
 def selection(command: Command) -> Command:
@@ -17,7 +22,7 @@ def selection(command: Command) -> Command:
         click.option("--include", "-i", multiple=True, metavar="TAG", help="Only tests with this tag."),
         click.option("--exclude", "-e", multiple=True, metavar="TAG", help="No tests with this tag."),
         click.option("--test", "-t", "tests", multiple=True, metavar="NAME", help="Only tests of this name."),
-        click.argument("suites", nargs=-1, required=True, type=click.Path(exists=True)),
+        click.argument("suites", nargs=-1, required=True, type=SUITE),
     ):
         command = option(command)
     return command

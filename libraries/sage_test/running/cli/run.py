@@ -10,10 +10,11 @@ from pathlib import Path
 
 import click
 
+from sage_cli.data import shipped
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.options import finished_run, outputdir, selection, variables, whole_number
 
-OWN_SUITES = Path(__file__).parents[4] / "resources"
+OWN_SUITES = shipped("resources")
 """Where the suites of commands are, apart from those that prove a cluster."""
 
 
@@ -49,10 +50,13 @@ def run(
     KEEP_LAB=1 in the environment keeps the lab, KEEP_LAB=on-fail keeps it when a test failed. Any other option of
     robot may stand in ROBOT_OPTIONS.
 
+    A suite is a path, or the name of one in your project's robot/ or among the standard ones.
+
     A row of a table is chosen by the table's name and the row's first words.
 
     \b
     Examples:
+      sage-test run lifecycle
       sage-test run robot/lifecycle.robot
       sage-test run --test "Processes: raylet killed" --repeat 20 robot/failure.robot
       sage-test run --exclude slow --rerun 1 robot/failure.robot robot/recovery.robot
@@ -73,7 +77,7 @@ def run(
             raise click.UsageError("--pause-on-fail needs one process, and a terminal to press Enter at")
         os.environ[PAUSE] = "1"
     if processes > 1 and importlib.util.find_spec("pabot") is None:
-        raise click.UsageError("--processes needs pabot; install it with 'provision/controller/install.sh dev'")
+        raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
     changed = [*made(tests, repeat), *shard_option(shard, chosen)]
     status = run(outputdir, [*options, *changed, *robot_options(**chosen)], suites, processes)
     if rerun and status < WRONG_USAGE:

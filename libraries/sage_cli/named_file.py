@@ -1,0 +1,27 @@
+"""The type of an argument that is a path, or the name of a file of the project or of the product."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import click
+
+from sage_cli.data import DataNotFoundError, find
+
+
+class NamedFile(click.Path):
+    """A path that exists, else what `sage_cli.data.find` finds; always as text."""
+
+    def __init__(self, directory: str, suffix: str, *, dir_okay: bool = False) -> None:
+        super().__init__(exists=True, dir_okay=dir_okay)
+        self._place = directory, suffix
+
+    def convert(self, value: str | os.PathLike[str], param: click.Parameter | None, ctx: click.Context | None) -> str:
+        directory, suffix = self._place
+        try:
+            path = os.fspath(value if Path(value).exists() else find(directory, Path(value), suffix))
+        except DataNotFoundError as error:
+            self.fail(str(error), param, ctx)
+        super().convert(path, param, ctx)
+        return path

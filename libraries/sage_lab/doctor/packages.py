@@ -1,0 +1,45 @@
+"""The system packages that each kind of lab needs, and the command that installs the missing ones."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable
+
+from sage_lab.doctor import vm
+from sage_lab.doctor.finding import Group
+from sage_lab.machine import commands, user_namespace
+from sage_lab.providers.uml.kernel import DISK, box_directory
+
+_BOX = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap"}
+_VAGRANT = {
+    "virsh": "libvirt-clients",
+    "libvirtd": "libvirt-daemon-system",
+    "qemu-img": "qemu-utils",
+    "qemu-system-x86_64": "qemu-system-x86",
+    "dnsmasq": "dnsmasq-base",
+    "curl": "curl",
+}
+_EVERY_LAB = {"ping": "iputils-ping", "nsenter": "util-linux"}
+
+
+def install_commands(groups: Iterable[Group]) -> dict[Group, str]:
+    """For each of these kinds of lab that lacks packages, the one command that installs them, by Debian's names."""
+    sudo = "" if user_namespace.is_root() else "sudo "
+    return {
+        group: f"{sudo}apt-get update && {sudo}apt-get install --no-install-recommends {' '.join(packages)}"
+        for group in groups
+        if (packages := _missing(group))
+    }
+
+
+def _missing(group: Group) -> list[str]:
+    needed = {**commands.PACKAGES, **_EVERY_LAB}
+    if group != "container lab":
+        needed = {program: package for program, package in needed.items() if program not in vm.ROOT_ONLY}
+        needed["mke2fs"] = "e2fsprogs"
+    if group == "VM lab":
+        needed |= _BOX | _VAGRANT
+    elif group == "rootless lab" and not (box_directory() / DISK).exists():
+        needed |= _BOX
+    missing = {package for program, package in needed.items() if not shutil.which(program, path=commands.PATH)}
+    return sorted(missing | (vm.missing_vagrant_packages() if group == "VM lab" else set()))

@@ -1,0 +1,29 @@
+"""The one command that installs what a lab lacks."""
+
+import shutil
+
+import pytest
+
+from sage_lab.doctor import packages
+from sage_lab.machine import user_namespace
+
+
+@pytest.mark.parametrize(
+    ("group", "is_root", "command"),
+    [
+        ("container lab", True, "apt-get update && apt-get install --no-install-recommends openssh-client runc"),
+        (
+            "rootless lab",
+            False,
+            "sudo apt-get update && sudo apt-get install --no-install-recommends mmdebstrap openssh-client",
+        ),
+    ],
+)
+def test_each_missing_package_is_named_once(monkeypatch, tmp_path, group, is_root, command):
+    missing = {"runc", "ssh", "ssh-keygen", "mmdebstrap"}
+    monkeypatch.setenv("SAGE_BOX_DIRECTORY", str(tmp_path))
+    monkeypatch.setattr(shutil, "which", lambda program, **_: None if program in missing else program)
+    monkeypatch.setattr(user_namespace, "is_root", lambda: is_root)
+    assert packages.install_commands([group]) == {group: command}
+    missing.clear()
+    assert packages.install_commands([group]) == {}
