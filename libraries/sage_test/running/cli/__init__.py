@@ -7,6 +7,7 @@ import click
 from sage_cli import CommandLine
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.compare import bisect, compare, defects, investigate, negative_control, vary
+from sage_test.running.cli.init import init
 from sage_test.running.cli.plan import check, plan
 from sage_test.running.cli.run import explore, merge, rerun, run, try_job
 
@@ -18,6 +19,7 @@ def main() -> None:
 
 main.add_command(verdict, "verdict")
 for command in (
+    init,
     run,
     rerun,
     merge,

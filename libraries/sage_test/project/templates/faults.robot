@@ -1,0 +1,23 @@
+*** Settings ***
+Documentation     Each row breaks something, and says how fast the cluster has to notice and repair it. Add rows.
+...               'sage-lab faults list' shows all faults, 'sage-lab vocabulary' all keywords.
+
+Resource          SageLibrary/cluster.resource
+
+Suite Setup       Bring The Lab Up With A Running Cluster
+Suite Teardown    Leave The Lab With A Timeline
+Test Teardown     Heal Every Fault
+Test Timeout      5 minutes
+
+
+*** Test Cases ***
+A Lost Worker Comes Back
+    [Template]    Fault Should Be Repaired
+    # FAULT    TARGET    LASTING    NOTICED    REPAIRED
+    raylet killed    one worker    0 s    noticed=2 s    repaired=60 s
+    power cut    one worker    4 s    noticed=5 s    repaired=60 s
+
+A Short Partition Restarts Nothing
+    [Template]    Fault Should Be Waited Out
+    # FAULT    TARGET    LASTING    NOTICED
+    isolated    worker-1    3 s    noticed=5 s

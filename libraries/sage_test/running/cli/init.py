@@ -1,0 +1,29 @@
+"""The command that starts a project of one's own."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+
+@click.command("init")
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=Path())
+def init(directory: Path) -> None:
+    """Write a small working project: two suites, a topology, a Vagrantfile, a CI workflow and editor settings.
+
+    Files that exist stay as they are. The suites use the vocabulary of the installed package.
+
+    \b
+    Examples:
+      sage-test init
+      sage-test init cluster-tests
+    """
+    from sage_test.project import write_project
+
+    written = write_project(directory)
+    for name, is_new in written.items():
+        click.echo(f"{'wrote' if is_new else 'kept '}  {directory / name}")
+    if not written[".gitignore"]:
+        click.echo("see that your .gitignore has results/ and .vagrant/")
+    click.echo(f"next, in {directory.resolve()}: sage-lab doctor, then sage-test run robot/lifecycle.robot")
