@@ -8,5 +8,5 @@ ORDER = ("unit", "sage_lab", "SageLibrary", "sage_cluster")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The managers' tests come last: they enter a lab's network, and a process does not leave it again."""
+    """The lab's tests come first: when they fail, the results of the others say little."""
     items.sort(key=lambda item: next((n for n, part in enumerate(ORDER) if part in item.path.parts[-3:]), len(ORDER)))

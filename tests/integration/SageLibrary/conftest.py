@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from robot.api import ExecutionResult
 from robot.result import Result
-from SageLibrary.running.defects import Defect, defective
 
 from sage_lab import sweep
+from sage_test.running.defects import Defect, defective
 
 ROOT = Path(__file__).parents[3]
 LAB = "t-acceptance"

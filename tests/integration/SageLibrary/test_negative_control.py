@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 from robot.result import Result
-from SageLibrary.recording.verdict import Outcome, outcome_of
-from SageLibrary.running.defects import read_defects
+
+from sage_results.recording.verdict import Outcome, outcome_of
+from sage_test.running.defects import read_defects
 
 OTHERS = Path(__file__).parents[2] / "other_managers"
 

@@ -43,7 +43,7 @@ def test_a_lab_each_and_the_failed_one_stays(labs: list[str], tmp_path: Path) ->
     environment = {**os.environ, "SAGE_LAB": LAB, "KEEP_LAB": "on-fail"}
     for name in ("ROBOT_OPTIONS", "RERUN", "PROCESSES"):
         environment.pop(name, None)
-    command = [sys.executable, "-m", "SageLibrary.running.cli", "run", "--processes", "2", "good.robot", "bad.robot"]
+    command = [sys.executable, "-m", "sage_test.running.cli", "run", "--processes", "2", "good.robot", "bad.robot"]
     done = subprocess.run(
         command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=RUN_SECONDS, check=False
     )

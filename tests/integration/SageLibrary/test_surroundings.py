@@ -61,7 +61,7 @@ def test_a_cluster_starts_on_a_lab(surroundings: str) -> None:
     begin, environment = SURROUNDINGS[surroundings]
     suite = ["--test", "Cluster Starts From Nothing", "robot/lifecycle.robot"]
     done = subprocess.run(
-        [*begin, "provision/controller/acceptance.sh", "surroundings", *suite],
+        [*begin, "scripts/acceptance.sh", "surroundings", *suite],
         cwd=ROOT,
         env={**environment, "SAGE_LAB": LAB},
         stdin=subprocess.DEVNULL,

@@ -1,4 +1,4 @@
-"""One lab for all these tests: a head, two workers and a spare; the cluster is stopped after each module."""
+"""The fixtures of the pytest plugin, on a lab of this run's own; the cluster is stopped after each module."""
 
 from __future__ import annotations
 
@@ -8,20 +8,22 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster import ClusterManager, ConfigManager, WorkerManager
-from sage_lab import Lab, Topology
+from sage_cluster import ClusterManager, ConfigManager
+from sage_lab import Lab
 
 
 @pytest.fixture(scope="session")
-def lab() -> Iterator[Lab]:
-    lab = Lab.up(Topology.of(workers=2, spares=("new-worker",)), name=f"t-managers-{os.getpid()}")
+def lab_name() -> str:
+    return f"t-managers-{os.getpid()}"
+
+
+@pytest.fixture(scope="session")
+def lab(lab: Lab) -> Lab:
     without = ["--include-log-monitor=false"]  # a sixth of what a start costs, and nothing that these tests ask for
     config = ConfigManager(lab.config_path)
     config.set("head.ray_args", [*without, "--no-monitor"])
     config.set("worker.ray_args", without)
-    lab.enter()
-    yield lab
-    lab.down()
+    return lab
 
 
 @pytest.fixture
@@ -34,23 +36,13 @@ def config_manager(lab: Lab, tmp_path: Path) -> ConfigManager:
     return manager
 
 
-@pytest.fixture
-def cluster_manager(config_manager: ConfigManager) -> Iterator[ClusterManager]:
-    manager = ClusterManager(config_manager)
-    yield manager
-    manager.close()
-
-
-@pytest.fixture
-def worker_manager(cluster_manager: ClusterManager) -> WorkerManager:
-    return cluster_manager.workers
-
-
 @pytest.fixture(scope="module", autouse=True)
 def stopped_afterwards(lab: Lab) -> Iterator[None]:
-    yield
-    manager = ClusterManager(ConfigManager(lab.config_path))
-    manager.config.add_worker_ssh_host("new-worker", 22)
-    assert manager.stop_cluster().success
-    manager.config.remove_worker_ssh_host("new-worker", 22)
-    manager.close()
+    """These tests open connections of their own, so they run in the lab's network."""
+    with lab.entered():
+        yield
+        manager = ClusterManager(ConfigManager(lab.config_path))
+        manager.config.add_worker_ssh_host("new-worker", 22)
+        assert manager.stop_cluster().success
+        manager.config.remove_worker_ssh_host("new-worker", 22)
+        manager.close()

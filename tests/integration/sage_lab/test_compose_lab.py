@@ -1,4 +1,4 @@
-"""Nodes by Docker Compose, on the engine of this machine; provision/controller/with-docker.sh starts one."""
+"""Nodes by Docker Compose, on the engine of this machine; scripts/with-docker.sh starts one."""
 
 from __future__ import annotations
 

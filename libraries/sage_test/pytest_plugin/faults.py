@@ -1,0 +1,25 @@
+"""What the fixture ``faults`` is."""
+
+from __future__ import annotations
+
+import pytest
+
+from sage_lab import Lab
+from sage_lab.faults import Fault, heal_all, inject, kind_of
+
+
+class Faults:
+    """Injects faults into the nodes of a lab. What is not healed when the test ends is healed then."""
+
+    def __init__(self, lab: Lab) -> None:
+        self._lab = lab
+
+    def inject(self, kind: str, *nodes: str, duration: float | None = None, **options: object) -> Fault:
+        """Break these nodes as `sage_lab.faults.inject` does. The test is skipped where the lab cannot do it."""
+        if reason := kind_of(kind).supported(self._lab):
+            pytest.skip(f"this lab cannot do '{kind}': {reason}")
+        return inject(self._lab, kind, *nodes, duration=duration, **options)  # type: ignore[arg-type]  # as lease
+
+    def heal_all(self) -> list[Fault]:
+        """Heal every active fault, and return them."""
+        return heal_all(self._lab)
