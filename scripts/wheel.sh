@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Use the product as a team does: install it outside of the checkout, start a project, and run its lifecycle suite and
+# the requirement's pytest cases there. As root it also runs the command by which `sage-lab doctor` installs packages.
+# usage: scripts/wheel.sh [SOURCE]      what pip installs, such as git+file://$PWD; by default a wheel built from the sdist
+set -euo pipefail
+cd "$(dirname "$(readlink -f "$0")")/.."
+checkout="$PWD"
+umask 022   # on the nodes, another user runs the programs of the environment
+export DEBIAN_FRONTEND=noninteractive
+unset ROBOT_OPTIONS PYTHONPATH
+
+python3 -c 'import ensurepip' 2>/dev/null || { apt-get -qq update && apt-get -qq install --no-install-recommends python3-venv >/dev/null; }
+scratch="$(mktemp -d /var/tmp/sage-wheel.XXXXXX)"
+trap '"$scratch/env/bin/sage-lab" sweep >/dev/null 2>&1; rm -rf -- "$scratch"' EXIT
+chmod 755 "$scratch"
+install_into() { "$1/bin/pip" install --quiet --disable-pip-version-check --constraint "$checkout/constraints.txt" "${@:2}"; }
+python3 -m venv "$scratch/env"
+if (($# == 0)); then
+    install_into "$scratch/env" hatchling
+    "$scratch/env/bin/hatchling" build --target sdist --directory "$scratch/dist"
+    "$scratch/env/bin/pip" wheel --quiet --no-deps --no-build-isolation --wheel-dir "$scratch/dist" "$scratch"/dist/*.tar.gz
+    set -- "$scratch"/dist/*.whl
+fi
+install_into "$scratch/env" "$1" pytest
+export PATH="$scratch/env/bin:$PATH"
+touch "$scratch/installed"
+
+if ! findings="$(sage-lab doctor --json)" && ((EUID == 0)); then
+    sh -c "$(python -c 'import json, sys; print(json.load(sys.stdin)["install"]["container lab"])' <<<"$findings") -qq" >/dev/null
+fi
+sage-test init "$scratch/project"
+cd "$scratch/project"
+status=0
+sage-test check robot || status=1
+robot --outputdir "$checkout/results/wheel" robot/lifecycle.robot || status=1
+cp "$checkout/tests/own_project/test_requirement.py" .
+SAGE_RESULTS="$checkout/results/wheel" pytest --quiet || status=1
+if find "$scratch/env" -newer "$scratch/installed" -type f -not -name '*.pyc' | grep .; then
+    echo "These files were written into the installed environment." >&2
+    status=1
+fi
+exit "$status"
