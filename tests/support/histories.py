@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hypothesis import strategies as st
-from SageLibrary.recording.events import Event
-from SageLibrary.recording.recording import Fault
 
+from sage_results.recording.events import Event
+from sage_results.recording.recording import Fault
 from SageLibrary.work.history import History, as_event, history_of
 
 WORKERS = ("worker-1", "worker-2", "worker-3")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from SageLibrary.recording.events import Event
-from SageLibrary.recording.recording import Fault, Limits, Observation, Operation, Recording
-from SageLibrary.recording.run import RecordedTest, Run
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.recording.work import WorkFigures
+from sage_results.recording.events import Event
+from sage_results.recording.recording import Fault, Limits, Observation, Operation, Recording
+from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.verdict import Outcome
+from sage_results.recording.work import WorkFigures
 
 NOWHERE = Path("/no/results")
 

@@ -6,12 +6,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from SageLibrary.recording.recording import Recording
-from SageLibrary.recording.run import RecordedTest, Run
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report import failures
-from SageLibrary.report.page import page
-
+from sage_results.recording.recording import Recording
+from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.verdict import Outcome
+from sage_results.report import failures
+from sage_results.report.page import page
 from tests.support.recorded_runs import a_test, past, recording, run_of
 
 MESSAGE = """status of worker-1 was 'lost' for 31 s, should be 'running' within 30 s

@@ -15,6 +15,8 @@ from types import ModuleType
 import sage_cli
 import sage_cluster
 import sage_lab
+import sage_results
+import sage_test
 import SageLibrary
 
 Function = Callable[..., typing.Any]
@@ -23,7 +25,7 @@ NOT_ERRORS = ("SkipExecution", "SystemExit", "KeyboardInterrupt")  # they end a 
 
 
 def modules() -> Iterator[ModuleType]:
-    for package in (sage_cli, sage_cluster, sage_lab, SageLibrary):
+    for package in (sage_cli, sage_cluster, sage_lab, sage_results, sage_test, SageLibrary):
         for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             if not found.name.endswith("__main__") and not found.name.startswith(FOR_TESTERS):
                 yield importlib.import_module(found.name)

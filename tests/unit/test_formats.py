@@ -5,10 +5,6 @@ from __future__ import annotations
 import json
 
 import pytest
-from SageLibrary.recording.recording import Recording
-from SageLibrary.recording.run import RecordedTest, Run
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report import page
 
 from sage_cli.formats import FORMAT_VERSION
 from sage_cluster import ConfigManager
@@ -19,6 +15,10 @@ from sage_cluster.operations.membership import Membership
 from sage_lab import Lab, LabError, Topology, sweep
 from sage_lab.faults import FaultKind, record
 from sage_lab.ledger import Ledger
+from sage_results.recording.recording import Recording
+from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.verdict import Outcome
+from sage_results.report import page
 from SageLibrary.work import history as work_history
 from tests.support.histories import begun
 

@@ -12,12 +12,6 @@ from pathlib import Path
 
 import pytest
 from robot.api import ExecutionResult
-from SageLibrary.recording import history
-from SageLibrary.recording.figures import measure
-from SageLibrary.recording.recording import collect
-from SageLibrary.recording.run import Run
-from SageLibrary.report import green
-from SageLibrary.report.merged import write_attempts
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.operations.membership import Membership
@@ -26,6 +20,12 @@ from sage_lab.faults import events, record
 from sage_lab.ledger import UNDOERS, Ledger
 from sage_lab.providers.registry import Choice
 from sage_lab.state import is_complete, read_description
+from sage_results.recording import history
+from sage_results.recording.figures import measure
+from sage_results.recording.recording import collect
+from sage_results.recording.run import Run
+from sage_results.report import green
+from sage_results.report.merged import write_attempts
 from tests.releases import HERE, PLACEHOLDER, RELEASES, interface
 from tests.support.robot_runs import run_module
 

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 from robot import result, running
-from SageLibrary.recording.verdict import InconclusiveError
 
 from sage_cluster import OperationResult
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.listeners.verdict import VerdictListener

@@ -24,7 +24,8 @@ ENGLISH = ("SageLibrary", str(ROOT / "resources/cluster.resource"))
 RESOURCES = sorted((ROOT / "resources").rglob("*.resource"))
 CALLS = {
     "inject",
-    "let_it_come_and_go",
+    "inject_and_heal",
+    "inject_into",
     "unplug",
     "power_off",
     "freeze",

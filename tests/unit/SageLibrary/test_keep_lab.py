@@ -97,7 +97,7 @@ One
     command = [
         sys.executable,
         "-m",
-        "SageLibrary.running.cli",
+        "sage_test.running.cli",
         "run",
         "--pause-on-fail",
         "-d",

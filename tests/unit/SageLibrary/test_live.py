@@ -9,10 +9,10 @@ from typing import Any, cast
 
 from robot import run as robot
 from robot.api.interfaces import ListenerV3
-from SageLibrary.live.listener import LiveListener
-from SageLibrary.live.snapshot import RUN
 
+from sage_test.live.snapshot import RUN
 from SageLibrary.context import Context
+from SageLibrary.listeners.live import LiveListener
 from SageLibrary.observers.timeline import Timeline
 
 SUITE = """*** Test Cases ***

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 from typing import cast
 
 import pytest
-from SageLibrary.recording.verdict import InconclusiveError
 
 from sage_lab import Completed
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.context import Context
 from SageLibrary.steps import moments

@@ -43,8 +43,9 @@ def test_a_host_that_is_nearly_a_node_is_refused(host: str) -> None:
 
 @pytest.mark.usefixtures("fresh")
 def test_spares_of_topologies_are_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "mine.yaml").write_text("workers: 1\nspares: [reserve]\n")
-    monkeypatch.setattr(node_name, "TOPOLOGIES", tmp_path)
+    (tmp_path / "resources/topologies").mkdir(parents=True)
+    (tmp_path / "resources/topologies/mine.yaml").write_text("workers: 1\nspares: [reserve]\n")
+    monkeypatch.chdir(tmp_path)
     assert NodeName.parse("reserve") == "reserve"
 
 

@@ -11,7 +11,6 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
-from SageLibrary.recording.verdict import InfraError, judged
 
 from sage_cluster import ConfigManager
 from sage_cluster.nodes.spec import worker_nodes
@@ -21,6 +20,8 @@ from sage_lab import Topology, files
 from sage_lab.faults.agent import ANSWER
 from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.model import Completed, nodes_of
+from sage_results.recording.verdict import InfraError
+from SageLibrary.blame import judged
 from SageLibrary.context import Context
 from SageLibrary.keywords.faults import KILL_ALL
 from SageLibrary.keywords.nodes import NodeKeywords, plain_start

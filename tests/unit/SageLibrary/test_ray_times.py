@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from SageLibrary.recording.figures import ray_noticed
-from SageLibrary.recording.recording import Fault, RayObservation
 
+from sage_results.recording.figures import ray_noticed
+from sage_results.recording.recording import Fault, RayObservation
 from SageLibrary.observers.ray_watch import RayWatch
 from SageLibrary.observers.timeline import Timeline
 

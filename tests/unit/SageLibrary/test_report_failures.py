@@ -16,14 +16,14 @@ from typing import cast
 import pytest
 from click.testing import CliRunner
 from robot import run as robot
-from SageLibrary.recording.run import RecordedTest
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report import baseline, failures, green
-from SageLibrary.report.__main__ import main
-from SageLibrary.report.moments import Moment, moments
-from SageLibrary.report.page import page
 
 from sage_lab import Lab
+from sage_results.recording.run import RecordedTest
+from sage_results.recording.verdict import Outcome
+from sage_results.report import baseline, failures, green
+from sage_results.report.__main__ import main
+from sage_results.report.moments import Moment, moments
+from sage_results.report.page import page
 from SageLibrary.observers.evidence import collect
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of

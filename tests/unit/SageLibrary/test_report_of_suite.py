@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 from robot import run as robot
-from SageLibrary.recording.history import FILE as HISTORY
-from SageLibrary.report.failures import LOG, evidence_name
-from SageLibrary.report.page import FILE
 
+from sage_results.recording.history import FILE as HISTORY
+from sage_results.report.failures import LOG, evidence_name
+from sage_results.report.page import FILE
 from tests.support.pages import Page
 
 SUITE = """*** Settings ***

@@ -12,18 +12,6 @@ import pytest
 from robot import rebot
 from robot import run as robot
 from robot.api import ExecutionResult, SkipExecution
-from SageLibrary.recording import history
-from SageLibrary.recording.rows import called, named
-from SageLibrary.recording.verdict import (
-    BAD,
-    STATUS,
-    InconclusiveError,
-    InfraError,
-    Outcome,
-    outcome_of,
-    raised_by_the_lab,
-    verdict_of,
-)
 
 from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import NodeError
@@ -32,7 +20,19 @@ from sage_lab import Lab, Topology
 from sage_lab.errors import NodeNotReadyError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
 from sage_lab.machine import kernel
+from sage_results.recording import history
+from sage_results.recording.rows import called, named
+from sage_results.recording.verdict import (
+    BAD,
+    STATUS,
+    InconclusiveError,
+    InfraError,
+    Outcome,
+    outcome_of,
+    verdict_of,
+)
 from SageLibrary import SageLibrary
+from SageLibrary.blame import raised_by_the_lab
 from SageLibrary.listeners.recorder import Files, Recorder
 from SageLibrary.observers.timeline import Timeline
 

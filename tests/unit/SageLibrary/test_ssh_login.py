@@ -9,10 +9,10 @@ from typing import Any, cast
 import paramiko
 import pytest
 from robot.api import ExecutionResult
-from SageLibrary.recording.verdict import InfraError
 
 from sage_lab import Topology, files
 from sage_lab.model import nodes_of
+from sage_results.recording.verdict import InfraError
 from SageLibrary.context import Context
 from SageLibrary.keywords import connection
 from SageLibrary.keywords.connection import SshLoginKeywords

@@ -6,8 +6,8 @@ import random
 from collections.abc import Callable
 
 import pytest
-from SageLibrary.recording.verdict import InconclusiveError
 
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.stress.sampling import MIB, Allowance, Growth, judge
 
 ALLOWED = {"files": Allowance(2.0), "bytes": Allowance(8 * MIB, 0.1)}

@@ -8,12 +8,12 @@ from pathlib import Path
 from xml.etree import ElementTree as ET
 
 import pytest
-from SageLibrary.recording.recording import Limits
-from SageLibrary.report.colours import kind_of
 
 from sage_cluster import NodeState
 from sage_lab import Lab
 from sage_lab.faults import events
+from sage_results.recording.recording import Limits
+from sage_results.report.colours import kind_of
 from SageLibrary import SageLibrary
 from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import bars, hints, place

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from SageLibrary.recording.verdict import InfraError
 
+from sage_results.recording.verdict import InfraError
 from SageLibrary import wheels
 
 

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 from typing import cast
 
 import pytest
-from SageLibrary.recording.events import Event
 
 from sage_lab import Lab
+from sage_results.recording.events import Event
 from SageLibrary.work import running
 from SageLibrary.work.driver import Ended
 from SageLibrary.work.on_node import executions

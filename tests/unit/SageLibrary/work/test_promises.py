@@ -6,9 +6,9 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from SageLibrary.recording.recording import Fault
-from SageLibrary.recording.verdict import InconclusiveError
 
+from sage_results.recording.recording import Fault
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.workload import Workload, names
 from SageLibrary.work import history
 from SageLibrary.work.judge import judge

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from SageLibrary.recording.recording import Fault
 
+from sage_results.recording.recording import Fault
 from SageLibrary.work import checks
 from SageLibrary.work.history import as_event
 from SageLibrary.work.judge import judge

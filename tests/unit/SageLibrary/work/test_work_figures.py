@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from SageLibrary.recording.recording import Fault
 
+from sage_results.recording.recording import Fault
 from SageLibrary.work.figures import measure
 from SageLibrary.work.history import as_event
 from tests.support.histories import begun

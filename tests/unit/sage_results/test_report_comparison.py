@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report.comparison import side_by_side, wilson
-from SageLibrary.report.summary import EndedTest
-from SageLibrary.running.cli import main
+
+from sage_results.recording.verdict import Outcome
+from sage_results.report.comparison import side_by_side, wilson
+from sage_results.report.summary import EndedTest
+from sage_test.running.cli import main
 
 
 def ended(name: str, outcome: Outcome, message: str = "") -> EndedTest:

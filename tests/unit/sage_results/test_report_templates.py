@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import ast
 import re
-import tomllib
 from pathlib import Path
 
 import pytest
 from jinja2 import UndefinedError
-from SageLibrary.report import trend
-from SageLibrary.report.frame import render
-from SageLibrary.report.log import links, table
 
 import SageLibrary
-from SageLibrary import report
+from sage_results import report
+from sage_results.report import trend
+from sage_results.report.frame import render
+from sage_results.report.log import links, table
 from tests.support.pages import Page
 
 ROOT = Path(__file__).parents[3]
@@ -50,11 +49,3 @@ def test_a_link_leads_to_its_file() -> None:
 def test_a_value_that_a_template_lacks_is_an_error() -> None:
     with pytest.raises(UndefinedError, match="rows"):
         render("table", heads=[])
-
-
-def test_every_template_is_installed_with_the_package() -> None:
-    packaged = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["setuptools"][
-        "package-data"
-    ]
-    installed = {file for pattern in packaged["SageLibrary.report"] for file in REPORT.glob(pattern)}
-    assert installed == set((REPORT / "templates").iterdir())

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 from benchmarks.reliability_tables import BUDGETS
-from SageLibrary.recording.events import read_events
-from SageLibrary.recording.figures import Figures, Kept, Times, measure
-from SageLibrary.recording.recording import Fault, Limits, Observation, Recording, collect
-from SageLibrary.report import wording
 
 from sage_lab.faults import catalogue
+from sage_results.recording.events import read_events
+from sage_results.recording.figures import Figures, Kept, Times, measure
+from sage_results.recording.recording import Fault, Limits, Observation, Recording, collect
+from sage_results.report import wording
 
 
 def write(path: Path, *events: dict[str, Any]) -> Path:

@@ -8,7 +8,8 @@ import pytest
 from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from SageLibrary.running import attempts, cli
+
+from sage_test.running import attempts, cli
 
 WORDS = st.sampled_from(
     [
@@ -53,8 +54,8 @@ FILES = st.binary(max_size=60) | st.sampled_from(
 def test_any_command_line_ends_without_a_traceback(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str, words: list[str], content: bytes
 ) -> None:
-    monkeypatch.setattr("SageLibrary.running.run.run_robot", lambda *_, **__: 252)
-    monkeypatch.setattr("SageLibrary.running.run.run_parallel", lambda *_: 252)
+    monkeypatch.setattr("sage_test.running.run.run_robot", lambda *_, **__: 252)
+    monkeypatch.setattr("sage_test.running.run.run_parallel", lambda *_: 252)
     monkeypatch.setattr(attempts, "run_failed_again", lambda *_: 252)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "empty").mkdir(exist_ok=True)

@@ -16,15 +16,15 @@ from urllib.parse import urlsplit
 
 import psutil
 import pytest
-from SageLibrary.live.forward import Forward
-from SageLibrary.live.server import WatchServer
-from SageLibrary.live.snapshot import RUN, Watcher
 
 from sage_cluster.operations.journal import Journal
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab.faults.events import FILE
 from sage_lab.lab import Lab
 from sage_lab.model import LabNode, NodeHealth
+from sage_test.live.forward import Forward
+from sage_test.live.server import WatchServer
+from sage_test.live.snapshot import RUN, Watcher
 from tests.support.browser import chromium, inaccessible, opened, too_wide
 
 NODES = [

@@ -9,8 +9,9 @@ import pytest
 from robot import run
 from robot.api import ExecutionResult
 from robot.result import TestCase as Test
-from SageLibrary.recording.verdict import Outcome, outcome_of
-from SageLibrary.running.attempts import merge, run_failed_again
+
+from sage_results.recording.verdict import Outcome, outcome_of
+from sage_test.running.attempts import merge, run_failed_again
 
 
 def attempts(tmp_path: Path, steps: Sequence[str]) -> list[Path]:

@@ -13,15 +13,16 @@ from click.testing import CliRunner
 from robot import run as robot
 from robot import running
 from robot.api import ExecutionResult
-from SageLibrary.recording.recording import Recording
-from SageLibrary.recording.run import FILE, RecordedTest, Run
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report.merged import write_side_by_side
-from SageLibrary.report.summary import EndedTest, as_annotations
-from SageLibrary.running import shards
-from SageLibrary.running.cli import main
-from SageLibrary.running.durations import Expected
-from SageLibrary.running.shards import Shard
+
+from sage_results.recording.recording import Recording
+from sage_results.recording.run import FILE, RecordedTest, Run
+from sage_results.recording.verdict import Outcome
+from sage_results.report.merged import write_side_by_side
+from sage_results.report.summary import EndedTest, as_annotations
+from sage_test.running import shards
+from sage_test.running.cli import main
+from sage_test.running.durations import Expected
+from sage_test.running.shards import Shard
 
 ROOT = Path(__file__).parents[3]
 

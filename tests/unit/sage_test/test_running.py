@@ -16,10 +16,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from robot import running
-from SageLibrary.running.cli import main
-from SageLibrary.running.progress import Remaining
-from SageLibrary.running.run import stop_if_ended
 
+from sage_test.running.cli import main
+from sage_test.running.progress import Remaining
+from sage_test.running.run import stop_if_ended
 from SageLibrary.arguments.workload import names
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
@@ -152,7 +152,7 @@ def test_one_interruption_lets_robot_run_its_teardowns(tmp_path: Path) -> None:
         "*** Test Cases ***\nLong\n    Evaluate    open('begun', 'w').close()\n    Sleep    60 s\n"
     )
     process = subprocess.Popen(
-        [sys.executable, "-m", "SageLibrary.running.cli", "run", "long.robot"],
+        [sys.executable, "-m", "sage_test.running.cli", "run", "long.robot"],
         cwd=tmp_path,
         env={name: value for name, value in os.environ.items() if name != "ROBOT_OPTIONS"},
         stdout=subprocess.PIPE,

@@ -7,9 +7,10 @@ from pathlib import Path
 import click
 import pytest
 from click.testing import CliRunner
-from SageLibrary.running import side_by_side
-from SageLibrary.running.cli import main
-from SageLibrary.running.side_by_side import RAY, between, first_bad
+
+from sage_test.running import side_by_side
+from sage_test.running.cli import main
+from sage_test.running.side_by_side import RAY, between, first_bad
 
 RELEASES = ["2.50.0", "2.9.0", "2.49.2", "2.44.1", "2.60.1", "2.55.1"]
 SUITE = """*** Test Cases ***

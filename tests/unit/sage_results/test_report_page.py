@@ -7,13 +7,13 @@ from pathlib import Path
 from xml.etree import ElementTree as ET
 
 import pytest
-from SageLibrary.recording.recording import Fault, Mark, Observation, Operation, Recording
-from SageLibrary.recording.run import RecordedTest, Run
-from SageLibrary.recording.verdict import Outcome
-from SageLibrary.report.green import Green
-from SageLibrary.report.lanes import draw
-from SageLibrary.report.page import headline, page, speeds
 
+from sage_results.recording.recording import Fault, Mark, Observation, Operation, Recording
+from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.verdict import Outcome
+from sage_results.report.green import Green
+from sage_results.report.lanes import draw
+from sage_results.report.page import headline, page, speeds
 from tests.support.pages import Page, bars, hints, place
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of
 

@@ -7,7 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from SageLibrary.running.investigation import AS_IT_IS, Tries, blame
+
+from sage_test.running.investigation import AS_IT_IS, Tries, blame
 
 SUITE = """*** Settings ***
 Library    SageLibrary

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from SageLibrary.report.frame import render
 
+from sage_results.report.frame import render
 from tests.support.browser import chromium, inaccessible, invalid, opened, parse_errors, too_wide
 from tests.support.report_states import pages
 

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
-from SageLibrary.reference.arguments import ARGUMENTS
-from SageLibrary.reference.cli import search
-from SageLibrary.reference.keywords import keywords, write_page
-from SageLibrary.reference.markdown import page
-from SageLibrary.reference.values import Value, values
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.cli.main import main
 from sage_lab.faults import FaultKind
+from sage_test.reference.arguments import ARGUMENTS
+from sage_test.reference.cli import search
+from sage_test.reference.keywords import keywords, write_page
+from sage_test.reference.markdown import page
+from sage_test.reference.values import Value, values
 from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import plain, word_of
 from SageLibrary.keywords.connection import SshProblem
@@ -63,7 +63,7 @@ def test_every_value_has_a_meaning() -> None:
 
 def test_every_argument_has_a_meaning_and_no_other_has() -> None:
     named = {argument.split("=")[0].lstrip("*") for one in keywords() for argument in one.arguments}
-    assert named == set(ARGUMENTS), "say what it means in SageLibrary/reference/arguments.py"
+    assert named == set(ARGUMENTS), "say what it means in sage_test/reference/arguments.py"
     assert list(ARGUMENTS) == sorted(ARGUMENTS)
 
 

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from robot.api import TestSuite as Suite
-from SageLibrary.running import defects
-from SageLibrary.running.cli import main
-from SageLibrary.running.defects import MANAGERS, ROOT, Defect, DefectsError, defective, read_defects, try_all
-from SageLibrary.running.negative_control import IDLE_OPERATIONS
 
+from sage_test.running import defects
+from sage_test.running.cli import main
+from sage_test.running.defects import MANAGERS, ROOT, Defect, DefectsError, defective, read_defects, try_all
+from sage_test.running.negative_control import IDLE_OPERATIONS
 from tests.support.robot_runs import run_module
 
 DEFECTS = read_defects()
@@ -71,7 +71,7 @@ def test_a_defect_whose_text_is_gone_is_an_error(tmp_path: Path) -> None:
 
 def test_a_defect_of_the_configuration_is_caught_within_seconds(tmp_path: Path) -> None:
     number = next(number for number, one in enumerate(DEFECTS, 1) if one.name == "port 0 is a port")
-    done = run_module("SageLibrary.running.cli", "defects", str(number), "-d", str(tmp_path), cwd=tmp_path)
+    done = run_module("sage_test.running.cli", "defects", str(number), "-d", str(tmp_path), cwd=tmp_path)
     assert "1 of 1 defects were caught" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 0
 
@@ -109,6 +109,6 @@ def test_the_managers_do_nothing_at_when_and_work_again_afterwards(tmp_path: Pat
         f"    ${{done}}=    Run Process    {sys.executable}    -c    {program}    cwd={tmp_path}\n"
         "    Should Be Equal As Integers    ${done.rc}    ${status}    ${done.stderr}\n"
     )
-    done = run_module("SageLibrary.running.cli", "negative-control", str(suite), "-d", "out", cwd=tmp_path)
+    done = run_module("sage_test.running.cli", "negative-control", str(suite), "-d", "out", cwd=tmp_path)
     assert "1 of 2 tests passed although nothing was done\nControl.Judges Nothing" in done.stdout, done.stdout
     assert done.returncode == 1

@@ -5,9 +5,9 @@ from __future__ import annotations
 from xml.etree import ElementTree as ET
 
 import pytest
-from SageLibrary.report import trend
-from SageLibrary.report.page import page
 
+from sage_results.report import trend
+from sage_results.report.page import page
 from tests.support.pages import SVG, texts, titles
 from tests.support.recorded_runs import NOWHERE, a_test, past, run_of
 
