@@ -3,11 +3,12 @@
 # What to do about an error whose message does not say it itself: by the message, or by the error's name for all of its kind.
 fix:
   # The command line
+  "… is not supported": Name bash, zsh or fish.
   "--rollback goes with neither --project nor --dry-run": Say one of them.
   "suites and histories are checked apart; name either": Run the command twice.
   "--all and --name exclude each other": Say one of them.
   "nothing is like '…'; 'sage-lab vocabulary' shows all": Search with fewer or other words.
-  "…: … cannot be loaded: …; 'make lint' installs what is missing": Run `make lint` once; the environment is older than the source.
+  "…: … cannot be loaded: …; install sage-cluster-lab again": Do that; the environment is incomplete, or older than the source.
   "--topology already says how many workers and spares there are": Leave out --workers and --spare, or change the file.
   "… is not an option of a fault: use --for": Give the time as `--for 30s`.
   "… is not a result of a run: …": Name the output.xml that robot wrote.
@@ -24,12 +25,15 @@ fix:
   "pip does not list the releases of Ray: …": See whether pip reaches its index.
   "on Ray … the test was …: …": Do what the reason says, then search again.
   "on Ray … the test …": Choose releases between which the test began to fail.
-  "--processes needs pabot; install it with 'provision/controller/install.sh dev'": Do that, or leave out --processes.
+  "--processes needs pabot; install robotframework-pabot into this Python environment": Do that, or leave out --processes.
   "scale_cluster: action was …, should be 'add' or 'remove'": Say one of these.
 
   "there is no such defect; 'sage-test defects --list' shows all": Choose one of that list.
   OtherClusterError: Set `temp_dir` of this cluster to a directory of its own, or stop the other cluster by its own configuration.
-  DefectsError: Give the defect in resources/defects the text that stands there now.
+  DataNotFoundError: Correct the name or the path, or put the file into that directory.
+  "the planted defects are not installed; run this command in a clone of sage-cluster-lab": Do that; they are part of its tests.
+  "the box was not built: …": Correct what these lines name. For Vagrant, `SAGE_BOX` can name another box.
+  DefectsError: Give the defect in tests/defects the text that stands there now.
 
   # Values
   "cannot …: …": Check the path and its rights, then try again.
@@ -41,7 +45,7 @@ fix:
 
   # Verdicts
   InfraError: Repair the lab or this machine as the message says, and run the test again; it says nothing of the cluster.
-  InconclusiveError: Run the test again; where it stays so, let the fault last longer or soak longer (`make stress SOAK=15m`).
+  InconclusiveError: Run the test again; where it stays so, let the fault last longer or soak longer (`--variable SOAK:15m`).
 
   # A node
   "… nothing was stopped": Correct what the lines before it name, then restart again.
@@ -107,6 +111,6 @@ why:
   "… … here, but … on the head …; nothing was sent": "A project is resolved for one Python and one Ray."
   "the node sent no heartbeat for … s": "What arrived whole is not sent again."
   # The lab
-  "no container engine answers: …": "`docker` finds none. `DOCKER_HOST` names another; with `sudo`, root's counts. `sudo provision/controller/with-docker.sh COMMAND` starts one for a command. For a sweep: if the lab's engine is gone for good, so are its containers; unmount what is below the lab's directory and remove it."
+  "no container engine answers: …": "`docker` finds none. `DOCKER_HOST` names another; with `sudo`, root's counts. In a clone, `sudo scripts/with-docker.sh COMMAND` starts one for a command. For a sweep: if the lab's engine is gone for good, so are its containers; unmount what is below the lab's directory and remove it."
   "the container engine runs on another machine, or in one (its kernel is …)": "Docker Desktop, or a remote `DOCKER_HOST`. `--provider container` needs no engine."
   "the engine already has objects (…) of a Compose project …": "A lab of this name keeps its state elsewhere, or it is somebody's project. Nothing was touched."
