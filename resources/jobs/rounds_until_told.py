@@ -3,11 +3,14 @@
 Usage: ... GCS_ADDRESS
 """
 
+import os
 import sys
 import time
 from pathlib import Path
 
 import ray
+
+SLOWDOWN = float(os.environ.get("SAGE_SLOWDOWN", "1"))
 
 ENOUGH = Path("/tmp/job.enough")  # noqa: S108 - on the head
 RIGHT = sum(number * number for number in range(2_000))
@@ -25,7 +28,7 @@ def square_sum(begin: int, end: int) -> int:
 rounds = wrong = 0
 while not ENOUGH.exists():
     parts = [square_sum.remote(begin, begin + 100) for begin in range(0, 2_000, 100)]
-    wrong += sum(ray.get(parts, timeout=120)) != RIGHT
+    wrong += sum(ray.get(parts, timeout=120 * SLOWDOWN)) != RIGHT
     rounds += 1
     if rounds == 1:
         print("running", flush=True)

@@ -1,9 +1,12 @@
 """Sum squares in many short tasks with retries; says when they run, and the answer. Usage: ... GCS_ADDRESS"""
 
+import os
 import sys
 import time
 
 import ray
+
+SLOWDOWN = float(os.environ.get("SAGE_SLOWDOWN", "1"))
 
 ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
 
@@ -16,6 +19,6 @@ def square_sum(begin: int, end: int) -> int:
 
 
 tasks = [square_sum.remote(begin, begin + 200) for begin in range(0, 10_000, 200)]
-ray.wait(tasks, num_returns=5, timeout=60)
+ray.wait(tasks, num_returns=5, timeout=60 * SLOWDOWN)
 print("running", flush=True)
-print(f"answer {sum(ray.get(tasks, timeout=120))}", flush=True)
+print(f"answer {sum(ray.get(tasks, timeout=120 * SLOWDOWN))}", flush=True)

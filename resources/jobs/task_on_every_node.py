@@ -1,11 +1,14 @@
 """Run one task on every node of the cluster and print the host names. Usage: task_on_every_node.py GCS_ADDRESS"""
 
 import json
+import os
 import socket
 import sys
 
 import ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+SLOWDOWN = float(os.environ.get("SAGE_SLOWDOWN", "1"))
 
 ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
 
@@ -21,4 +24,4 @@ tasks = [
     for node in ray.nodes()
     if node["Alive"]
 ]
-print(json.dumps(ray.get(tasks, timeout=60)))
+print(json.dumps(ray.get(tasks, timeout=60 * SLOWDOWN)))

@@ -1,11 +1,14 @@
 """Work for some seconds on one node, once; print its begin and its host. Usage: ... GCS_ADDRESS NODE SECONDS"""
 
+import os
 import socket
 import sys
 import time
 
 import ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+SLOWDOWN = float(os.environ.get("SAGE_SLOWDOWN", "1"))
 
 ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
 node = next(n["NodeID"] for n in ray.nodes() if n["NodeName"] == sys.argv[2] and n["Alive"])
@@ -42,4 +45,4 @@ task = work.options(scheduling_strategy=there).remote(signal, float(sys.argv[3])
 while not ray.get(signal.was_sent.remote()):
     time.sleep(0.1)
 print("running", flush=True)
-print(f"answer {ray.get(task, timeout=120)}", flush=True)
+print(f"answer {ray.get(task, timeout=120 * SLOWDOWN)}", flush=True)

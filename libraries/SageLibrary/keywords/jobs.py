@@ -12,9 +12,10 @@ from sage_lab import CommandTimeoutError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
-from SageLibrary.waiting import as_text, stretched
+from SageLibrary.waiting import as_text, patient, stretched
 
 JOBS = "resources/jobs"
+POLL_SECONDS = 0.2
 JOB_SECONDS = 90.0
 BEGIN_SECONDS = 60.0
 JOB_TIME = timedelta(seconds=JOB_SECONDS)
@@ -51,8 +52,9 @@ class JobKeywords(Component):
     def job_begins(self, script: str, *arguments: str) -> None:
         """Begin a Ray driver from ``resources/jobs`` on the head, and return when it prints that its work runs."""
         begin = (
-            'rm -f /tmp/job.*; setsid "$0" -c "$@" </dev/null >/tmp/job.out 2>&1 & '
-            "until grep -q running /tmp/job.out 2>/dev/null; do sleep 0.1; done"
+            'rm -f /tmp/job.*; setsid "$0" -c "$@" </dev/null >/tmp/job.out 2>&1 & echo $! >/tmp/job.pid; '
+            + _until_job("grep -qs running /tmp/job.out")
+            + "; grep -q running /tmp/job.out || { tail -n 30 /tmp/job.out >&2; exit 1; }"
         )
         source = find(JOBS, script, ".py").read_text(encoding="utf-8")
         self._run_driver(
@@ -65,7 +67,7 @@ class JobKeywords(Component):
     def job_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
         """The driver that `Job Begins` began ends within ``timeout``, and its last line is this."""
         seconds = stretched(timeout).total_seconds()
-        wait = "until tail -n 1 /tmp/job.out | grep -q '^answer '; do sleep 0.2; done; tail -n 1 /tmp/job.out"
+        wait = _until_job("tail -n 1 /tmp/job.out | grep -q '^answer '") + "; tail -n 1 /tmp/job.out"
         done = self.run_on("head", ["timeout", f"{seconds:g}", "sh", "-c", wait], "sage", timeout.total_seconds() + 5)
         if done.stdout.strip() != f"answer {answer}":
             output = self.run_on("head", ["tail", "-n", "30", "/tmp/job.out"]).stdout
@@ -93,4 +95,10 @@ class JobKeywords(Component):
 
     def _env(self) -> list[str]:
         """What has to stand before a driver's command."""
-        return ["env", *(f"{name}={value}" for name, value in driver_environ(self.context).items())]
+        environ = {**driver_environ(self.context), "SAGE_SLOWDOWN": f"{patient(1):g}"}
+        return ["env", *(f"{name}={value}" for name, value in environ.items())]
+
+
+def _until_job(condition: str) -> str:
+    """A shell loop that ends when the condition holds or the job has ended. Each turn costs a slow node much CPU."""
+    return f'until {condition} || ! kill -0 "$(cat /tmp/job.pid)" 2>/dev/null; do sleep {patient(POLL_SECONDS):g}; done'

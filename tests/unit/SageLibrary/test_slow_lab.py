@@ -129,3 +129,15 @@ def test_without_a_dashboard_the_gcs_says_who_is_alive():
         assert alive_nodes(lab, config, 20) == {"node-2"}
     with pytest.raises(NO_ANSWER, match="does not answer"):
         alive_nodes(lab, config, 20)
+
+
+def test_a_job_learns_the_slowdown():
+    asked = []
+
+    def run(_, argv, **__):
+        asked.append(argv)
+        return Completed(tuple(argv), 0, "", "")
+
+    lab = SimpleNamespace(run=run, node=lambda _: SimpleNamespace(cluster_address="127.0.0.1"))
+    JobKeywords(SimpleNamespace(lab=lab, cluster=SimpleNamespace(config={}))).run_job("nodes_alive.py")
+    assert "SAGE_SLOWDOWN=3" in asked[0]
