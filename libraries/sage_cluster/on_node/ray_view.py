@@ -176,6 +176,10 @@ def _query(spec: NodeSpec, address: str) -> list[RayRow]:
             return _query_state_api(spec, address)
         except NOT_RAY as error:
             problem = f"state API: {type(error).__name__}: {error}"
+    from sage_cluster.on_node.environment import environment_of
+
+    # Without its Ray a head can drain no worker, so a wrong ray_command is reported here, before one joins.
+    environment_of(spec)
     try:
         return list_nodes(address, spec["head_port"], _patience(spec), kept_token(spec["temp_dir"]))
     except socket.timeout as error:  # not yet a TimeoutError in Python 3.9

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from ray.core.generated import common_pb2, gcs_pb2
 
 from sage_cluster.on_node.authentication import keep_token
+from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_nodes import list_nodes
 from sage_cluster.on_node.grpc_call import Message
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, ray_view, report_ended
@@ -109,3 +110,8 @@ def test_any_bytes_are_a_message_or_a_value_error(encoded):
     except ValueError:
         return
     assert all(message.raw(number) in encoded for number in range(16))
+
+
+def test_a_head_whose_ray_is_not_found_is_reported_though_its_gcs_answers(gcs, tmp_path):
+    with pytest.raises(CannotError, match="/nowhere/ray"):
+        ray_view({**spec(gcs.port, tmp_path), "ray_command": "/nowhere/ray"})
