@@ -10,7 +10,6 @@ from sage_lab.doctor.finding import Group
 from sage_lab.machine import commands, user_namespace
 from sage_lab.providers.uml.kernel import DISK, box_directory
 
-_BOX = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap"}
 _VAGRANT = {
     "virsh": "libvirt-clients",
     "libvirtd": "libvirt-daemon-system",
@@ -38,8 +37,8 @@ def _missing(group: Group) -> list[str]:
         needed = {program: package for program, package in needed.items() if program not in vm.ROOT_ONLY}
         needed["mke2fs"] = "e2fsprogs"
     if group == "VM lab":
-        needed |= _BOX | _VAGRANT
+        needed |= vm.BOX_PACKAGES | _VAGRANT
     elif group == "rootless lab" and not (box_directory() / DISK).exists():
-        needed |= _BOX
+        needed |= vm.BOX_PACKAGES
     missing = {package for program, package in needed.items() if not shutil.which(program, path=commands.PATH)}
     return sorted(missing | (vm.missing_vagrant_packages() if group == "VM lab" else set()))

@@ -14,7 +14,16 @@ import psutil
 from sage_lab.doctor import container
 from sage_lab.doctor.finding import Finding
 from sage_lab.machine import commands, user_namespace
-from sage_lab.providers.uml.kernel import DISK, TUN, box_directory, how_to_get, try_kernel, tun_refused
+from sage_lab.providers.uml.kernel import (
+    DISK,
+    OTHER,
+    TUN,
+    box_directory,
+    how_to_get,
+    kernel_directory,
+    try_kernel,
+    tun_refused,
+)
 from sage_lab.providers.vagrant.acceleration import kernels, prints, try_kvm
 from sage_lab.providers.vagrant.box import BUILD
 from sage_lab.topology import GIB, MIB, Topology
@@ -29,6 +38,8 @@ HEAD_MEMORY = GIB
 WORKER_MEMORY = 512 * MIB
 ROOT_ONLY = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
 """What a container lab needs, and a rootless one does not, or has a check of its own for."""
+BOX_PACKAGES = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap", "mke2fs": "e2fsprogs"}
+"""The programs with which a user builds a box, and their packages."""
 _JOIN_GROUP = 'sudo usermod --append --groups libvirt "$USER", then log in again'
 _USER_NAMESPACE = ["unshare", "--user", "--map-root-user", "--mount", "mount", "-t", "tmpfs", "tmpfs", "/run"]
 
@@ -55,7 +66,7 @@ def examine_rootless(topology: Topology) -> list[Finding]:
     findings = [
         _vm("user namespaces", tried.returncode == 0, found, allow),
         _vm(str(TUN), not refused, "closed to users" if refused else "open to users", refused),
-        user_mode_linux(),
+        _user_mode_linux_or_its_build(),
         memory(topology, psutil.virtual_memory().available),
         *(finding for finding in container.examine(topology) if finding.check not in ROOT_ONLY),
     ]
@@ -136,6 +147,15 @@ def user_mode_linux() -> Finding:
     if good and not disk.exists():
         good, found = False, f"{found} boots; there is no {disk}"
     return _vm("User Mode Linux", good, found, how_to_get())
+
+
+def _user_mode_linux_or_its_build() -> Finding:
+    """Before the first use: whether its kernel and its disk can be built."""
+    if os.environ.get(OTHER) or (kernel_directory().exists() and (box_directory() / DISK).exists()):
+        return user_mode_linux()
+    missing = [package for program, package in BOX_PACKAGES.items() if not shutil.which(program, path=commands.PATH)]
+    found = f"it cannot be built without {', '.join(missing)}" if missing else "it is built on first use"
+    return _vm("User Mode Linux", not missing, found, f"sudo apt-get install {' '.join(missing)}")
 
 
 def memory(topology: Topology, available: int) -> Finding:

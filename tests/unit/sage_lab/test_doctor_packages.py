@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from sage_lab.doctor import packages
+from sage_lab.doctor import packages, vm
 from sage_lab.machine import user_namespace
 
 
@@ -27,3 +27,12 @@ def test_each_missing_package_is_named_once(monkeypatch, tmp_path, group, is_roo
     assert packages.install_commands([group]) == {group: command}
     missing.clear()
     assert packages.install_commands([group]) == {}
+
+
+@pytest.mark.parametrize(("missing", "fix"), [((), ""), (("newuidmap",), "sudo apt-get install uidmap")])
+def test_before_the_first_use_it_counts_whether_the_box_can_be_built(monkeypatch, tmp_path, missing, fix):
+    monkeypatch.setenv("SAGE_BOX_DIRECTORY", str(tmp_path))
+    monkeypatch.delenv("SAGE_UML_KERNEL", raising=False)
+    monkeypatch.setattr(shutil, "which", lambda program, **_: None if program in missing else program)
+    finding = vm._user_mode_linux_or_its_build()
+    assert (finding.good, finding.fix) == (not missing, fix)
