@@ -68,8 +68,11 @@ class DeploymentKeywords(Component):
         """What is deployed from now on: a fresh copy of a project in ``resources/projects``, or at a path."""
         project = find("resources/projects", name).resolve()
         copy = self._new_directory() / project.name
-        # The copy lies below the results, which may lie in the project.
-        skipped = shutil.ignore_patterns("__pycache__", ".git", ".venv", self.context.results().name)
+        above = copy.resolve().parents  # the results, which may lie in the project
+
+        def skipped(directory: str, names: list[str]) -> list[str]:
+            return [one for one in names if one in {"__pycache__", ".git", ".venv"} or Path(directory, one) in above]
+
         shutil.copytree(project, copy, ignore=skipped)
         self._use(copy)
 
