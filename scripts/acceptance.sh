@@ -12,6 +12,10 @@ name="$1"
 shift
 
 . .venv/bin/activate
+if [[ $EUID -ne 0 && "${SAGE_LAB_PROVIDER:-uml}" == uml && "${LAB_OPTIONS:-}" != *--provider* ]]; then
+    echo "without root, the lab is one of full machines: docs/full-machines.md (root gets one of containers)"
+    make --silent uml-box || exit 3
+fi
 sweep() {
     python -m SageLibrary.keep_lab "$?" || sage-lab sweep >/dev/null
 }
