@@ -44,7 +44,8 @@ def copy() -> Iterator[Path]:
         place = Path(directory) / "project"
         shutil.copytree(ROOT, place, ignore=shutil.ignore_patterns(".git", ".venv", "results", ".*_cache"))
         (place / ".venv/bin").mkdir(parents=True)
-        digest = hashlib.sha256((place / "pyproject.toml").read_bytes()).hexdigest()
+        inputs = b"".join((place / name).read_bytes() for name in ("pyproject.toml", "constraints.txt"))
+        digest = hashlib.sha256(inputs + b"--constraint constraints.txt\n").hexdigest()
         (place / ".venv/installed").write_text(f"{digest} dev\n")
         subprocess.run(["chown", "--recursive", f"{NOBODY}:{NOBODY}", directory], check=True)
         yield place
