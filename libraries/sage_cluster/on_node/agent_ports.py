@@ -14,7 +14,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.ports import port_owner
+from sage_cluster.on_node.ports import listening_ports, port_owner
 from sage_cluster.on_node.ray_arguments import (
     AGENT_PORT,
     AGENTS_OTHER_PORTS,
@@ -27,7 +27,7 @@ from sage_cluster.on_node.ray_arguments import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from sage_cluster.on_node.protocol import NodeSpec
     from sage_cluster.on_node.sessions import Process
@@ -45,14 +45,15 @@ def is_affected(ray_version: str) -> bool:
     return release is not None and OLDEST <= (int(release[1]), int(release[2])) <= NEWEST
 
 
-def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str]) -> list[str]:
+def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collection[int] = ()) -> list[str]:
     """The arguments of `ray start`, with a free port for each one of the agents that Ray would choose.
 
     A node gets the same ports at each start while they are free. The arguments stay as they are if too few are free.
+    Ports of the processes that are ``ending`` count as free.
     """
     options = (AGENT_PORT, *AGENTS_OTHER_PORTS)
     unset = [option for option in options if not given_port(arguments, option, RAYS_PORTS.get(option, 0))]
-    ports = list(islice(_free_ports(spec, arguments), len(unset)))
+    ports = list(islice(_free_ports(spec, arguments, ending), len(unset)))
     if len(ports) < len(unset):
         return list(arguments)
     kept = [
@@ -90,13 +91,14 @@ def _port_file(temp_dir: str, raylet: Process, name: str) -> str:
     return f"{temp_dir}/{raylet.session}/{name}_{raylet.node_id}"
 
 
-def _free_ports(spec: NodeSpec, arguments: Sequence[str]) -> Iterator[int]:
+def _free_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collection[int]) -> Iterator[int]:
     """Candidates that are free and not configured for anything else, from a place that differs between nodes."""
     lowest, highest = (given_port(arguments, option, default) for option, default in WORKER_PORTS.items())
     reserved = {spec["head_port"], spec["dashboard_port"], spec["ray_client_server_port"]}
     reserved |= {given_port(arguments, option) for option in ALL_PORTS}
     reserved |= {int(port) for port in re.findall(r"\d+", argument(arguments, WORKER_PORT_LIST) or "")}
+    freed = listening_ports(set(ending)) if ending else {}
     first = zlib.crc32(f"{spec['name']} {spec['temp_dir']}".encode()) % len(CANDIDATES)
     for port in (*CANDIDATES[first:], *CANDIDATES[:first]):
-        if port not in reserved and not lowest <= port <= highest and not port_owner(port):
+        if port not in reserved and not lowest <= port <= highest and (port in freed or not port_owner(port)):
             yield port

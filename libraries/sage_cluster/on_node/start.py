@@ -182,7 +182,7 @@ def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str)
 
 def _command(spec: StartSpec, found: preflight.Found, address: str, ending: Collection[int] = ()) -> list[str]:
     command = [*ray_start_command(spec, found.environment, address), *_free_ports(spec, ending)]
-    return agent_ports.with_fixed_ports(spec, command) if _waits_for_port_files(spec, found) else command
+    return agent_ports.with_fixed_ports(spec, command, ending) if _waits_for_port_files(spec, found) else command
 
 
 def _waits_for_port_files(spec: StartSpec, found: preflight.Found) -> bool:
