@@ -19,11 +19,12 @@ def without_workers(cluster_manager: ClusterManager) -> Iterator[ClusterManager]
 
 @pytest.mark.parametrize(("host", "from_outside"), [("127.0.0.1", False), ("localhost", False), ("0.0.0.0", True)])
 def test_the_dashboard_is_queried_where_it_listens(
-    without_workers: ClusterManager, host: str, from_outside: bool
+    without_workers: ClusterManager, host: str, from_outside: bool, request: pytest.FixtureRequest
 ) -> None:
     cluster = without_workers
     cluster.config.set("head.dashboard_host", host)
     # What `ray.init()` leaves in a home. A head that took it would let neither the workers nor the managers in.
+    request.addfinalizer(lambda: cluster.workers.run_command("head", 22, "rm -f ~/.ray/auth_token"))
     left = "mkdir -p ~/.ray && echo 0123456789abcdef > ~/.ray/auth_token"
     assert cluster.workers.run_command("head", 22, left).returncode == 0
     result = cluster.head.start()
