@@ -19,6 +19,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners import recorder
 from SageLibrary.observers import timeline
+from SageLibrary.observers.evidence import Files
 
 __all__ = ["Figures", "FormerKeywords", "Recorder", "Recording", "Timeline", "collect", "draw", "measure"]
 
@@ -141,7 +142,7 @@ class Recorder:
         self._current.start_test(name, suite)
 
     def end_test(
-        self, name: str, suite: str, status: str, message: str, files: recorder.Files | None, source: str = "robot"
+        self, name: str, suite: str, status: str, message: str, files: Files | None, source: str = "robot"
     ) -> RecordedTest:
         return self._current.end_test(name, suite, status, message, files, source=source)
 

@@ -16,7 +16,6 @@ from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
-from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from sage_results.recording.rows import called
 from sage_results.recording.run import RecordedTest
@@ -25,8 +24,8 @@ from sage_results.report import baseline
 from sage_results.report.failures import LOG, evidence_name, write_evidence
 from sage_results.report.lanes import draw
 from sage_results.report.moments import Moment, moments
-from SageLibrary.listeners.recorder import Files, Recorder
-from SageLibrary.observers.evidence import collect, copy_files
+from SageLibrary.listeners.recorder import Recorder
+from SageLibrary.observers.evidence import Files, collect, copy_configuration_and_log, copy_events
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -91,8 +90,7 @@ class EvidenceListener:
             status.write_text(json.dumps(self._context.cluster.status_cluster().to_dict(), indent=2))
         except SageError as error:
             status.write_text(json.dumps({"problem": str(error)}))
-        log = SupervisorProcess(lab.config_path).log_path
-        copy_files({"configuration.yaml": lab.config_path, "supervisor.log": log}, directory)
+        copy_configuration_and_log(lab, directory)
         messages = baseline.compared(self._context.results(), result.full_name, _messages(lab, directory, begin))
         write_evidence(directory, result.full_name, messages)
         result.message += f"\n\nEvidence of every node: {directory}"
@@ -114,7 +112,6 @@ def _failed_step(data: running.TestCase, result: result.TestCase) -> str:
 
 def _messages(lab: Lab, directory: Path, begin: float) -> list[Moment]:
     """All messages since then: those of the nodes, as they were collected there, and those of this machine's files."""
-    files = Files.of(lab.config_path, lab.directory)
-    copy_files({"journal.jsonl": files.journal, "faults.jsonl": files.faults}, directory)
+    copy_events(lab, directory)
     began = datetime.now(UTC) - timedelta(seconds=time.monotonic() - begin + 1)
     return moments(directory, began, {node.cluster_address: node.name for node in lab.nodes})

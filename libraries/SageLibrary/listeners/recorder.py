@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TypedDict
 
 from typing_extensions import Unpack
 
-from sage_cluster.operations.journal import Journal
-from sage_lab.faults import events as fault_events
 from sage_results.recording.about import about
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import outcome_of
 from sage_results.report.page import write
+from SageLibrary.observers.evidence import Files
 from SageLibrary.observers.timeline import Timeline
 
 
@@ -27,19 +26,6 @@ class Found(TypedDict, total=False):
     step: str
     tags: tuple[str, ...]
     log: str
-
-
-@dataclass(frozen=True)
-class Files:
-    """The event files of a lab and of the managers of its cluster."""
-
-    journal: Path
-    faults: Path
-
-    @classmethod
-    def of(cls, config_path: Path, lab_directory: Path) -> Files:
-        """The files that belong to a configuration file and to a lab's directory."""
-        return cls(Journal(config_path).path, lab_directory / fault_events.FILE)
 
 
 class Recorder:

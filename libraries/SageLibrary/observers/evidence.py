@@ -5,9 +5,13 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 
+from sage_cluster.operations.journal import Journal
+from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab, LabError
+from sage_lab.faults import events as fault_events
 from sage_results.report.failures import BEGIN, HEADING
 
 FILE_BYTES = 500_000
@@ -22,6 +26,19 @@ QUERIES = {
     "grep -E '(out|err|log)$' | sort | while read -r log; "
     f'do [ -s "$log" ] && date -r "$log" "+{HEADING}%F %T $log" && tail -n 200 "$log"; done; true',
 }
+
+
+@dataclass(frozen=True)
+class Files:
+    """The event files of a lab and of the managers of its cluster."""
+
+    journal: Path
+    faults: Path
+
+    @classmethod
+    def of(cls, config_path: Path, lab_directory: Path) -> Files:
+        """The files that belong to a configuration file and to a lab's directory."""
+        return cls(Journal(config_path).path, lab_directory / fault_events.FILE)
 
 
 def collect(lab: Lab, directory: Path, begin: float, names: Collection[str] = tuple(QUERIES)) -> None:
@@ -45,8 +62,19 @@ def collect(lab: Lab, directory: Path, begin: float, names: Collection[str] = tu
         list(pool.map(query, [node.name for node in lab.nodes]))
 
 
-def copy_files(files: Mapping[str, Path], directory: Path) -> None:
-    """Copy the end of each of this machine's files that exists into ``directory``, under the given name."""
+def copy_events(lab: Lab, directory: Path) -> None:
+    """Copy the end of the managers' journal and of the lab's fault events into ``directory``."""
+    files = Files.of(lab.config_path, lab.directory)
+    _copy({"journal.jsonl": files.journal, "faults.jsonl": files.faults}, directory)
+
+
+def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
+    """Copy the cluster's configuration and the end of the supervisor's log into ``directory``."""
+    log = SupervisorProcess(lab.config_path).log_path
+    _copy({"configuration.yaml": lab.config_path, "supervisor.log": log}, directory)
+
+
+def _copy(files: Mapping[str, Path], directory: Path) -> None:
     for name, path in files.items():
         if path.exists():
             (directory / name).write_bytes(path.read_bytes()[-FILE_BYTES:])

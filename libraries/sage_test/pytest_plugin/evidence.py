@@ -5,27 +5,19 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from sage_results.report.failures import EVIDENCE_PAGE, evidence_name, write_evidence
-from SageLibrary.listeners.recorder import Files
-from SageLibrary.observers.evidence import collect, copy_files
+from SageLibrary.observers.evidence import collect, copy_configuration_and_log, copy_events
 
 
 def keep_evidence(lab: Lab, results: Path, test: str, began: float) -> str:
     """Write the state of all nodes since ``began`` (seconds, monotonic) below ``results``; a line that says where."""
     directory = results / evidence_name(test)
-    events = Files.of(lab.config_path, lab.directory)
-    files = {
-        "configuration.yaml": lab.config_path,
-        "supervisor.log": SupervisorProcess(lab.config_path).log_path,
-        "journal.jsonl": events.journal,
-        "faults.jsonl": events.faults,
-    }
     shutil.rmtree(directory, ignore_errors=True)
     try:
         collect(lab, directory, began)
-        copy_files(files, directory)
+        copy_configuration_and_log(lab, directory)
+        copy_events(lab, directory)
         write_evidence(directory, test)
     except OSError as error:  # raised from a hook, it would end the whole session
         return f"The evidence could not be written: {error}"
