@@ -27,7 +27,8 @@ def wanted_nodes(workers: int) -> Topology:
     if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
         return Topology.load(file)
     spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
-    if (own := project_root() / DEFAULT_TOPOLOGY).is_file() and project_root() != shipped():
+    own = project_root() / DEFAULT_TOPOLOGY
+    if own.is_file() and own != shipped(DEFAULT_TOPOLOGY):
         sizes = Topology.load(own)
         return replace(sizes, workers=workers, spares=tuple(dict.fromkeys((*sizes.spares, *spares))))
     return Topology.of(workers, spares)

@@ -43,6 +43,7 @@ def _programs() -> dict[str, Path]:
 def _program(name: str) -> Path:
     if name.endswith(".py"):
         return find(DIRECTORY, name, ".py")
-    if name not in names():
-        raise ValueError(f"unknown workload '{name}'{nearest(name, names())} Workloads are: {', '.join(names())}")
-    return _programs()[name]
+    if program := _programs().get(name):
+        return program
+    known = names()
+    raise ValueError(f"unknown workload '{name}'{nearest(name, known)} Workloads are: {', '.join(known)}")

@@ -12,7 +12,7 @@ from sage_cluster import NodeState
 from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.health import await_state, await_state_of_all, query_status
+from SageLibrary.steps.health import await_state, await_state_of_all, query_status, state_of
 from SageLibrary.waiting import as_text, stays, stretched
 
 NOW = timedelta(seconds=0)
@@ -109,7 +109,7 @@ class ExpectationKeywords(Component):
     @keyword
     def node_should_stay(self, node: NodeName, state: NodeState, lasting: timedelta) -> None:
         """A node is in this state now and for as long as this."""
-        stays(f"the state of {node}", lambda: self._state_of(node), state.value, lasting)
+        stays(f"the state of {node}", lambda: state_of(self.context, node), state.value, lasting)
 
     @keyword
     def every_node_should_be(self, state: NodeState, within: timedelta = NOW) -> None:
@@ -145,6 +145,3 @@ class ExpectationKeywords(Component):
 
     def _seen_in_last_operation(self) -> tuple[Observation, ...]:
         return self.context.timeline.recording(time.monotonic() - self.last_result().elapsed - 1).observations
-
-    def _state_of(self, node: str) -> str:
-        return query_status(self.context).node(node).state.value

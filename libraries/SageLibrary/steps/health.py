@@ -26,9 +26,14 @@ def query_status(context: Context) -> ClusterStatus:
     return status
 
 
+def state_of(context: Context, node: str) -> str:
+    """A node's state now, by the managers' status."""
+    return query_status(context).node(node).state.value
+
+
 def await_state(context: Context, node: str, state: NodeState, within: timedelta) -> None:
     """Raise AssertionError unless the node is in this state, or gets there in time."""
-    becomes(f"the state of {node}", lambda: query_status(context).node(node).state.value, state.value, within)
+    becomes(f"the state of {node}", lambda: state_of(context, node), state.value, within)
 
 
 def await_state_of_all(context: Context, state: NodeState, within: timedelta) -> None:

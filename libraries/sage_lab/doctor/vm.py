@@ -20,7 +20,7 @@ from sage_lab.providers.uml.kernel import (
     TUN,
     box_directory,
     how_to_get,
-    kernel_directory,
+    is_built,
     try_kernel,
     tun_refused,
 )
@@ -151,7 +151,7 @@ def user_mode_linux() -> Finding:
 
 def _user_mode_linux_or_its_build() -> Finding:
     """Before the first use: whether its kernel and its disk can be built."""
-    if os.environ.get(OTHER) or (kernel_directory().exists() and (box_directory() / DISK).exists()):
+    if os.environ.get(OTHER) or is_built():
         return user_mode_linux()
     missing = [package for program, package in BOX_PACKAGES.items() if not shutil.which(program, path=commands.PATH)]
     found = f"it cannot be built without {', '.join(missing)}" if missing else "it is built on first use"

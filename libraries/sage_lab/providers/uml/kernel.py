@@ -42,9 +42,14 @@ def mounted() -> list[tuple[Path, Path]]:
     return [(kernel(), Path(PROGRAM)), *([(beside, Path(MODULES))] if beside.is_dir() else [])]
 
 
+def is_built() -> bool:
+    """Whether the box's kernel and its disk are there."""
+    return kernel_directory().exists() and (box_directory() / DISK).exists()
+
+
 def how_to_get() -> str:
     """What to do when the kernel or the disk is missing, or the kernel does not boot."""
-    if os.environ.get(OTHER) and kernel_directory().exists() and (box_directory() / DISK).exists():
+    if os.environ.get(OTHER) and is_built():
         return f"let {OTHER} name a Linux that was built with ARCH=um, or unset it"
     return f"remove {kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 

@@ -29,6 +29,7 @@ from sage_lab.providers.uml.kernel import (
     USER,
     box_directory,
     how_to_get,
+    is_built,
     kernel,
     kernel_directory,
     mounted,
@@ -91,7 +92,7 @@ class UmlProvider(ContainerProvider):
 
     def prepare(self, report: Report) -> None:
         """Build the kernel and the disk unless they are there. Raises HostCommandError."""
-        if not (self.kernel.exists() and self.disk.exists()):
+        if not is_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
             script = shipped("provision/uml/prepare.sh")
             box_scripts.run(script, directory=self.disk.parent, report=report, fix="correct what these lines name")
