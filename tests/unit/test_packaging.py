@@ -39,7 +39,9 @@ def installed(site, directory, *arguments):
 def test_the_wheel_has_every_file_with_its_mode(site):
     def files(*names):
         paths = [path for name in names for path in (ROOT / name, *(ROOT / name).rglob("*")) if path.is_file()]
-        return [path for path in paths if not {"__pycache__", "controller"} & {*path.relative_to(ROOT).parts}]
+        return [
+            path for path in paths if not {"__pycache__", "controller", "defects"} & {*path.relative_to(ROOT).parts}
+        ]
 
     packages = [path.parent.relative_to(ROOT) for path in ROOT.glob("libraries/*/__init__.py")]
     places = {path: site / "sage_cli/shipped" / path.relative_to(ROOT) for path in files(*SHIPPED)}

@@ -1,0 +1,1 @@
+../../tests/defects/on_node.yaml
