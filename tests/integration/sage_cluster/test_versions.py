@@ -16,7 +16,7 @@ pytestmark = pytest.mark.lab
 
 OTHER = "/opt/other/bin"
 PYTHON = """#!/bin/sh
-case "$2" in *metadata*) echo @PYTHON@; echo @RAY@ ;; *) exec @REAL@/python "$@" ;; esac
+case "$2" in *_version.py*) echo @PYTHON@; echo @RAY@ ;; *) exec @REAL@/python "$@" ;; esac
 """
 """Plays another Python with another Ray as far as it is asked for versions; all else is done by the real one."""
 
