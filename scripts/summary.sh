@@ -15,7 +15,7 @@ fi
 rm -f "$results/summary.md" "$results/summary.json"
 .venv/bin/python -m sage_results.report "$results/output.xml" --markdown "$results/summary.md" \
     --json "$results/summary.json" >&3 2>"$results/summary.err" || true   # the run's own step has the status
-# An output.xml that cannot be read, because its run was killed, leaves no summary but the reason.
-cat "$results/summary.md" 2>/dev/null || cat "$results/summary.err"
+# An output.xml that cannot be read, because its run was killed, leaves no summary but the reason: indented, it is no markup.
+cat "$results/summary.md" 2>/dev/null || sed 's/^/    /' "$results/summary.err"
 rm -f "$results/summary.err"
 .venv/bin/rebot --output NONE --log NONE --report NONE --xunit junit.xml --outputdir "$results" "$results/output.xml" >/dev/null || true

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import click
 
+from sage_results.recording.text import one_line
+
 
 @click.command()
 @click.argument("output", type=click.Path(path_type=Path, exists=True, dir_okay=False))
@@ -29,9 +31,9 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     click.echo(f"verdict: {verdict.value.upper()}: {meaning} ({counted(tests)})")
     for test in tests:
         if test.outcome in BAD:
-            click.echo(f"  {test.outcome.value}: {test.name}: {test.reason}")
+            _print_test(test.outcome.value, test.name, test.reason)
         elif test.flaky:
-            click.echo(f"  flaky: {test.name}: {test.reason if test.message else 'it passed at a later attempt'}")
+            _print_test("flaky", test.name, test.reason if test.message else "it passed at a later attempt")
     if os.environ.get("GITHUB_ACTIONS") == "true":
         click.echo("\n".join(as_annotations(tests)))
     if markdown:
@@ -39,6 +41,12 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     if json_file:
         json_file.write_text(as_json(tests), encoding="utf-8")
     sys.exit(STATUS[verdict])
+
+
+def _print_test(outcome: str, name: str, reason: str) -> None:
+    """GitHub executes a line of the log that starts with ``::``, or has ``##[`` anywhere."""
+    line = one_line(f"{outcome}: {name}: {reason}").replace("##[", "## [")
+    click.echo(f"  {line}")
 
 
 if __name__ == "__main__":

@@ -6,7 +6,8 @@ import math
 from collections.abc import Mapping, Sequence
 
 from sage_results.recording.verdict import BAD, Outcome
-from sage_results.report.summary import CHARACTERS, EndedTest, cell
+from sage_results.report.markdown import escaped
+from sage_results.report.summary import CHARACTERS, EndedTest
 
 TITLE = "test"
 Z95 = 1.959964
@@ -19,10 +20,10 @@ def side_by_side(runs: Mapping[str, Sequence[EndedTest]]) -> str:
     """
     ended = {run: {test.name: test for test in tests} for run, tests in runs.items()}
     names = dict.fromkeys(name for tests in ended.values() for name in tests)
-    lines = [_row(TITLE, *runs), _row("---", *["---"] * len(runs))]
-    lines += [_row(name, *(_cell(tests.get(name)) for tests in ended.values())) for name in names]
+    lines = [_row(TITLE, *map(escaped, runs)), _row("---", *["---"] * len(runs))]
+    lines += [_row(escaped(name), *(_cell(tests.get(name)) for tests in ended.values())) for name in names]
     reasons = [
-        f"- {run}, {name}: {cell(test.reason[:CHARACTERS])}"
+        f"- {escaped(run)}, {escaped(name)}: {escaped(test.reason[:CHARACTERS])}"
         for name in names
         for run, tests in ended.items()
         if (test := tests.get(name)) and test.outcome in BAD
@@ -58,4 +59,4 @@ def _cell(test: EndedTest | None) -> str:
 
 
 def _row(*cells: str) -> str:
-    return f"| {' | '.join(map(cell, cells))} |"
+    return f"| {' | '.join(cells)} |"

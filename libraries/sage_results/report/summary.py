@@ -18,9 +18,12 @@ from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it 
 
 from sage_cli.formats import STAMP
 from sage_results.recording.rows import PLACE, failures
+from sage_results.recording.text import plain_lines
 from sage_results.recording.verdict import BAD, FLAKY, MEANING, STATUS, Outcome, outcome_of, verdict_of
+from sage_results.report.markdown import escaped
 
 CHARACTERS = 300
+FILE_AND_LINE = re.compile(r"(.+?\.robot):(\d+)")
 
 
 @dataclass(frozen=True)
@@ -85,21 +88,16 @@ def as_json(tests: Sequence[EndedTest]) -> str:
 def as_markdown(tests: Sequence[EndedTest], title: str) -> str:
     """A heading with the verdict, the counts, and a table of what did not pass and what was flaky."""
     verdict = verdict_of(test.outcome for test in tests)
-    lines = [f"## {title}: {verdict.value}", "", f"{MEANING[verdict].capitalize()}. {counted(tests)}."]
+    lines = [f"## {escaped(title)}: {verdict.value}", "", f"{MEANING[verdict].capitalize()}. {counted(tests)}."]
     rows = [test for test in tests if test.outcome in BAD or test.flaky]
     if rows:
         lines += ["", "| test | outcome | seconds | why |", "|---|---|---|---|"]
         lines += [
-            f"| {cell(test.name)} | {'flaky' if test.flaky else test.outcome.value} | {test.seconds:.0f} "
-            f"| {cell(test.reason[:CHARACTERS]) if test.outcome in BAD else 'passed at a later attempt'} |"
+            f"| {escaped(test.name)} | {'flaky' if test.flaky else test.outcome.value} | {test.seconds:.0f} "
+            f"| {escaped(test.reason[:CHARACTERS]) if test.outcome in BAD else 'passed at a later attempt'} |"
             for test in rows
         ]
     return "\n".join([*lines, ""])
-
-
-def cell(text: str) -> str:
-    """A text as it can stand in a table."""
-    return " ".join(text.split()).replace("|", "\\|").replace("<", "&lt;")
 
 
 def as_annotations(tests: Sequence[EndedTest]) -> Iterator[str]:
@@ -110,11 +108,17 @@ def as_annotations(tests: Sequence[EndedTest]) -> Iterator[str]:
     for test in tests:
         for failure in failures(test.message) if test.outcome in BAD else ():
             row = re.match(PLACE, failure)
-            file, _, line = (row[0].split()[0] if row else test.place).rstrip(":").rpartition(":")
-            summary = failure[row.end() :] if row else failure
-            title = _escaped(test.name).replace(":", "%3A").replace(",", "%2C")
-            yield f"::error file={file},line={line},title={title}::{_escaped(summary)}"
+            of_row = FILE_AND_LINE.match(row[0]) if row else None
+            file, line = of_row.groups() if of_row else test.place.rpartition(":")[::2]
+            properties = {"file": file, "line": line, "title": test.name}
+            given = ",".join(f"{name}={_property(value)}" for name, value in properties.items() if value)
+            message = "\n".join(plain_lines(failure[row.end() :] if row else failure))
+            yield f"::error {given}::{_data(message)}"
 
 
-def _escaped(text: str) -> str:
+def _data(text: str) -> str:
     return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
+
+
+def _property(text: str) -> str:
+    return _data(text).replace(":", "%3A").replace(",", "%2C")
