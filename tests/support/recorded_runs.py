@@ -11,6 +11,8 @@ from sage_results.recording.verdict import Outcome
 from sage_results.recording.work import WorkFigures
 
 NOWHERE = Path("/no/results")
+FRAMES = (f'  File "job.py", line {number + 1}, in step_{number}\n    step_{number + 1}()' for number in range(20))
+TRACEBACK = "\n".join(["Traceback (most recent call last):", *FRAMES, "KeyError: 'price'"])
 
 
 def events(*rows: tuple[float, str, str, str]) -> tuple[Event, ...]:

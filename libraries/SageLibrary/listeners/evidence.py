@@ -18,7 +18,7 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import SageError
 from sage_lab import Lab
 from sage_results.recording.rows import called
-from sage_results.recording.run import RecordedTest
+from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
 from sage_results.recording.verdict import LEFT_OUT
 from sage_results.report import baseline
 from sage_results.report.failures import LOG, evidence_name, write_evidence
@@ -41,6 +41,11 @@ class EvidenceListener:
         self._recorder = Recorder(context.timeline)
         self._recording = False
         self._results: Path | None = None
+        self._suites_began: dict[str, float] = {}
+
+    def start_suite(self, _: running.TestSuite, result: result.TestSuite) -> None:
+        """Note when the suite's setup begins."""
+        self._suites_began[result.id] = time.monotonic()
 
     def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
         """Begin the test's recording."""
@@ -58,7 +63,8 @@ class EvidenceListener:
         # That of an earlier run in the same directory would be taken for this one's.
         shutil.rmtree(self._results / evidence_name(result.full_name), ignore_errors=True)
         lab = self._context.lab if self._recording and self._context.has_lab else None
-        test = self._record(data, result, Files.of(lab.config_path, lab.directory) if lab else None)
+        files = Files.of(lab.config_path, lab.directory) if lab else None
+        test = self._record(data.name, result, files, "" if data.template else _failed_step(data, result))
         if not lab:
             return
         picture = draw(test.recording, f"States of the nodes in {data.name}")
@@ -72,16 +78,34 @@ class EvidenceListener:
                 collect(lab, Path(directory), test.recording.begin, [LOG])
                 baseline.keep(self._results, result.full_name, _messages(lab, Path(directory), test.recording.begin))
 
-    def _record(self, data: running.TestCase, result: result.TestCase, files: Files | None) -> RecordedTest:
+    def end_suite(self, _: running.TestSuite, result: result.TestSuite) -> None:
+        """Record the tests of inner suites after a failed setup: Robot calls no listener of a library for them."""
+        if BuiltIn().dry_run_active or not (result.has_setup and result.setup.failed):
+            return
+        self._results = self._context.results()
+        for test in (test for inner in result.suites for test in inner.all_tests):
+            shutil.rmtree(self._results / evidence_name(test.full_name), ignore_errors=True)
+            self._recorder.start_test(test.name, test.parent.full_name)
+            self._record(test.name, test, None)
+
+    def _record(self, name: str, test: result.TestCase, files: Files | None, step: str = "") -> RecordedTest:
         log = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
-            *(data.name, data.parent.full_name, result.status, result.message, files),
-            source=os.path.relpath(data.source) if data.source else "robot",
-            line=data.lineno or 0,
-            step="" if data.template else _failed_step(data, result),
-            tags=tuple(result.tags),
-            log="" if log == "NONE" else f"{log}#{result.id}",
+            *(name, test.parent.full_name, test.status, test.message, files),
+            failed_setup=self._failed_setup(test),
+            source=os.path.relpath(test.source) if test.source else "robot",
+            line=test.lineno or 0,
+            step=step,
+            tags=tuple(test.tags),
+            log="" if log == "NONE" else f"{log}#{test.id}",
         )
+
+    def _failed_setup(self, test: result.TestCase) -> float | None:
+        """When the setup began that failed in one of the test's suites; None when none did."""
+        suite = test.parent
+        while suite is not None and not (suite.has_setup and suite.setup.failed):
+            suite = suite.parent
+        return None if suite is None else self._suites_began.get(suite.id)
 
     def _leave_bundle(self, lab: Lab, directory: Path, begin: float, result: result.TestCase) -> None:
         collect(lab, directory, begin)
@@ -93,7 +117,7 @@ class EvidenceListener:
         copy_configuration_and_log(lab, directory)
         messages = baseline.compared(self._context.results(), result.full_name, _messages(lab, directory, begin))
         write_evidence(directory, result.full_name, messages)
-        result.message += f"\n\nEvidence of every node: {directory}"
+        result.message += f"{EVIDENCE_HEADING} {directory}"
 
     def close(self) -> None:
         """The run is over: write its page of timelines and figures."""

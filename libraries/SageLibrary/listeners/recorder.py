@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -34,15 +33,13 @@ class Recorder:
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
         self.run: Run | None = None
-        self._begin = time.monotonic()
 
     def start_test(self, name: str, suite: str) -> None:
         """A test begins now. ``suite`` is the full name of its suite; the first one's first part names the run."""
         if self.run is None:
             time_of_day = datetime.now(UTC).isoformat(timespec="seconds")
             self.run = Run(suite.partition(".")[0], time_of_day, about=about())
-        self._timeline.mark(name)  # before the begin: the test's own picture needs no mark of its own
-        self._begin = time.monotonic()
+        self._timeline.start_test(name)
 
     def use(self, lab: str) -> None:
         """The tests from now on use this lab, named as people know it."""
@@ -50,18 +47,29 @@ class Recorder:
             self.run.about["Lab"] = lab
 
     def end_test(
-        self, name: str, suite: str, status: str, message: str, files: Files | None, **found: Unpack[Found]
+        self,
+        name: str,
+        suite: str,
+        status: str,
+        message: str,
+        files: Files | None,
+        *,
+        failed_setup: float | None = None,
+        **found: Unpack[Found],
     ) -> RecordedTest:
         """The test ended now. ``status`` is Robot's; ``files`` is None while there is no lab.
 
+        ``failed_setup`` is when the suite setup began (seconds, monotonic) whose failure is this test's.
         Raises RuntimeError when no test was started.
         """
         if self.run is None:
             raise RuntimeError(f"'{name}' ended without a start; call start_test first")
-        recording = self._timeline.recording(
-            self._begin, files.journal if files else None, files.faults if files else None
-        )
-        test = replace(RecordedTest.of(name, suite, outcome_of(status, message), message, recording), **found)
+        begin = self._timeline.test_began
+        recording = self._timeline.recording(begin, files.journal if files else None, files.faults if files else None)
+        outputs = self._timeline.outputs(failed_setup or begin) if status == "FAIL" else ()
+        self._timeline.end_test()
+        test = RecordedTest.of(name, suite, outcome_of(status, message), message, recording)
+        test = replace(test, outputs=outputs, **found)
         self.run.tests.append(test)
         return test
 

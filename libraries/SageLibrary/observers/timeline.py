@@ -6,6 +6,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
+from sage_results.recording.output import Output
 from sage_results.recording.recording import STOPPED, Limits, Mark, Observation, RayObservation, Recording, collect
 from sage_results.recording.work import WorkFigures
 from sage_results.report.lanes import draw
@@ -25,11 +26,30 @@ class Timeline:
         """What was measured in the whole run, in seconds."""
         self._limits: dict[str, tuple[float, Limits]] = {}
         self._work: list[WorkFigures] = []
+        self._outputs: list[Output] = []
+        self._in_test = False
+        self.test_began = time.monotonic()
+        """When the current test began, in seconds on the monotonic clock: messages and reports count from it.
+
+        In a suite setup it is the time of the last `clear`."""
 
     def clear(self) -> None:
         """Begin anew, for the next suite. What Ray reported stays: it may notice a fault when the suite is over."""
         self._observations.clear()
         self._marks.clear()
+        if not self._in_test:
+            self.test_began = time.monotonic()
+
+    def start_test(self, name: str) -> None:
+        """A test begins now."""
+        self.mark(name)  # before the begin: the test's own picture needs no mark of its own
+        self.test_began = time.monotonic()
+        self._in_test = True
+
+    def end_test(self) -> None:
+        """The test is over, and its outputs are dropped."""
+        self._in_test = False
+        self._outputs = [output for output in self._outputs if output.at < self.test_began]
 
     def record(self, node: str, state: str) -> None:
         now = time.monotonic()
@@ -47,6 +67,17 @@ class Timeline:
     def record_work(self, figures: WorkFigures) -> None:
         self._work.append(figures)
 
+    def record_output(self, name: str, text: str) -> None:
+        """Keep the last lines of an application's output for the failure card; ``name`` is such as "job report.py".
+
+        The text may have any size, colours and control characters.
+        """
+        self._outputs.append(Output.of(name, text, time.monotonic()))
+
+    def outputs(self, begin: float) -> tuple[Output, ...]:
+        """The outputs recorded from ``begin`` (seconds, monotonic) on, oldest first."""
+        return tuple(output for output in self._outputs if output.at >= begin)
+
     def expect(self, fault: str, noticed: float | None, repaired: float) -> None:
         """Set the limits of a row's fault, in seconds: noticed from the hit, all well from its end.
 
@@ -55,7 +86,10 @@ class Timeline:
         self._limits[fault] = time.monotonic(), Limits(noticed, repaired)
 
     def row_failed(self, begin: float) -> None:
-        """The row that began then (seconds, monotonic) failed, and so did its limits."""
+        """The row that began then (seconds, monotonic) failed, and so did its limits and outputs."""
+        for index, output in enumerate(self._outputs):
+            if output.at >= begin:
+                self._outputs[index] = replace(output, failed=True)
         for fault, (at, limits) in self._limits.items():
             if at >= begin:
                 self._limits[fault] = at, replace(limits, failed=True)

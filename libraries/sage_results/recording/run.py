@@ -14,12 +14,14 @@ from pydantic import TypeAdapter
 from sage_cli.formats import STAMP, UPGRADE, newer_format
 from sage_results.recording.figures import Figures, measure, ray_noticed
 from sage_results.recording.migration import recording_of
+from sage_results.recording.output import Output
 from sage_results.recording.recording import RayObservation, Recording
 from sage_results.recording.verdict import Outcome
 
 FILE = "recordings.json"
 WHOLE = "run.json"
 """All that the page is made of, so that it can be made again: of several attempts, or of suites side by side."""
+EVIDENCE_HEADING = "\n\nEvidence of every node:"
 
 
 @dataclass(frozen=True)
@@ -28,7 +30,8 @@ class RecordedTest:
 
     ``source`` is its suite's file, ``line`` where it stands there, and ``step`` the step that failed, with its place.
     ``log`` leads to its steps, from the directory of the page; what else it left lies in ``home`` below that. A test
-    that was run again has its ``attempts``, the first one first; its own outcome is that of all.
+    that was run again has its ``attempts``, the first one first; its own outcome is that of all. ``outputs`` are
+    those of its applications, kept if it failed.
     """
 
     name: str
@@ -44,6 +47,7 @@ class RecordedTest:
     log: str = ""
     home: str = ""
     attempts: tuple[RecordedTest, ...] = ()
+    outputs: tuple[Output, ...] = ()
 
     @classmethod
     def of(cls, name: str, suite: str, outcome: Outcome, message: str, recording: Recording) -> RecordedTest:
@@ -53,6 +57,11 @@ class RecordedTest:
     @property
     def full_name(self) -> str:
         return f"{self.suite}.{self.name}"
+
+    @property
+    def reason(self) -> str:
+        """The message without the path of the evidence, to which pages link."""
+        return self.message.partition(EVIDENCE_HEADING)[0].strip()
 
     @property
     def seconds(self) -> float:

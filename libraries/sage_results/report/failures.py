@@ -7,13 +7,15 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_results.recording.about import SECRET
 from sage_results.recording.run import RecordedTest
+from sage_results.recording.text import plain_lines
 from sage_results.report.frame import render
+from sage_results.report.tracebacks import HEADER, exception_lines
 
 if TYPE_CHECKING:
     from sage_results.report.moments import Moment
@@ -52,10 +54,23 @@ def first_errors(directory: Path) -> dict[str, str]:
     """Of each node's logs in an evidence directory the first error since the test began, with the name of its log."""
     found = {}
     for file in sorted(directory.glob(f"*/{LOG}")):
-        error = next((f"{log}: {line.strip()}" for log, line in of_test(file) if ERROR.search(line)), "")
-        if error:
+        if error := _first_error(of_test(file)):
             found[file.parent.name] = error[:CHARACTERS]
     return found
+
+
+def _first_error(logged: Iterator[tuple[str, str]]) -> str:
+    """The first error with its log's name; of a traceback the exception instead of the first line."""
+    log, line = next((entry for entry in logged if ERROR.search(entry[1])), ("", ""))
+    if not line:
+        return ""
+    continued = takewhile(lambda entry: entry[0] == log and not STAMP.match(entry[1]), logged)
+    lines = plain_lines("\n".join([line, *(text for _, text in continued)]))
+    exceptions = exception_lines(lines)
+    if not exceptions:
+        return f"{log}: {lines[0].strip()}"
+    start = lines[0].replace(HEADER, "")[: CHARACTERS // 2].strip()
+    return " ".join(filter(None, (f"{log}:", start, lines[exceptions[0]].strip())))
 
 
 def of_test(ray_logs: Path) -> Iterator[tuple[str, str]]:

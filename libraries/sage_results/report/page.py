@@ -21,7 +21,6 @@ from sage_results.report.lanes import Picture, picture
 FILE = "run.html"
 OF_SUITE = "Parent suite "
 """How Robot's message begins when the test itself did not fail."""
-EVIDENCE_HEADING = "\n\nEvidence of every node:"
 
 
 @dataclass(frozen=True)
@@ -37,11 +36,9 @@ class Attempt:
     @classmethod
     def of(cls, test: RecordedTest, results: Path) -> Attempt:
         evidence = str(Path(test.home) / evidence_name(test.full_name))
-        # The message names the evidence, to which the page has a link.
-        reason = test.message.partition(EVIDENCE_HEADING)[0].strip()
         there = (results / evidence).is_dir()
         drawn = picture(test.recording, f"States of the nodes in {test.name}", test.figures)
-        return cls(test, drawn, reason, first_errors(results / evidence), evidence if there else "")
+        return cls(test, drawn, test.reason, first_errors(results / evidence), evidence if there else "")
 
 
 @dataclass(frozen=True)

@@ -21,6 +21,7 @@ from sage_results.recording.rows import PLACE, failures
 from sage_results.recording.text import plain_lines
 from sage_results.recording.verdict import BAD, FLAKY, MEANING, STATUS, Outcome, outcome_of, verdict_of
 from sage_results.report.markdown import escaped
+from sage_results.report.tracebacks import HEADER, last_exception
 
 CHARACTERS = 300
 FILE_AND_LINE = re.compile(r"(.+?\.robot):(\d+)")
@@ -48,12 +49,15 @@ class EndedTest:
 
     @property
     def reason(self) -> str:
-        """The first line of the first failure in the message, with what a colon at its end leads to; and how many more
-        there are.
+        """The first failure in one line, and how many more there are.
+
+        That is its first line, followed by the exception if it has a traceback, or else by the line after a colon.
         """
         first, *more = failures(self.message)
-        summary, *lines = first.splitlines() or ["no message"]
-        if summary.endswith(":") and lines:
+        summary, *lines = plain_lines(first) if first else ["no message"]
+        if exception := last_exception([summary, *lines]):
+            summary = f"{summary.replace(HEADER, '')[: CHARACTERS // 2].strip()} {exception}".strip()
+        elif summary.endswith(":") and lines:
             summary += f" {lines[0].strip()}"
         return f"{summary} (and {len(more)} more)" if more else summary
 

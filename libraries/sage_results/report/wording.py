@@ -15,6 +15,11 @@ def seconds(value: float | None) -> str:
     return f"{value:.2f} s" if value < 10 else f"{value:.1f} s"  # noqa: PLR2004
 
 
+def since(at: float, zero: float) -> str:
+    """A time on the monotonic clock as seconds after ``zero``: "12.3 s"."""
+    return f"{at - zero:z.1f} s"
+
+
 def plain(state: str) -> str:
     """A state in words: "cut off"."""
     return state.replace("_", " ")

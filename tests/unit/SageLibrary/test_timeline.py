@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from itertools import pairwise
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -15,6 +16,7 @@ from sage_lab.faults import events
 from sage_results.recording.recording import Limits
 from sage_results.report.colours import kind_of
 from SageLibrary import SageLibrary
+from SageLibrary.listeners.recorder import Recorder
 from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import bars, hints, place
 
@@ -90,6 +92,21 @@ def test_clearing_begins_anew() -> None:
     root = picture(timeline)
     assert list(lanes(root)) == ["w1"]
     assert not bars(root, "mark")
+
+
+def test_the_clock_starts_with_the_suite_and_again_with_each_test() -> None:
+    timeline = Timeline()
+    recorder = Recorder(timeline)
+    for name in ("of the first suite", "of the second suite"):
+        before = time.monotonic()
+        timeline.clear()
+        cleared = timeline.test_began
+        recorder.start_test(name, "Robot")
+        began = timeline.test_began
+        assert before <= cleared < began
+        timeline.clear()  # a test may bring the lab up itself
+        assert timeline.test_began == began
+        assert recorder.end_test(name, "Robot", "PASS", "", None).recording.begin == began
 
 
 def test_sights_from_many_threads_are_all_kept() -> None:

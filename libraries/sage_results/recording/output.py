@@ -1,0 +1,40 @@
+"""The last lines that an application under test wrote."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from sage_results.recording.text import one_line, plain_lines
+
+MAX_LINES = 200
+MAX_LINE_CHARACTERS = 1000
+MAX_CHARACTERS_READ = 1_000_000
+
+
+@dataclass(frozen=True)
+class Output:
+    """The last ``lines`` of an output as plain text, recorded ``at`` a time in seconds on the monotonic clock.
+
+    ``omitted`` is the number of lines before them. ``failed``: the keyword that recorded it failed.
+    """
+
+    name: str
+    at: float
+    lines: tuple[str, ...]
+    omitted: int = 0
+    failed: bool = False
+
+    @classmethod
+    def of(cls, name: str, text: str, at: float) -> Output:
+        """The end of a text of any size, without colours and control characters."""
+        text = text.rstrip()
+        if not text:
+            return cls(one_line(name), at, ())
+        last = text[-MAX_CHARACTERS_READ:].rsplit("\n", MAX_LINES)[-MAX_LINES:]
+        lines = tuple(map(_shortened, plain_lines("\n".join(last))))
+        return cls(one_line(name), at, lines, text.count("\n") + 1 - len(lines))
+
+
+def _shortened(line: str) -> str:
+    half = MAX_LINE_CHARACTERS // 2
+    return line if len(line) <= MAX_LINE_CHARACTERS else f"{line[:half]} [...] {line[-half:]}"
