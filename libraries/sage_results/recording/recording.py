@@ -8,6 +8,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from sage_results.recording.events import Event, read_events
+from sage_results.recording.progress import is_progress
 from sage_results.recording.work import WorkFigures
 
 UNSUPERVISED = ""  # the supervisor's view while none runs
@@ -168,12 +169,16 @@ def collect(
 
 
 def _changes(observations: Iterable[Observation], begin: float, end: float) -> tuple[Observation, ...]:
-    """Only changes of state, with the state that each node brought into the recording."""
+    """Only changes of state and new progress messages, with the state that each node brought into the recording."""
     kept: list[Observation] = []
     last: dict[str, str] = {}
     initial: dict[str, str] = {}
     for observation in sorted(observations, key=lambda one: one.at):
-        if observation.at <= begin:
+        if is_progress(observation.state):
+            if begin <= observation.at <= end:
+                last[observation.node] = observation.state
+                kept.append(observation)
+        elif observation.at <= begin:
             initial[observation.node] = observation.state
         elif observation.at <= end and last.get(observation.node, initial.get(observation.node)) != observation.state:
             last[observation.node] = observation.state

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from sage_results.recording.figures import Figures, measure
+from sage_results.recording.progress import FINAL, is_progress
 from sage_results.recording.recording import UNSUPERVISED, Observation, Recording
 from sage_results.recording.work import WorkFigures
 from sage_results.report import wording
@@ -17,6 +18,7 @@ from sage_results.report.frame import render
 
 STEPS = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
 MOST_TICKS = 6
+REMOVED = ("removed", "drained")
 
 
 @dataclass(frozen=True)
@@ -32,7 +34,7 @@ class Axis:
 
     def text(self, moment: float) -> str:
         """A moment for people, in seconds since the begin."""
-        return f"{moment - self.first:.1f} s"
+        return wording.since(moment, self.first)
 
     @property
     def ticks(self) -> list[tuple[float, str]]:
@@ -56,24 +58,29 @@ class Bar:
 
 @dataclass(frozen=True)
 class Lane:
-    """One node: its states, the faults over it, and the moments of those (kind, place, hint)."""
+    """One node: its states, the faults over it, and the moments of those (kind, place, hint).
+
+    ``steps`` are the steps of operations on it, drawn over its states.
+    """
 
     node: str
     states: list[Bar]
     faults: list[Bar]
     moments: list[tuple[str, float, str]]
+    steps: list[Bar]
 
 
 @dataclass(frozen=True)
 class Curve:
     """The answers of a workload in each second, and the most there were: an area each time that it ran.
 
-    An area is its corners, in percents of the lane's width and height.
+    An area is its corners, in percents of the lane's width and height. ``stalls`` has the longest wait of each time.
     """
 
     name: str
     areas: list[list[tuple[float, float]]]
     most: int
+    stalls: list[Bar]
 
 
 @dataclass(frozen=True)
@@ -95,18 +102,19 @@ class Picture:
 
 
 def draw(recording: Recording, title: str = "States of the nodes over time") -> str:
-    """The timeline for Robot's log, with its style; an empty string when no node was seen."""
+    """The timeline for Robot's log, with its style; an empty string when there is nothing to draw."""
     drawn = picture(recording, title)
     return render("timeline_in_log", picture=drawn) if drawn else ""
 
 
 def picture(recording: Recording, title: str, figures: Sequence[Figures] | None = None) -> Picture | None:
-    """The layout; None when no node was seen. The figures are measured unless they are given."""
-    if not recording.nodes:
-        return None
+    """The layout; None when there is neither a node nor work. The figures are measured unless they are given."""
     axis = Axis(recording.begin, recording.end)
     figures = measure(recording) if figures is None else figures
-    lanes = [_lane(node, recording, figures, axis) for node in recording.nodes]
+    every_lane = (_lane(node, recording, figures, axis) for node in recording.nodes)
+    lanes = [lane for lane in every_lane if lane.steps or lane.faults or not _is_absent(lane)]
+    if not lanes and not recording.work:
+        return None
     operations = [
         _bar(axis, o.begin, recording.end if o.end is None else o.end, o.name, o.name) for o in recording.operations
     ]
@@ -123,7 +131,37 @@ def _lane(node: str, recording: Recording, figures: Sequence[Figures], axis: Axi
         _bar(axis, seen.at, end, wording.plain(seen.state) or "not observed", f"{node}: {labelled}", _kind(seen.state))
         for (seen, labelled), end in zip(known, ends, strict=True)
     ]
-    return Lane(node, states, [_fault(f, axis) for f in own], [m for f in own for m in _moments(f, node, axis)])
+    steps = _steps(node, recording, axis)
+    if not own and all(seen.state == UNSUPERVISED for seen, _ in known):
+        states = []  # such as the controller, which has steps but never a state
+    moments = [moment for figure in own for moment in _moments(figure, node, axis)]
+    return Lane(node, states, [_fault(figure, axis) for figure in own], moments, steps)
+
+
+def _is_absent(lane: Lane) -> bool:
+    """Whether the node was never seen in a state, or had been removed before the recording began."""
+    return all(bar.label in REMOVED for bar in lane.states)
+
+
+def _steps(node: str, recording: Recording, axis: Axis) -> list[Bar]:
+    """Each step lasts until the next message about the node, and at most until its operation ends."""
+    own = [seen for seen in recording.observations if seen.node == node]
+    found = []
+    for step, following in zip(own, [*(seen.at for seen in own), recording.end][1:], strict=True):
+        if not is_progress(step.state):
+            continue
+        end = _operation_end(step.at, recording)
+        if end is None:
+            end = step.at if FINAL.fullmatch(step.state) or step is own[-1] else following
+        kind = "bad" if step.state.endswith(" failed") else "step"
+        found.append(_bar(axis, step.at, min(end, following), step.state, f"{node}: {step.state}", kind))
+    return found
+
+
+def _operation_end(moment: float, recording: Recording) -> float | None:
+    """When the operation ended that ran at this moment; None when the journal has none."""
+    spans = ((one.begin, recording.end if one.end is None else one.end) for one in recording.operations)
+    return next((end for begin, end in spans if begin <= moment <= end), None)
 
 
 def _curves(works: Sequence[WorkFigures], axis: Axis) -> list[Curve]:
@@ -131,8 +169,14 @@ def _curves(works: Sequence[WorkFigures], axis: Axis) -> list[Curve]:
     for name in dict.fromkeys(work.name for work in works):
         those = [work for work in works if work.name == name]
         most = max((rate for work in those for rate in work.rates), default=0)
-        found.append(Curve(name, [_area(work, max(most, 1), axis) for work in those], most))
+        stalls = [_stall(work, axis) for work in those if work.stall]
+        found.append(Curve(name, [_area(work, max(most, 1), axis) for work in those], most, stalls))
     return found
+
+
+def _stall(work: WorkFigures, axis: Axis) -> Bar:
+    length = wording.seconds(work.stall)
+    return _bar(axis, work.stalled, work.stalled + work.stall, length, f"{work.name}: longest wait {length}")
 
 
 def _area(work: WorkFigures, most: int, axis: Axis) -> list[tuple[float, float]]:
@@ -149,7 +193,7 @@ def _known(node: str, recording: Recording) -> list[tuple[Observation, str]]:
 
     The tests look now and then, the supervisor and Ray whenever something changes.
     """
-    labelled = [(seen, wording.plain(seen.state)) for seen in recording.observations]
+    labelled = [(seen, wording.plain(seen.state)) for seen in recording.observations if not is_progress(seen.state)]
     for observer, views in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
         labelled += [
             (view, f"{observer} says {wording.plain(view.state)}") for view in views if view.state != UNSUPERVISED

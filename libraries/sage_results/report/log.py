@@ -14,8 +14,9 @@ def table(heads: Sequence[str], rows: Iterable[Row]) -> str:
     return render("table", heads=heads, rows=rows)
 
 
-def work_table(works: Iterable[WorkFigures]) -> str:
-    return render("work_in_log", works=list(works))
+def work_table(works: Iterable[WorkFigures], zero: float | None = None) -> str:
+    """The figures of workloads; with ``zero``, the test's begin (seconds, monotonic), also when each stall began."""
+    return render("work_in_log", works=list(works), zero=zero)
 
 
 def links(text: str, files: Mapping[str, str]) -> str:

@@ -8,11 +8,12 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from sage_results.recording.recording import Fault, Mark, Observation, Operation, Recording
+from sage_results.recording.recording import Fault, Mark, Observation, Operation, Recording, collect
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report.green import Green
 from sage_results.report.lanes import draw
+from sage_results.report.log import work_table
 from sage_results.report.page import headline, page, speeds
 from tests.support.pages import Page, bars, hints, place
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of
@@ -54,6 +55,56 @@ def test_the_bar_of_a_node_is_the_newest_word_on_it() -> None:
         "w1: Ray says dead, 80.0 s to 90.0 s",
         "w1: stopped, 90.0 s to 100.0 s",
     ]
+
+
+def test_picture_tables_and_log_count_from_the_start_of_the_test() -> None:
+    """The test begins at 100, the work at 110, its stall at 111 and the fault at 120."""
+    (stall,) = bars(timeline(recording()), "stall")
+    assert place(stall) == (11, 1.5)
+    assert hints([stall]) == ["tasks: longest wait 1.50 s, 11.0 s to 12.5 s"]
+    rows = Page(page(run_of(a_test(Outcome.FAILED)), [], NOWHERE)).rows + Page(work_table(recording().work, 100)).rows
+    assert [row[5] for row in rows if row[0] == "tasks"] == ["1.50 s from 11.0 s"] * 3
+    assert "1 raylet killed at 20.0 s" in [row[0] for row in rows]
+    assert Page(work_table(recording().work)).rows[1][5] == "1.50 s"
+
+
+def test_work_that_never_waited_has_no_stall() -> None:
+    (work,) = recording().work
+    assert bars(timeline(replace(recording(), work=(replace(work, stall=0),))), "stall") == []
+
+
+DEPLOYMENT = (
+    Observation("head", "running", 0),
+    Observation("controller", "packaging", 11),
+    Observation("head", "deploying", 12),
+    Observation("head", "sending 7 files, 1,838 bytes", 13),
+    Observation("head", "deployed", 18),
+)
+
+
+@pytest.mark.parametrize(
+    ("operations", "packaged", "deployed"), [((Operation("deploy", 10, 20),), 20, 20), ((), 11, 18)]
+)
+def test_the_steps_of_an_operation_end_with_it(operations: tuple[Operation, ...], packaged: int, deployed: int) -> None:
+    """Without a journal, as in the picture of a whole suite, its last steps have no length."""
+    root = timeline(Recording(0, 100, DEPLOYMENT, operations=operations))
+    assert [hint for hint in hints(bars(root)) if ":" in hint] == [
+        "head: running, 0.0 s to 100.0 s",
+        "head: deploying, 12.0 s to 13.0 s",
+        "head: sending 7 files, 1,838 bytes, 13.0 s to 18.0 s",
+        f"head: deployed, 18.0 s to {deployed}.0 s",
+        f"controller: packaging, 11.0 s to {packaged}.0 s",
+    ]
+
+
+def test_a_later_test_has_no_lane_of_a_finished_operation() -> None:
+    later = collect(50, 100, [*DEPLOYMENT, Observation("new-worker", "removed", 30)])
+    assert hints(bars(timeline(later))) == ["head: running, 0.0 s to 50.0 s"]
+
+
+def test_a_step_is_shown_for_each_operation() -> None:
+    twice = collect(0, 100, [Observation("controller", "packaging", at) for at in (10, 60)])
+    assert [place(bar)[0] for bar in bars(timeline(twice), "step")] == [10, 60]
 
 
 def test_names_are_escaped_in_timelines() -> None:

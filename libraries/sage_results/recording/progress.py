@@ -1,0 +1,17 @@
+"""Tells the progress messages of operations from the states of nodes: the managers report both in one stream."""
+
+from __future__ import annotations
+
+import re
+
+ONGOING = re.compile(r"deploying|installing|checking|rolling back|sending .+|sent \d+ %|waiting for .+")
+"""Steps that another message about the same node follows."""
+FINAL = re.compile(
+    r"packaging|planned|checked|deployed|rolled back|(?:deploying|checking|rolling back) failed|.+ begins"
+)
+"""Steps and results that no message follows."""
+
+
+def is_progress(state: str) -> bool:
+    """Whether this is a step or a result of an operation that leaves the node's state as it is."""
+    return bool(ONGOING.fullmatch(state) or FINAL.fullmatch(state))
