@@ -6,12 +6,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from sage_results.recording.output import Output
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report import failures
-from sage_results.report.page import page
-from tests.support.recorded_runs import a_test, past, recording, run_of
+from sage_results.report.page import FILE, page
+from tests.support.recorded_runs import TRACEBACK, a_test, past, recording, run_of
 
 MESSAGE = """status of worker-1 was 'lost' for 31 s, should be 'running' within 30 s
     seen: running 0.0 s, lost 1.2 s"""
@@ -46,13 +47,15 @@ def _failed(results: Path, outcome: Outcome, message: str, name: str = "Bad") ->
     node = results / failures.evidence_name(f"Robot.Failure.{name}") / "worker-1"
     node.mkdir(parents=True, exist_ok=True)
     (node / failures.LOG).write_text(f"=== session_1/logs/raylet.out\n{ERROR}\n", encoding="utf-8")
-    failures.write_evidence(node.parent, name)
-    return replace(
+    test = replace(
         RecordedTest.of(name, "Robot.Failure", outcome, message, recording()),
         tags=("failure", "slow"),
         step="robot/failure.robot:37 Fail",
         log="log.html#s1-t1",
+        outputs=(Output.of("job report.py", TRACEBACK, 150),),
     )
+    failures.write_evidence(node.parent, test.full_name, failed=test, run_page=results / FILE)
+    return test
 
 
 def _sixty(results: Path) -> Run:

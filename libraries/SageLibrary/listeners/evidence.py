@@ -24,6 +24,7 @@ from sage_results.report import baseline
 from sage_results.report.failures import LOG, evidence_name, write_evidence
 from sage_results.report.lanes import draw
 from sage_results.report.moments import Moment, moments
+from sage_results.report.page import FILE as RUN_PAGE
 from SageLibrary.listeners.recorder import Recorder
 from SageLibrary.observers.evidence import Files, collect, copy_configuration_and_log, copy_events
 
@@ -72,7 +73,7 @@ class EvidenceListener:
             logger.info(picture, html=True)
         if result.failed and not LEFT_OUT.match(result.message):  # else Ctrl-C takes as long as all tests to come
             self._context.failures.append(result.message)
-            self._leave_bundle(lab, self._results / evidence_name(result.full_name), test.recording.begin, result)
+            self._leave_bundle(lab, self._results / evidence_name(result.full_name), test, result)
         elif result.passed:
             with TemporaryDirectory() as directory:
                 collect(lab, Path(directory), test.recording.begin, [LOG])
@@ -107,7 +108,8 @@ class EvidenceListener:
             suite = suite.parent
         return None if suite is None else self._suites_began.get(suite.id)
 
-    def _leave_bundle(self, lab: Lab, directory: Path, begin: float, result: result.TestCase) -> None:
+    def _leave_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
+        begin, results = test.recording.begin, self._context.results()
         collect(lab, directory, begin)
         status = directory / "status.json"
         try:
@@ -115,8 +117,9 @@ class EvidenceListener:
         except SageError as error:
             status.write_text(json.dumps({"problem": str(error)}))
         copy_configuration_and_log(lab, directory)
-        messages = baseline.compared(self._context.results(), result.full_name, _messages(lab, directory, begin))
-        write_evidence(directory, result.full_name, messages)
+        messages = baseline.compared(results, result.full_name, _messages(lab, directory, begin))
+        run_page = baseline.whole_run(results) / RUN_PAGE
+        write_evidence(directory, result.full_name, messages, failed=test, began=_time_of_day(begin), run_page=run_page)
         result.message += f"{EVIDENCE_HEADING} {directory}"
 
     def close(self) -> None:
@@ -137,5 +140,8 @@ def _failed_step(data: running.TestCase, result: result.TestCase) -> str:
 def _messages(lab: Lab, directory: Path, begin: float) -> list[Moment]:
     """All messages since then: those of the nodes, as they were collected there, and those of this machine's files."""
     copy_events(lab, directory)
-    began = datetime.now(UTC) - timedelta(seconds=time.monotonic() - begin + 1)
-    return moments(directory, began, {node.cluster_address: node.name for node in lab.nodes})
+    return moments(directory, _time_of_day(begin - 1), {node.cluster_address: node.name for node in lab.nodes})
+
+
+def _time_of_day(monotonic: float) -> datetime:
+    return datetime.now(UTC) - timedelta(seconds=time.monotonic() - monotonic)

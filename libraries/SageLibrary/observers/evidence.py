@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -13,9 +14,13 @@ from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab, LabError
 from sage_lab.faults import events as fault_events
 from sage_results.report.failures import BEGIN, HEADING
+from sage_results.report.levels import POLL
 
 FILE_BYTES = 500_000
 COLLECT_SECONDS = 10.0
+LAST_LINES = shlex.quote("$0 ~ poll { if (++polls <= 20) print; next } { print; if (++others == 200) exit }")
+LOG_TAIL = f"""tail -n 20000 "$log" | awk 1 | tac | awk -v poll={shlex.quote(POLL)} {LAST_LINES} | tac"""
+"""The last 200 lines of a log and its last 20 health polls: at several a second, polls would displace all else."""
 QUERIES = {
     "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,args --forest | cut -c 1-300",
     "network.txt": "ip -brief address; ip route; ip -s link; ss -tanp; nft list ruleset",
@@ -24,7 +29,7 @@ QUERIES = {
     "ray_logs.txt": f'date -d "{{seconds}} seconds ago" "+{HEADING}%F %T {BEGIN}"; cd /tmp/ray; '
     "find -path '*/session_2*/logs/*' -type f -newermt '{seconds} seconds ago' -printf '%P\\n' | "
     "grep -E '(out|err|log)$' | sort | while read -r log; "
-    f'do [ -s "$log" ] && date -r "$log" "+{HEADING}%F %T $log" && tail -n 200 "$log"; done; true',
+    f'do [ -s "$log" ] && date -r "$log" "+{HEADING}%F %T $log" && {LOG_TAIL}; done; true',
 }
 
 

@@ -36,8 +36,13 @@ def compared(results: Path, test: str, messages: Sequence[Moment]) -> list[Momen
     return [one._replace(new=_checksum(one) not in known) for one in messages]
 
 
+def whole_run(results: Path) -> Path:
+    """The directory of the whole run, given that of an attempt, of one of its parallel suites, or its own."""
+    return Path(PART.sub("", str(results)))
+
+
 def _path(results: Path, test: str) -> Path:
-    return Path(PART.sub("", str(results))) / DIRECTORY / f"{NO_WORD.sub('_', test)}.txt"
+    return whole_run(results) / DIRECTORY / f"{NO_WORD.sub('_', test)}.txt"
 
 
 def _checksum(one: Moment) -> str:

@@ -7,20 +7,23 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 from sage_results.recording.about import SECRET
 from sage_results.recording.run import RecordedTest
 from sage_results.recording.text import plain_lines
+from sage_results.report import wording
 from sage_results.report.frame import render
+from sage_results.report.levels import ERROR, Level, level_of, with_levels
 from sage_results.report.tracebacks import HEADER, exception_lines
 
 if TYPE_CHECKING:
     from sage_results.report.moments import Moment
 
-ERROR = re.compile(r"^\[[^\]]* [EF] \d+ \d+\]|\b(?:ERROR|FATAL|CRITICAL)\b|^Traceback ")
 NO_WORD = re.compile(r"\W+")
 EVIDENCE = "evidence"
 EVIDENCE_PAGE = "index.html"
@@ -91,8 +94,43 @@ def of_test(ray_logs: Path) -> Iterator[tuple[str, str]]:
             yield log, line
 
 
-def write_evidence(directory: Path, test: str, moments: Sequence[Moment] = ()) -> None:
-    """Make one page of a failed test's files in this directory: the ``moments`` in order, then by cluster and node."""
+def write_evidence(
+    directory: Path,
+    test: str,
+    moments: Sequence[Moment] = (),
+    *,
+    failed: RecordedTest | None = None,
+    began: datetime | None = None,
+    run_page: Path | None = None,
+) -> None:
+    """Make one page of a failed test's files in this directory: the failure, the ``moments`` in order, then each file.
+
+    ``failed`` has the message and the outputs. The times of the moments count from ``began``. The page links back to
+    the test's card on ``run_page``.
+    """
+    parts = _files(directory)
+    timed = [
+        (one, level_of(one.text), wording.since(one.time.timestamp(), began.timestamp()) if began else "")
+        for one in (one._replace(text="\n".join(plain_lines(one.text))) for one in moments)
+    ]
+    page = render(
+        "evidence",
+        test=test,
+        failed=failed,
+        errors=first_errors(directory),
+        back=f"{quote(os.path.relpath(run_page, directory))}#{quote(evidence_name(test))}" if run_page else "",
+        moments=timed,
+        is_timed=began is not None,
+        parts=parts,
+        has_polls=any(
+            level is Level.POLL for texts in parts.values() for lines in texts.values() for _, level in lines
+        ),
+    )
+    (directory / EVIDENCE_PAGE).write_text(page, encoding="utf-8")
+
+
+def _files(directory: Path) -> dict[str, dict[str, list[tuple[str, Level]]]]:
+    """The lines of each file with their levels: by node, the cluster's own files first, and then by name."""
     files = [file for file in sorted(directory.glob("**/*")) if file.is_file() and file.name != EVIDENCE_PAGE]
     parts: dict[str, dict[str, str]] = {}
     for file in sorted(files, key=lambda file: (file.parent != directory, file)):
@@ -104,12 +142,10 @@ def write_evidence(directory: Path, test: str, moments: Sequence[Moment] = ()) -
         else:
             texts = {file.stem: file.read_text(encoding="utf-8", errors="replace").strip()}
         parts.setdefault("Cluster" if file.parent == directory else file.parent.name, {}).update(texts)
-    shown = {
-        part: {name: [(line, bool(ERROR.search(line))) for line in text.splitlines()] for name, text in texts.items()}
+    return {
+        part: {name: with_levels(plain_lines(text)) if text else [] for name, text in texts.items()}
         for part, texts in parts.items()
     }
-    page = render("evidence", test=test, parts=shown, moments=[(one, bool(ERROR.search(one.text))) for one in moments])
-    (directory / EVIDENCE_PAGE).write_text(page, encoding="utf-8")
 
 
 def replay_command(test: RecordedTest) -> str:

@@ -95,6 +95,7 @@ def page(run: Run, past: list[dict[str, Any]], results: Path, last_green: green.
         verdict=verdict_of(test.outcome for test in run.tests),
         headline=headline(run, last_green),
         entries=entries,
+        anchors=_anchors(entries),
         wrong=_wrong(entries),
         suites=_grouped(ran, lambda entry: entry.test.suite),
         skipped=_grouped(skipped, lambda entry: entry.attempts[-1].reason or "no reason was given"),
@@ -135,6 +136,13 @@ def _speed(what: str, times: Sequence[tuple[float | None, float | None, Kept]]) 
         return []
     late = sum(kept is Kept.NO for _, _, kept in times)
     return [Speed(what, median(took), max(took), (min(limits), max(limits)), late)]
+
+
+def _anchors(entries: Sequence[Entry]) -> dict[int, str]:
+    """The id to which a test's evidence links back, by the test's number, which changes when runs are merged."""
+    with_evidence = [entry for entry in entries if any(attempt.evidence for attempt in entry.attempts)]
+    numbers = {evidence_name(entry.test.full_name): entry.number for entry in with_evidence}
+    return {number: name for name, number in numbers.items()}
 
 
 def _wrong(entries: Sequence[Entry]) -> list[list[Entry]]:

@@ -1,0 +1,45 @@
+"""Classifies the lines of logs by severity, and recognises the health polls of the managers and the observers."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from enum import StrEnum
+
+ERROR = re.compile(r"^(?:\[[^\]]* )?[EF] \d+ \d+\]|\b(?:ERROR|FATAL|CRITICAL)\b|^Traceback ", re.MULTILINE)
+WARNING = re.compile(r"^(?:\[[^\]]* )?W \d+ \d+\]|\bWARN(?:ING)?\b")
+FAILED_EVENT = re.compile(r"  (?:success: False|error: )")
+"""In an event of the journal as `moments` words it."""
+POLL = (
+    "GET /api/[^ ]* HTTP/1[.][01]. 200 .* .sage-cluster.$"
+    "|GET /api/v0/nodes[?]detail=1&limit=10000 HTTP/1[.]1. 200 .* .Python-urllib/[0-9.]*.$"
+)
+"""A successful request in Ray's access logs: the managers' by their user agent, the observers' by their query.
+
+Both Python and awk read this pattern."""
+
+
+class Level(StrEnum):
+    ERROR = "error"
+    WARNING = "warning"
+    INFO = "info"
+    POLL = "poll"
+
+
+def level_of(message: str) -> Level:
+    """The level of a message of one or more lines; one that names none is info."""
+    if ERROR.search(message) or FAILED_EVENT.search(message):
+        return Level.ERROR
+    if WARNING.search(message):
+        return Level.WARNING
+    return Level.POLL if re.search(POLL, message) else Level.INFO
+
+
+def with_levels(lines: Iterable[str]) -> list[tuple[str, Level]]:
+    """Each line of a log with its level. A traceback is an error down to its exception."""
+    found = []
+    in_traceback = False
+    for line in lines:
+        found.append((line, Level.ERROR if in_traceback else level_of(line)))
+        in_traceback = line.startswith("Traceback ") or (in_traceback and line.startswith(" "))
+    return found
