@@ -69,7 +69,7 @@ def _logged(logs: Path, began: datetime) -> Iterator[Moment]:
                 continue
             time = datetime.fromisoformat(f"{dated[1]}.{dated[2] or '000'}").replace(tzinfo=UTC) - ahead
             last = Moment(time, f"{logs.parent.name} {log}", line[dated.end() :].strip(" ]"))
-        elif last and last.source.endswith(log):
+        elif last and last.source == f"{logs.parent.name} {log}":
             last = last._replace(text=f"{last.text}\n{line}")
     if last:
         yield last

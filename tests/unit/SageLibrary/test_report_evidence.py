@@ -113,6 +113,14 @@ def test_a_traceback_is_an_error_down_to_its_exception() -> None:
     assert (set(traceback), after) == ({Level.ERROR}, Level.INFO)
 
 
+def test_a_line_without_a_time_does_not_join_a_message_of_another_log(tmp_path: Path) -> None:
+    (tmp_path / "head").mkdir()
+    (tmp_path / "head" / failures.LOG).write_text(
+        "=== s/logs/log_monitor.log\n2026-11-22 23:42:52,000 INFO tracking\n=== s/logs/monitor.log\nERROR other\n"
+    )
+    assert [one.text for one in moments(tmp_path, BEGAN, {})] == ["INFO tracking"]
+
+
 def test_polls_do_not_displace_the_other_lines_of_a_log(tmp_path: Path) -> None:
     logs = tmp_path / "ray" / "session_2026" / "logs"
     logs.mkdir(parents=True)
