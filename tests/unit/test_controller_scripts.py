@@ -113,6 +113,19 @@ def test_the_job_s_page_has_every_layer_and_its_log_the_annotations(
     assert "::error file=a.robot::lost" in capfd.readouterr().out
 
 
+def test_the_reason_for_an_unreadable_result_is_no_markup_on_the_job_s_page(tmp_path: Path) -> None:
+    (tmp_path / "results").mkdir()
+    (tmp_path / "results" / "output.xml").write_text("<rob")
+    binaries = tmp_path / ".venv" / "bin"
+    binaries.mkdir(parents=True)
+    (binaries / "python").write_text(f"{LOGS}echo 'Incompatible <b>root</b>' >&2\nexit 2\n")
+    (binaries / "rebot").write_text(LOGS)
+    for program in binaries.iterdir():
+        program.chmod(0o755)
+    run(tmp_path, {}, "summary.sh", "results", GITHUB_STEP_SUMMARY=str(tmp_path / "page.md"))
+    assert (tmp_path / "page.md").read_text() == "    Incompatible <b>root</b>\n"
+
+
 def test_where_debian_s_keys_are_missing_so_is_what_makes_mmdebstrap_use_them(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
