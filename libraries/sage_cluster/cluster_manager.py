@@ -242,7 +242,7 @@ class ClusterManager:
         return tuple(warnings)
 
     def _add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
-        if not self.config.load().deploy.project:
+        if not self.config.load().deploy.content:
             return self.workers.add_worker(address, wait=wait)
         workers = parse_workers(address)
 

@@ -15,6 +15,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.package import Package, make_package, node_configuration
 from sage_cluster.deployment.platform import NodePlatform, check_versions
+from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.deployment.session import DeploymentNodes, NodeSession
 from sage_cluster.deployment.source_tree import EXCLUDED, IGNORED, LeftOut, read_source_tree
 from sage_cluster.deployment.wheel import Wheel, read_wheel
@@ -39,8 +40,9 @@ class DeploymentManager:
     """Deploys to the nodes of one configuration file. Managers that share a ``context`` are parts of one.
 
     Results are values, as with the other managers. ``project``, where it is a parameter, is the directory of a
-    project or a wheel, else ``deploy.project`` counts. Numbers named ``wait`` are seconds to wait for another
-    operation. A Ray that runs sees a new release after its next restart; nothing is restarted here.
+    project or a wheel, else ``deploy.project`` counts; ``deploy.requirements`` are sent with it, or alone. Numbers
+    named ``wait`` are seconds to wait for another operation.
+    A Ray that runs sees a new release after its next restart; nothing is restarted here.
     """
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
@@ -58,6 +60,17 @@ class DeploymentManager:
         wheel, left_out = self._project_wheel(project)
         head = head_node(self.config.load())
         return self._package(wheel, left_out, platform or NodePlatform.of(self._nodes.facts(head)))
+
+    def platforms(self) -> set[NodePlatform]:
+        """The distinct platforms of the head and all workers. Raises SshError or NodeError."""
+        return {NodePlatform.of(self._nodes.facts(node)) for node in self._chosen(None)}
+
+    def fetch(self, platform: NodePlatform) -> list[Path]:
+        """Fill the cache for a platform, so that a deployment needs no package index. Raises DeploymentError.
+
+        Returns the wheels that nodes of that platform lack. No node is contacted.
+        """
+        return self._needed(self._project_wheel(None)[0], platform)
 
     @formerly_positional("names")
     def deploy(
@@ -133,7 +146,8 @@ class DeploymentManager:
         config = self.config.load()
         self._context.report(CONTROLLER, "packaging")
         wheel, left_out = self._project_wheel(project)
-        self._context.journal.record("package", wheel=wheel.path.name, left_out=[one.path for one in left_out])
+        name = wheel.path.name if wheel else ""
+        self._context.journal.record("package", wheel=name, left_out=[one.path for one in left_out])
         unexpected = [f"{one.path} ({one.reason})" for one in left_out if one.reason not in EXPECTED][:SHOWN]
         head = head_node(config)
         targets = {node.name: node for node in (head, *nodes)}
@@ -171,16 +185,18 @@ class DeploymentManager:
             return on_all(self._context, nodes, work, doing="deploying", done="planned" if dry_run else "deployed")
 
     def _package_or_error(
-        self, wheel: Wheel, left_out: tuple[LeftOut, ...], platform: NodePlatform
+        self, wheel: Wheel | None, left_out: tuple[LeftOut, ...], platform: NodePlatform
     ) -> Package | DeploymentError:
         try:
             return self._package(wheel, left_out, platform)
         except DeploymentError as error:
             return error
 
-    def _project_wheel(self, project: str | Path | None) -> tuple[Wheel, tuple[LeftOut, ...]]:
+    def _project_wheel(self, project: str | Path | None) -> tuple[Wheel | None, tuple[LeftOut, ...]]:
         settings = self.config.load().deploy
         named = project or settings.project
+        if not named and settings.requirements:
+            return None, ()
         if not named:
             raise DeploymentError(
                 "no project is named", where=str(self.config.path), fix="set deploy.project, or use --project PATH"
@@ -191,9 +207,11 @@ class DeploymentManager:
         tree = read_source_tree(path, settings.exclude)
         return read_wheel(self._wheels().build(tree)), tree.left_out
 
-    def _package(self, wheel: Wheel, left_out: tuple[LeftOut, ...], platform: NodePlatform) -> Package:
-        needed = [read_wheel(path) for path in self._wheels().needed_by(wheel, platform)]
-        return make_package(wheel, needed, left_out)
+    def _package(self, wheel: Wheel | None, left_out: tuple[LeftOut, ...], platform: NodePlatform) -> Package:
+        return make_package(wheel, [read_wheel(path) for path in self._needed(wheel, platform)], left_out)
+
+    def _needed(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
+        return self._wheels().needed_by(wheel, platform, read_requirements(self.config.load().deploy.requirements))
 
     def _wheels(self) -> WheelCache:
         settings = self.config.load().deploy

@@ -34,8 +34,8 @@
   subtle: true
 - name: a new worker joins without the project
   file: cluster_manager.py
-  find: "        if not self.config.load().deploy.project:"
-  put: "        if self.config.load().deploy.project:"
+  find: "        if not self.config.load().deploy.content:"
+  put: "        if self.config.load().deploy.content:"
   harm: Jobs fail on the newest node alone.
   caught_by: deployment / A New Worker Gets The Project Before It Joins
 - name: all nodes switch, whichever was named

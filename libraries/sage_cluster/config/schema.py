@@ -64,6 +64,7 @@ Retries = Annotated[int, Field(strict=True, ge=0, description="a whole number fr
 Seconds = Annotated[float, Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0")]
 Unjudged = Annotated[Any, Field(description="anything: it belongs to SAGE and is kept as it is")]
 Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
+Specifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
 LOG_DIR = "~/.sage/logs"
 
 
@@ -236,6 +237,8 @@ class DeployConfig(Section):
 
     project: values.OptionalLocalPath = None
     """What is sent: a project's directory, or a wheel."""
+    requirements: Specifiers = ()
+    """Packages to send with the project, or without one: `["ray[serve]", requirements.txt]`."""
     wheels: values.OptionalLocalPath = None
     """A directory of all wheels that the project needs. With it, no package index is used."""
     cache: values.LocalPath = Field(default="~/.cache/sage-cluster", validate_default=True, description="a path")
@@ -246,6 +249,11 @@ class DeployConfig(Section):
     """How many releases each node keeps, for `--rollback`."""
     timeout: Seconds = 300.0
     """How long a deployment may take on one node."""
+
+    @property
+    def content(self) -> str:
+        """What is deployed, for a message; empty when there is nothing."""
+        return self.project or ("the requirements" if self.requirements else "")
 
 
 class DaemonConfig(Section):

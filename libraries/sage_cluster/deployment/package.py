@@ -17,7 +17,7 @@ from sage_cluster.on_node.protocol import Manifest
 HEADER = "# Written by a deployment of sage-cluster: the next one replaces it. Change the controller's file instead.\n"
 CONTROLLERS_PATHS = {"key_path", "known_hosts", "auth_token_path"}
 """Keys of any section whose values are paths on the controller."""
-CONTROLLERS_DEPLOY = {"project", "wheels", "cache", "exclude"}
+CONTROLLERS_DEPLOY = {"project", "wheels", "cache", "exclude", "requirements"}
 """Keys of the section `deploy` that only the controller needs."""
 
 
@@ -58,14 +58,19 @@ class Package:
         }
 
 
-def make_package(project: Wheel, needed: list[Wheel], left_out: tuple[LeftOut, ...] = ()) -> Package:
-    """Put a project's wheel and the wheels it needs together; where two have the same file the project's counts."""
+def make_package(project: Wheel | None, needed: list[Wheel], left_out: tuple[LeftOut, ...] = ()) -> Package:
+    """Put a project's wheel and the wheels it needs together; where two have the same file the project's counts.
+
+    Without a project the package has requirements only.
+    """
     files: dict[str, PackageFile] = {}
-    for wheel in (*sorted(needed, key=lambda one: one.name, reverse=True), project):
+    for wheel in (*sorted(needed, key=lambda one: one.name, reverse=True), *([project] if project else [])):
         files |= {member.path: member for member in wheel.members}
     ordered = tuple(files[path] for path in sorted(files))
     lines = (f"{file.path}\0{file.digest}\0{file.executable}\n" for file in ordered)
     digest = hashlib.sha256("".join(lines).encode()).hexdigest()
+    if project is None:
+        return Package(f"requirements-0-{digest[:8]}", ordered, (), (), {})
     return Package(
         f"{project.name}-{project.version}-{digest[:8]}",
         ordered,

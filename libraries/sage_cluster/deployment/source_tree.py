@@ -73,6 +73,11 @@ def read_source_tree(root: Path, exclude: Sequence[str] = ()) -> SourceTree:
             where=str(root),
             fix="name the directory of a project, or a wheel (deploy.project, --project)",
         )
+    return read_directory(root, exclude)
+
+
+def read_directory(root: Path, exclude: Sequence[str] = ()) -> SourceTree:
+    """As `read_source_tree`, for any directory."""
     found = dict(_walk(root, "", _rules_above(root), GitIgnoreSpec.from_lines(exclude)))
     files = {name for name, reason in found.items() if not reason}
     for name in sorted(files):

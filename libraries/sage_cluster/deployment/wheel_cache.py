@@ -19,12 +19,14 @@ from pathlib import Path
 from typing import Any
 
 from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.source_tree import SourceTree
 from sage_cluster.deployment.wheel import Wheel
 from sage_cluster.errors import DeploymentError
 
 PIP_SECONDS = 900.0
 KEPT_ENTRIES = 20
+NOTHING = Requirements()
 _OUTPUT_LINES = 15
 _VERSION = re.compile(r"[0-9][0-9A-Za-z.!+-]*")
 _NAME = re.compile(r"[0-9A-Za-z][0-9A-Za-z._-]*")
@@ -64,13 +66,16 @@ class WheelCache:
             )
         return wheels[0]
 
-    def needed_by(self, wheel: Wheel, platform: NodePlatform) -> list[Path]:
-        """The wheels that a wheel needs on a platform, beyond what is installed there. Raises DeploymentError.
+    def needed_by(self, wheel: Wheel | None, platform: NodePlatform, more: Requirements = NOTHING) -> list[Path]:
+        """The wheels that a wheel and ``more`` need on a platform, beyond those installed. Raises DeploymentError.
 
         What is installed stays as it is, since Ray itself runs with it: a project that needs another version of it
         is refused here, rather than breaking Ray on the node. While its requirements are the same, so is the answer.
         """
-        key = hashlib.sha256(f"{wheel.name}{wheel.requires}{platform}{self._offered()}".encode()).hexdigest()
+        project = normal(wheel.name) if wheel else ""
+        wanted = f"{wheel.name}{wheel.requires}" if wheel else ""
+        wanted += str(more) if more.specifiers else ""
+        key = hashlib.sha256(f"{wanted}{platform}{self._offered()}".encode()).hexdigest()
 
         def fetch(directory: Path) -> None:
             installed = dict(platform.installed)
@@ -82,29 +87,32 @@ class WheelCache:
                     "".join(
                         f"{one}=={version.partition('+')[0]}\n"
                         for one, version in installed.items()
-                        if one != normal(wheel.name) and _NAME.fullmatch(one) and _VERSION.fullmatch(version)
+                        if one != project and _NAME.fullmatch(one) and _VERSION.fullmatch(version)
                     )
+                    + _as_file(more.constraints)
                 )
+                listed = Path(scratch) / "requirements.txt"
+                listed.write_text(_as_file([*more.options, *more.specifiers]), encoding="utf-8")
+                options = ["-r", str(listed), *([str(wheel.path)] if wheel else [])]
                 report = Path(scratch) / "report.json"
-                options = ["--target", f"{scratch}/none", "--constraint", str(fixed), *platform.pip_options()]
+                options += ["--target", f"{scratch}/none", "--constraint", str(fixed), *platform.pip_options()]
                 self._pip(
-                    ["install", "--dry-run", "--report", str(report), *options, str(wheel.path)],
-                    f"resolve what {wheel.path.name} needs",
+                    ["install", "--dry-run", "--report", str(report), *options],
+                    f"resolve what {wheel.path.name} needs" if wheel else f"resolve {', '.join(more.names)}",
                 )
                 chosen = json.loads(report.read_text("utf-8"))["install"]
-                needed = _needed(chosen, wheel.name, {one for one, version in installed.items() if "+" in version})
+                own_builds = {one for one, version in installed.items() if "+" in version}
+                needed = _needed(chosen, [project, *more.names], own_builds)
                 lacking = [
-                    _pinned(one)
-                    for one in chosen
-                    if normal(one["metadata"]["name"]) in needed - {normal(wheel.name), *installed}
+                    _pinned(one) for one in chosen if normal(one["metadata"]["name"]) in needed - {project, *installed}
                 ]
                 if lacking:
                     # What is fetched is, byte for byte, what was chosen: an index may change its mind between the two.
                     pins = Path(scratch) / "pins.txt"
-                    pins.write_text("".join(f"{one}\n" for one in lacking), encoding="utf-8")
-                    wanted = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(pins)]
+                    pins.write_text(_as_file([*more.options, *lacking]), encoding="utf-8")
+                    download = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(pins)]
                     names = ", ".join(one.split()[0] for one in lacking)
-                    self._pip([*wanted, *platform.pip_options()], f"fetch {names}")
+                    self._pip([*download, *platform.pip_options()], f"fetch {names}")
 
         return sorted(self._entry("needed", key, fetch).glob("*.whl"))
 
@@ -153,19 +161,23 @@ class WheelCache:
                 f"pip could not {doing}:\n{output}",
                 where=str(self._wheels or "pip's package index"),
                 fix="put the missing wheels into a directory and name it in deploy.wheels, "
-                "or correct the project (a constraint is what the node has installed); "
+                "or correct the project or its requirements (a constraint is what the node has installed); "
                 "one with a version from git is deployed as a wheel (--project FILE.whl)",
             )
 
 
-def _needed(chosen: Sequence[Mapping[str, Any]], project: str, own_builds: Set[str]) -> set[str]:
-    """The names of what the project needs, without what only the index's twins of a node's ``own_builds`` need.
+def _as_file(lines: Sequence[str]) -> str:
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _needed(chosen: Sequence[Mapping[str, Any]], roots: Sequence[str], own_builds: Set[str]) -> set[str]:
+    """The names of what the ``roots`` need, without what only the index's twins of a node's ``own_builds`` need.
 
     PyPI's torch needs gigabytes of CUDA, which a node that has torch 2.1.0+cpu does without.
     """
     needs = {normal(one["metadata"]["name"]): one["metadata"].get("requires_dist", ()) for one in chosen}
     found: set[str] = set()
-    ahead = [normal(project)]
+    ahead = [normal(root) for root in roots]
     while ahead:
         name = ahead.pop()
         if name in needs and name not in found:

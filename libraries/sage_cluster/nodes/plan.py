@@ -73,7 +73,7 @@ class Plans:
 
     def add(self, workers: Sequence[RayNode], configured: Collection[str]) -> tuple[NodeResult, ...]:
         """An addition of workers, after the configured project; those not ``configured``, by name, will be."""
-        project = self._context.config.load().deploy.project
+        project = self._context.config.load().deploy.content
         planned = []
         for result in self.join(workers):
             first = [f"deploy {project}"] if project else []

@@ -1,0 +1,100 @@
+"""The requirements of a deployment, read from specifiers and requirements files."""
+
+from __future__ import annotations
+
+import codecs
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from packaging.requirements import InvalidRequirement, Requirement
+
+from sage_cluster.errors import DeploymentError
+
+FILE_SUFFIXES = (".txt", ".in")
+_INCLUDE = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
+_INDEX_OPTION = re.compile(r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*")
+_FIND_LINKS = re.compile(r"(?:-f|--find-links)[ =]*(.+)")
+_NOT_PART_OF_IT = re.compile(r"(^|\s)#.*|\s--hash[ =]\S+")
+
+
+@dataclass(frozen=True)
+class Requirements:
+    """Specifiers to install, constraints on versions, and pip's options for where to find them."""
+
+    specifiers: tuple[str, ...] = ()
+    constraints: tuple[str, ...] = ()
+    options: tuple[str, ...] = ()
+
+    @property
+    def names(self) -> list[str]:
+        return [Requirement(specifier).name for specifier in self.specifiers]
+
+
+def is_file_name(entry: str) -> bool:
+    """Whether an entry names a requirements file rather than a package."""
+    return entry.lower().endswith(FILE_SUFFIXES)
+
+
+def read_requirements(entries: Iterable[str]) -> Requirements:
+    """Combine specifiers such as ``ray[serve]`` and requirements files. Raises DeploymentError with file and line."""
+    found: dict[str, list[str]] = {"specifiers": [], "constraints": [], "options": []}
+    for entry in entries:
+        if is_file_name(entry):
+            for kind, line in _read(Path(entry).expanduser(), "specifiers", ()):
+                found[kind].append(line)
+        else:
+            found["specifiers"].append(_specifier(entry, "requirements"))
+    return Requirements(**{kind: tuple(dict.fromkeys(lines)) for kind, lines in found.items()})
+
+
+def _read(path: Path, kind: str, including: tuple[Path, ...]) -> Iterator[tuple[str, str]]:
+    if path.resolve() in including:
+        raise DeploymentError("the requirements file includes itself", where=str(path), fix="remove that line")
+    for number, line in _lines(path):
+        if include := _INCLUDE.fullmatch(line):
+            is_constraint = include[1] in {"-c", "--constraint"}
+            yield from _read(
+                path.parent / include[2], "constraints" if is_constraint else kind, (*including, path.resolve())
+            )
+        elif links := _FIND_LINKS.fullmatch(line):
+            place = links[1] if "://" in links[1] else (path.parent / links[1]).absolute().as_uri()
+            yield "options", f"--find-links {place}"
+        elif _INDEX_OPTION.fullmatch(line):
+            yield "options", line
+        else:
+            yield kind, _specifier(line, f"{path}:{number}")
+
+
+def _lines(path: Path) -> Iterator[tuple[int, str]]:
+    """Each logical line with its number, without comments and hashes."""
+    try:
+        data = path.read_bytes()
+    except OSError as error:
+        raise DeploymentError(
+            f"the requirements file cannot be read: {error.strerror}", where=str(path), fix="correct its path"
+        ) from error
+    # PowerShell writes the output of `pip freeze` as UTF-16.
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
+    joined = ""
+    for number, line in enumerate([*text.splitlines(), ""], start=1):
+        joined += line.removesuffix("\\")
+        if not line.endswith("\\"):
+            if content := _NOT_PART_OF_IT.sub("", joined).strip():
+                yield number, content
+            joined = ""
+
+
+def _specifier(text: str, where: str) -> str:
+    try:
+        return str(Requirement(text))
+    except InvalidRequirement as error:
+        # Only its first word: the rest may be a URL with a password.
+        shown = re.split(r"\s|://", text.strip())[0]
+        raise DeploymentError(
+            f"the requirement that begins with '{shown}' is not a package name with an optional version",
+            where=where,
+            fix="write it like 'pandas>=2' or 'ray[serve]'; build a local or editable project into a wheel first",
+        ) from error

@@ -1,0 +1,54 @@
+"""Requirements are deployed with a project, or without one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from sage_cluster.deployment.package import make_package
+from sage_cluster.deployment.requirements import Requirements, read_requirements
+from sage_cluster.deployment.wheel import read_wheel
+from sage_cluster.deployment.wheel_cache import WheelCache
+from sage_cluster.errors import DeploymentError
+from tests.support.projects import HERE
+from tests.support.wheels import make_wheel
+
+FILE = "# ours\r\n-r more.txt\r\n-c limits.txt\r\n--pre\r\npandas==2.2 \\\r\n    --hash=sha256:00  # pinned\r\n"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_file_is_read_as_people_save_it(tmp_path, encoding):
+    (tmp_path / "requirements.txt").write_bytes(FILE.encode(encoding))
+    (tmp_path / "more.txt").write_text("scipy\n")
+    (tmp_path / "limits.txt").write_text("numpy<3\n")
+    found = read_requirements(["ray[serve]", str(tmp_path / "requirements.txt"), "scipy"])
+    assert found == Requirements(("ray[serve]", "scipy", "pandas==2.2"), ("numpy<3",), ("--pre",))
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ("a\n-e .\n", r"r\.txt:2: the requirement that begins with '-e'"),
+        ("git+https://me:hunter2@host/x\n", r"begins with 'git\+https' is"),
+        ("-r r.txt\n", "includes itself"),
+        ("-r absent.txt\n", r"absent\.txt: the requirements file cannot be read"),
+    ],
+)
+def test_a_wrong_line_is_refused_with_its_place(tmp_path, text, problem):
+    (tmp_path / "r.txt").write_text(text)
+    with pytest.raises(DeploymentError, match=problem) as caught:
+        read_requirements([str(tmp_path / "r.txt")])
+    assert "hunter2" not in str(caught.value)
+
+
+def test_extras_of_an_installed_package_are_fetched_and_the_package_is_not(tmp_path):
+    wheels = tmp_path / "wheels"
+    make_wheel(wheels, {"base.py": b""}, name="base", requires=('extra1; extra == "more"\nProvides-Extra: more',))
+    make_wheel(wheels, {"extra1.py": b""}, name="extra1", requires=("deeper",))
+    make_wheel(wheels, {"deeper.py": b""}, name="deeper")
+    cache, platform = WheelCache(tmp_path / "cache", wheels), replace(HERE, installed=(("base", "1.0"),))
+    assert cache.needed_by(None, platform, read_requirements(["base"])) == []
+    needed = cache.needed_by(None, platform, read_requirements(["base[more]"]))
+    package = make_package(None, [read_wheel(path) for path in needed])
+    assert {file.path for file in package.files if file.path.endswith(".py")} == {"site/deeper.py", "site/extra1.py"}
