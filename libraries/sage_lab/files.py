@@ -19,6 +19,8 @@ USER = "sage"
 SSH_PORT = 22
 HOST_KEY = "ssh_host_ed25519_key"
 TEMP_DIRECTORY = "/tmp/ray"  # noqa: S108 - on the nodes
+SHARED_DIRECTORY = "/mnt/shared"
+"""On container nodes: one directory that all of them read and write, and that outlives any of them."""
 CONNECT_TIMEOUT = 10
 """Seconds that OpenSSH waits for a node with slowdown 1."""
 SLOW_NODES = "sage_lab.slow_nodes"

@@ -247,6 +247,13 @@ class Lab(compat.FormerLab):
         """How many times slower than usual the nodes are; 1 or more. All timeouts are multiplied by it."""
         return slowdown.of(self.directory)
 
+    def starved_seconds(self) -> float:
+        """For how long, since it was built, the lab has waited for CPUs that other programs of this machine used.
+
+        It is 0 where that is not measured: for a lab without a control group, or a kernel without pressure statistics.
+        """
+        return self._provider.starved_seconds()
+
     @property
     def controller_address(self) -> str:
         """The address by which the nodes see this machine over the cluster link."""

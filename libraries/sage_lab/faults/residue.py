@@ -92,17 +92,17 @@ def snapshot(lab: Lab) -> Residue:
         return Residue(zip((node.name for node in health), pool.map(look, health), strict=True))
 
 
-def compare(before: Residue, after: Residue) -> list[Leak]:
-    """Each thing that is not as it was; none when there is no residue."""
+def compare(before: Residue, after: Residue, *, disk_usage: bool = True) -> list[Leak]:
+    """Each thing that is not as it was; none when there is no residue. ``disk_usage``: whether its growth counts."""
     leaks: list[Leak] = []
     for name, old in before.items():
         new = after.get(name)
-        found = _node(old, new) if new is not None else [("the node is gone", Origin.TEST)]
+        found = _node(old, new, disk_usage) if new is not None else [("the node is gone", Origin.TEST)]
         leaks += [Leak(name, text, origin) for text, origin in found]
     return leaks
 
 
-def _node(before: NodeLook, after: NodeLook) -> list[tuple[str, Origin]]:
+def _node(before: NodeLook, after: NodeLook, disk_usage: bool) -> list[tuple[str, Origin]]:
     if after.state != before.state:
         return [(f"the node is {after.state}, it was {before.state}", Origin.TEST)]
     found: list[tuple[str, Origin]] = []
@@ -121,7 +121,7 @@ def _node(before: NodeLook, after: NodeLook) -> list[tuple[str, Origin]]:
     found += [
         (f"process left: {command}", _origin(command)) for command in _new_processes(old["foreign"], new["foreign"])
     ]
-    if old["free"] - new["free"] > FREE_TOLERANCE:
+    if disk_usage and old["free"] - new["free"] > FREE_TOLERANCE:
         found.append((f"{old['free'] - new['free']} bytes of the disk are not free any more", Origin.TEST))
     for path, digest in old["files"].items():
         if new["files"].get(path) != digest:

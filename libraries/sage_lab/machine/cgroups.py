@@ -156,6 +156,19 @@ def usage(name: str) -> tuple[int, int]:
     return 0, 0
 
 
+def starved_seconds(name: str) -> float:
+    """For how long all runnable processes of the group have waited for a CPU that others used; 0 without PSI.
+
+    Processes of the group that wait for each other do not count.
+    """
+    for tree in trees():
+        with contextlib.suppress(OSError):
+            for line in (tree / name / "cpu.pressure").read_text(encoding="utf-8").splitlines():
+                if line.startswith("full"):
+                    return int(line.rpartition("total=")[2]) / 1e6
+    return 0.0
+
+
 def _all(groups: list[Path]) -> list[Path]:
     """The groups and those below them, the deepest first."""
     return [Path(path) for group in groups for path, _, _ in os.walk(group, topdown=False)]

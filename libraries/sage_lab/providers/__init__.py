@@ -163,6 +163,10 @@ class Provider(ABC):
         """The files that tell why machines did not come up; they need not exist."""
         return sorted(self.directory.glob("*.log"))
 
+    def starved_seconds(self) -> float:
+        """For how long the machines have waited for CPUs that other programs used; 0 where that is not measured."""
+        return 0.0
+
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
         """The command after which the lab has this topology, which has these ``nodes`` more than now."""
         spares = "".join(f" --spare {spare}" for spare in topology.spares)

@@ -9,7 +9,9 @@ from typing import Any
 import yaml
 
 from sage_cli.data import shipped
+from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.model import LabNode
+from sage_lab.providers.container.layers import SHARED
 from sage_lab.providers.container.runc import available_capabilities
 from sage_lab.topology import Topology
 
@@ -52,6 +54,7 @@ def _service(node: LabNode, directory: Path, project: str, shared: Sequence[Path
     volumes = [
         *(_bind(path, path, **_READ_ONLY) for path in shared),
         *({"type": "volume", "source": f"{node.name}-{part}", "target": f"/{part}"} for part in WRITABLE),
+        _bind(directory / "layers" / SHARED, Path(SHARED_DIRECTORY)),
         _bind(directory / "hosts", Path("/etc/hosts"), **_READ_ONLY),
         _bind(directory / "keys" / node.name, Path("/run/host-key"), **_READ_ONLY),
     ]

@@ -50,6 +50,7 @@ class ComposeProvider(NamespacedProvider):
         user_key, host_keys = self.make_keys()
         controller = files.controller_addresses(self._made["control"], self._made["cluster"])
         files.write_all(self.directory, self.machines, host_keys, controller=controller, environment_home=self.ray_home)
+        self.layers.mount_shared(self.topology.disk)
         for node in self.machines:
             self._make_disk(project.disk(self.directory, node))
         # The containers use the disks: what was recorded last is undone first.

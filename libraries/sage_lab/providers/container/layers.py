@@ -8,6 +8,8 @@ from pathlib import Path
 from sage_lab.ledger import Ledger
 from sage_lab.machine import kernel
 
+SHARED = "_shared"  # no node has an underscore in its name
+
 
 class Layers:
     """The layers of one lab, in its directory; every mount is in the ledger before it is made."""
@@ -29,6 +31,15 @@ class Layers:
         target.mkdir(parents=True, exist_ok=True)
         self._ledger.record("mount", target)
         kernel.mount(source, target, kind, options=options)
+
+    @property
+    def shared(self) -> Path:
+        """The directory that all nodes share."""
+        return self.path(SHARED)
+
+    def mount_shared(self, size: int) -> None:
+        """Make the shared directory, of so many bytes, writable for every user of the nodes."""
+        self.mount("tmpfs", self.shared, "tmpfs", f"mode=1777,size={size}")
 
     def overlay(self, lower: str, layer: Path, target: Path) -> None:
         """Mount an overlay of the layer on the lower directories (separated by colons)."""

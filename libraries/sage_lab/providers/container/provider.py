@@ -60,6 +60,7 @@ class ContainerProvider(NamespacedProvider):
         with step(report, "network laid"):
             self.network.build(self.machines)
         with step(report, f"{len(self.machines)} nodes started"):
+            self.layers.mount_shared(self.topology.disk)
             for node in self.machines:
                 self._make_disk(node)
             self.start_all()
@@ -71,6 +72,9 @@ class ContainerProvider(NamespacedProvider):
 
     def controller_address(self) -> str:
         return f"{CLUSTER_NETWORK}.{CONTROLLER}"
+
+    def starved_seconds(self) -> float:
+        return cgroups.starved_seconds(self._group)
 
     def start(self, node: LabNode) -> None:
         self.runtime.start(node.name, self.layers.bundle(node.name))
@@ -122,7 +126,8 @@ class ContainerProvider(NamespacedProvider):
             target = etc / "ssh" / source.name
             target.touch(mode=mode)
             target.write_bytes(source.read_bytes())
-        self._write_spec(node.name, network=self.network.path_of(node))
+        shared = runc.bind_mount(self.layers.shared, Path(files.SHARED_DIRECTORY))
+        self._write_spec(node.name, network=self.network.path_of(node), mounts=(shared,))
 
     def _write_spec(self, name: str, *, network: Path | None, **more: Sequence[Any]) -> None:
         bundle = self.layers.bundle(name)

@@ -190,9 +190,14 @@ def _sized(mount: dict[str, Any], topology: Topology) -> dict[str, Any]:
 
 def read_only_mount(source: Path, target: Path) -> dict[str, Any]:
     """One of this machine's directories in a container, not to be changed there."""
+    return bind_mount(source, target, "ro")
+
+
+def bind_mount(source: Path, target: Path, access: str = "rw") -> dict[str, Any]:
+    """One of this machine's directories in a container."""
     return {
         "destination": str(target),
         "type": "bind",
         "source": str(source),
-        "options": ["bind", "ro", "nosuid", "nodev"],
+        "options": ["bind", access, "nosuid", "nodev"],
     }
