@@ -1,14 +1,14 @@
 *** Settings ***
-Documentation     A job of yours, quietly and then once for each fault that it may meet. 'sage-test try' runs this,
-...               and says by the variables JOB and EXPECT which one it is and what it prints when all is well.
+Documentation     The job in the variable JOB without faults, and then under each fault; it has to print EXPECT.
+...               'sage-test try' takes its default faults from these rows.
 
 Resource          cluster.resource
 
-Suite Setup       Bring The Lab Up And Run The Job Quietly
+Suite Setup       Bring The Lab Up And Submit The Job
 Suite Teardown    Leave The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      45 minutes
-Test Template     The Job Should Come Through
+Test Template     Job Should Survive
 
 Test Tags         destructive
 
@@ -25,7 +25,7 @@ The Dashboard Is Killed    dashboard killed    the head    0 s
 
 
 *** Keywords ***
-Bring The Lab Up And Run The Job Quietly
-    [Documentation]    What the job does when nothing breaks is the measure.
+Bring The Lab Up And Submit The Job
+    [Documentation]    The run without faults is the baseline.
     Bring The Lab Up With A Running Cluster
-    The Job Runs Quietly    ${JOB}    ${EXPECT}
+    Submit Job    python "${JOB}"    expect=${EXPECT}

@@ -21,7 +21,7 @@ from SageLibrary.arguments.vocabulary import plain
 ROOT = Path(__file__).resolve().parents[1]
 NO_ROWS = {"argument", "time", "node"}
 """Kinds of values that are no set of which each member needs a row."""
-OPEN = re.compile(r" \d.*|(?<=the node of actor) .*|(?<=log says) .*")
+OPEN = re.compile(r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*")
 """What stands behind a word such as 'stall at most'."""
 KNOWN = {
     "corrupting": "needs sch_netem, which few kernels of containers have: tests/integration has it",
@@ -60,7 +60,7 @@ class Usage:
             except DataError:  # known only in a real run
                 continue
             for one in value if isinstance(value, list) else [value]:
-                for word in str(one).rpartition("=")[2].split(","):
+                for word in re.split(r",| \+ ", re.sub(r"^\w+=", "", str(one))):
                     self.values |= {plain(word), OPEN.sub("", plain(word))}
 
 

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from robot.api import SkipExecution, logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
-from sage_cluster import ClusterManager, ClusterStatus, DeploymentManager, OperationResult
+from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state.auth_token import read
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
+from SageLibrary.cleanups import Cleanups
 from SageLibrary.managers.by_command import ManagersByCommand
 from SageLibrary.managers.choice import chosen, cluster_manager
 from SageLibrary.observers.host_stall import Pulse
+from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.observers.process_table import Looks, look
 from SageLibrary.observers.ray_watch import RayWatch
+from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import DOCUMENTED, make_odd
 from SageLibrary.waiting import set_slowdown
@@ -39,6 +45,12 @@ class Context:
         """The lab's name, provider, acceleration, kernel, Ray and nodes."""
         self.expected_nodes: list[str] = []
         """The nodes that the run asked for; a lab that somebody else brought up may lack some."""
+        self.cleanups = Cleanups()
+        self.residue = ResidueCheck()
+        self.fault_observers: list[Callable[[Sequence[str]], None]] = []
+        """Each is called with the targets of a fault, just before it is injected."""
+        self.application_logs = LogOffsets()
+        """Where the logs ended when the current application started."""
         self._lab: Lab | None = None
         self._cluster: ClusterManager | None = None
         self._pulse: Pulse | None = None
@@ -127,8 +139,18 @@ class Context:
             address = lab.node("head").control_address
             self._ray_watch = RayWatch(address, port, names, self.timeline.ray.append, self._auth_token)
             self._ray_watch.start()
-        self._pulse = Pulse()
+        self._pulse = Pulse(lab.starved_seconds)
         self._pulse.start()
+
+    def allow_files(self) -> None:
+        """Until the test, or else the suite, ends: growing disk usage on the nodes is no residue."""
+        self.cleanups.add(partial(setattr, self.residue, "allows_files", self.residue.allows_files))
+        self.residue.allows_files = True
+
+    def announce_fault(self, nodes: Sequence[str]) -> None:
+        """Tell the ``fault_observers`` that these nodes are about to be hit."""
+        for observer in self.fault_observers:
+            observer(nodes)
 
     def look(self) -> Looks:
         """What Ray runs on each node of the lab now, by the node's own process table."""
@@ -149,6 +171,19 @@ class Context:
     def keep_configuration(self) -> None:
         """Let `restore_configuration` go back to the configuration as it is now."""
         self._configuration = self.lab.config_path.read_bytes()
+
+    def configure_for_suite(self, settings: Mapping[str, object]) -> None:
+        """Set keys, or remove those with None, also in the configuration that `restore_configuration` goes back to."""
+        with TemporaryDirectory() as directory:
+            kept = Path(directory, "config.yaml")
+            kept.write_bytes(self._configuration)
+            for config in (self.cluster.config, ConfigManager(kept)):
+                for key, value in settings.items():
+                    if value is None:
+                        config.unset(key)
+                    else:
+                        config.set(key, value)
+            self._configuration = kept.read_bytes()
 
     def restore_configuration(self) -> None:
         """Give the configuration file the content that was kept last."""

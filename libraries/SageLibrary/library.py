@@ -13,16 +13,22 @@ from robotlibcore import DynamicCore
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
+from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.arguments.checks import check_arguments
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.http_call import HttpCall
+from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import read_time
-from SageLibrary.arguments.vocabulary import reader_of
+from SageLibrary.arguments.vocabulary import plain, reader_of
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import judged
+from SageLibrary.blame import excused, judged
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
+from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.keywords.cluster import ClusterKeywords
 from SageLibrary.keywords.command_line import CommandLineKeywords
@@ -37,14 +43,17 @@ from SageLibrary.keywords.lab import LabKeywords
 from SageLibrary.keywords.nodes import NodeKeywords
 from SageLibrary.keywords.own_job import OwnJobKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
+from SageLibrary.keywords.service import ServiceKeywords
 from SageLibrary.keywords.soak import SoakKeywords
 from SageLibrary.keywords.stress import StressKeywords
 from SageLibrary.keywords.supervisor import SupervisorKeywords
 from SageLibrary.keywords.track_record import TrackRecordKeywords
 from SageLibrary.keywords.work import WorkKeywords
+from SageLibrary.listeners.cleanup import CleanupListener
 from SageLibrary.listeners.dry_run_places import PlacesListener
 from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.lab_reminder import LabReminder
+from SageLibrary.listeners.literal_equals import LiteralEqualsListener
 from SageLibrary.listeners.live import LiveListener
 from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
@@ -53,13 +62,16 @@ from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import warnings_go_to_the_log
 from SageLibrary.work.promise import Promise
 
+INSTANT_SECONDS = 0.2
+"""A keyword that fails sooner has not waited for anything itself."""
+
 
 class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
     """Manages a Ray cluster on the nodes of a lab, and judges what it sees there.
 
     The keywords fall into groups: the lab (machines), operations on the cluster, its configuration, expectations (what
-    should be true now or within a time), nodes (what a machine itself says), jobs, faults, the supervisor, operations
-    in the background, connections, deployments, scaling and stress.
+    should be true now or within a time), nodes (what a machine itself says), jobs, faults, your own application, the
+    supervisor, operations in the background, connections, deployments, scaling and stress.
 
     Importing the library touches no machine. The first `Bring The Lab Up` does.
     """
@@ -73,6 +85,11 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         timedelta: read_time,
         Workload: Workload.parse,
         Promise: Promise.parse,
+        JobPromise: JobPromise.parse,
+        Faults: Faults.parse,
+        HttpCall: HttpCall.parse,
+        Metric: Metric.parse,
+        Comparison: Comparison.parse,
         Moment: Moment.parse,
         FaultKind: reader_of(FaultKind, "fault"),
         NodeState: reader_of(NodeState, "node state"),
@@ -92,6 +109,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
             PlacesListener(),
             ParamikoListener(),
             PauseListener(context),
+            CleanupListener(context),
+            LiteralEqualsListener(),
         ]
         super().__init__(
             [
@@ -104,6 +123,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 FaultKeywords(context),
                 WorkKeywords(context),
                 OwnJobKeywords(context),
+                ServiceKeywords(context),
+                ApplicationKeywords(context),
                 ExplorationKeywords(context),
                 SupervisorKeywords(context),
                 BackgroundKeywords(context),
@@ -118,23 +139,42 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 FormerKeywords(context),
             ]
         )
+        self._by_plain_name = {plain(name): method for name, method in self.keywords.items()}
+        self._operation_began = 0.0
 
     def run_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None) -> Any:  # noqa: ANN401
         """Do what a word says, unless it names a node that the lab lacks: then the test is skipped.
 
         Raises what the word raises, but InfraError or InconclusiveError for what is not the cluster's failure.
         """
-        began = time.monotonic()
+        began, result = time.monotonic(), self.context.last_result
         try:
+            self.check_keyword(name, args, kwargs or {})
             if self.context.has_lab:
                 need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.row_failed(began)
-            verdict = _in_the_suites_language(judged(error))
+            verdict = _in_the_suites_language(self._excused(judged(error), began))
             if verdict is error:
                 raise
             raise verdict from error
+        finally:
+            if self.context.last_result is not result:
+                self._operation_began = began
+
+    def check_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+        """Check a keyword's converted arguments together, without running it. Raises ValueError."""
+        check_arguments(self._by_plain_name[plain(name)], args, kwargs)
+
+    def _excused(self, error: Exception, began: float) -> Exception:
+        """The error, or an InfraError where starvation explains it; a keyword may judge the operation before it."""
+        if not self.context.has_lab:
+            return error
+        now = time.monotonic()
+        judges_operation = self.context.last_result is not None and now - began < INSTANT_SECONDS
+        since = self._operation_began if judges_operation else began
+        return excused(error, self.context.pulse.lost_since(since), now - since)
 
 
 def _in_the_suites_language(error: Exception) -> Exception:

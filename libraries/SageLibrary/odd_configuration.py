@@ -17,6 +17,8 @@ DOCUMENTED = "documented"
 """The configuration as the lab writes it: with the ports, directories and sizes that Ray and its documents have."""
 PORTS = range(7000, 9000)
 """Free on the nodes, and none that Ray gives to its workers."""
+SERVE_PORT = 8000
+"""Ray Serve listens there by default."""
 METRICS_PORT = "--metrics-export-port=9123"
 """For the head's `ray_args`: no other key of the configuration stands for it, and the raylet shows it."""
 WORKER_TEMP_DIR_SINCE = Version("2.55")
@@ -46,7 +48,7 @@ def make_odd(config: ConfigManager, chosen: str = "", ray_version: str = "") -> 
 def odd_values(seed: int) -> dict[str, dict[str, object]]:
     """What `make_odd` sets, by section."""
     chance = random.Random(seed)  # noqa: S311 - no secret
-    head_port, dashboard_port, client_port = chance.sample(PORTS, 3)
+    head_port, dashboard_port, client_port = chance.sample([port for port in PORTS if port != SERVE_PORT], 3)
     head = {
         "head_port": head_port,
         "dashboard_port": dashboard_port,

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import TypeVar
 
 from sage_lab.machine.namespaces import on_host
 from sage_results.recording.verdict import InfraError
 
+Result = TypeVar("Result")
 FETCH_SECONDS = 300
 NOTE = "fetched.txt"
 _outside = ThreadPoolExecutor(max_workers=1)
@@ -18,6 +21,11 @@ _outside = ThreadPoolExecutor(max_workers=1)
 def stay_outside() -> None:
     """Keep a thread in the network of the calling one, which will enter a lab: without root there is no way back."""
     _outside.submit(int).result()
+
+
+def outside(work: Callable[[], Result]) -> Result:
+    """Do work that needs the package index in this machine's own network."""
+    return _outside.submit(on_host, work).result()
 
 
 def fetch(directory: Path, *wanted: str) -> list[Path]:
@@ -32,10 +40,9 @@ def fetch(directory: Path, *wanted: str) -> list[Path]:
             other.unlink()
         argv = [sys.executable, "-m", "pip", "download", "--only-binary=:all:", "--dest", str(directory), *wanted]
         try:
-            done = _outside.submit(
-                on_host,
-                lambda: subprocess.run(argv, capture_output=True, text=True, timeout=FETCH_SECONDS, check=False),
-            ).result()
+            done = outside(
+                lambda: subprocess.run(argv, capture_output=True, text=True, timeout=FETCH_SECONDS, check=False)
+            )
         except subprocess.TimeoutExpired as error:
             raise InfraError(f"{wanted} were not fetched in {FETCH_SECONDS} s") from error
         if done.returncode:

@@ -158,10 +158,17 @@ Fault Should Come And Go: [故障应出现又消失, 故障生效，从外部可
 Work Should Survive: [工作应挺过, 工作运行时故障来了又去，工作仍做到所要求的；开始和结束时一切都在运行。]
 Work Begins: [工作开始, 从现在起集群一直在工作，直到“工作应当”判断它做得如何。]
 The Work Should: [工作应当, 工作恢复如常后结束它，并判断它是否做到这些；答案正确、不重复执行，总会检查。]
-The Job Runs Quietly: [作业平静运行, 没有任何故障时在头节点上运行一个 Ray 程序；它应正常结束，并输出所期望的文字。]
-The Job Should Come Through: [作业应挺过, 再运行一次这个作业，中途故障来了又去；它的结局应与平静时相同。]
 Work Should Survive Whatever Comes: [工作应挺过一切, 在这段时间里按种子组合工作和故障，工作每次都应做到所要求的；造成损害的组合会被缩到最小，并写成用例集的步骤。]
 End The Work: [结束工作, 结束已经开始而无人判断的工作：用于终程。]
+# 自己的应用
+Submit Job: [提交作业, 像 ray job submit 那样，在没有故障时运行作业；退出状态、输出或结果文件不对则失败。这次运行是“作业应经受住”的基准。]
+Job Should Survive: [作业应经受住, 再运行一次作业，在目标上有它的工作时注入故障；结果应与没有故障时相同。故障没有遇到工作则没有结论。]
+Serve Application: [部署服务, 部署 Serve 配置文件或导入路径；所有副本应在时限内运行，请求应得到正确的响应。用例结束时服务被删除。]
+Service Should Survive: [服务应经受住, 故障来去期间不断向服务发送请求；响应错误、副本没有全部恢复或未达到要求则失败。]
+Install Requirements: [安装依赖, 把这些包和依赖文件连同其依赖装到每个节点上，直到用例集结束；运行中的集群会重启。]
+Declare Worker: [声明工作节点, 让工作节点提供这些逻辑资源和标签，直到用例结束；运行中的工作节点会重启。]
+Log Should Contain: [日志应包含, 最近的作业或服务启动以来，日志或作业的输出中应在限时内出现含这段文字的一行。]
+Metric Should Be: [指标应为, 目标节点上这个 Prometheus 指标各样本之和应在限时内满足比较；没有样本则失败。]
 # Ray 的缺陷
 Ray Should Be As Recorded: [Ray 应与记录一致, 在新的实验环境里复现 Ray 的一个已公开缺陷；只有记录的版本应有它。]
 # 压力
@@ -173,3 +180,5 @@ Workers That Fit In Memory: [内存容得下的工作节点, 这台机器的空�
 Port Is Taken By Another Program: [端口被其他程序占用, "*DEPRECATED* 请改用“注入故障”和故障“端口被占用”。"]
 Free The Port: [释放端口, "*DEPRECATED* 请改用“撤除所有故障”。"]
 The Lab Should Have Workers: [实验环境应有工作节点, "*DEPRECATED* 请改用“实验环境有工作节点”。"]
+The Job Runs Quietly: [作业平静运行, "*DEPRECATED* 请改用“提交作业”。"]
+The Job Should Come Through: [作业应挺过, "*DEPRECATED* 请改用“作业应经受住”。"]

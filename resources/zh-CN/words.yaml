@@ -6,16 +6,25 @@ arguments:
   after: 之后
   answer: 答案
   answers: 各答案
+  application: 应用
   arguments: 各参数
+  ask: 请求
   before: 之前
+  body: 请求体
   callers: 调用者数
   command: 命令
+  comparison: 比较
   count: 数量
+  cpus: CPU数
   deadline: 期限
   down: 断开
   during: 期间操作
+  environment: 环境变量
+  expect: 应含
   expected: 期望
+  field: 字段
   force: 强制
+  gpus: GPU数
   host: 主机
   host_keys: 主机密钥策略
   issue: 问题编号
@@ -23,8 +32,11 @@ arguments:
   key: 键
   kind: 故障
   known_hosts: 主机文件
+  labels: 标签
   lasting: 持续
   megabytes: 兆字节
+  memory: 内存
+  metric: 指标
   module: 模块
   most: 最多
   name: 名称
@@ -34,6 +46,7 @@ arguments:
   noticed: 发现
   number: 个数
   one: 一个
+  options: 各选项
   other: 另一个
   output: 输出
   over: 恢复
@@ -44,13 +57,15 @@ arguments:
   port: 端口
   problem: 问题
   programs: 各程序
+  rate: 速率
   ray: Ray版本
   reason: 理由
   release: 版本
   repaired: 修复
   requirements: 各需求
-  rounds: 轮数
+  results: 结果文件
   rolling: 滚动
+  rounds: 轮数
   running: 运行中
   script: 脚本
   seed: 种子
@@ -73,9 +88,10 @@ arguments:
   when: 时刻
   within: 限时
   words: 各词
-  workload: 负载
   worker: 工作节点
   workers: 工作节点数
+  working_dir: 工作目录
+  workload: 负载
   writers: 写入者数
 
 faults:
@@ -132,6 +148,9 @@ faults:
   ray missing: 缺少Ray
   wrong ray version: Ray版本不符
 
+operations:
+  rolling restart: 滚动重启
+
 targets:
   the head: 头节点
   one worker: 一个工作节点
@@ -140,6 +159,10 @@ targets:
   every node: 每个节点
   the busiest worker: 最忙的工作节点
   the node of actor: Actor所在节点
+  a node with a replica: 有副本的节点
+  a node with a replica of: 部署的副本所在节点
+  a node with a gpu: 有GPU的节点
+  a node with label: 带标签的节点
 
 workloads:
   actors: Actor
@@ -157,6 +180,17 @@ promises:
   fail as documented: 按文档失败
   stall at most: 最多停顿
   answer at least: 至少回答
+  p99 at most: p99不超过
+  replicas return within: 副本恢复不超过
+  same output: 输出相同
+  finish within: 用时不超过
+
+comparisons:
+  at least: 至少
+  at most: 至多
+  more than: 大于
+  less than: 小于
+  exactly: 等于
 
 moments:
   log says: 日志出现

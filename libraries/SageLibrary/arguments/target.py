@@ -2,35 +2,63 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Self
 
 from sage_lab.providers import Machine
 from SageLibrary.arguments.node_name import is_node, names
 from SageLibrary.arguments.vocabulary import nearest, plain
+from SageLibrary.ray_processes import WORK, labels_of, replicas_on, resources_of, titles_on, work_on
 
-WORK = "ray::"
-"""How Ray calls a process that executes something, and then what; IDLE is one that waits for work."""
+__all__ = ["ACTOR", "AND", "LABEL", "REPLICA_OF", "WORDS", "WORK", "NoSuchNodeError", "Target"]
+
+AND = " + "
+ACTOR = "the node of actor"
+"""What follows is the name of the actor's class."""
+REPLICA_OF = "a node with a replica of"
+"""What follows is the name of a Ray Serve deployment."""
+LABEL = "a node with label"
+"""What follows is ``name=value``, or a name alone."""
 
 
-def _work_on(node: Machine) -> list[str]:
-    """What Ray's processes execute there now: names of tasks, actors, and methods of actors."""
-    processes = node.run(["ps", "-eo", "args="]).stdout.splitlines()
-    work = [process.removeprefix(WORK) for process in processes if process.startswith(WORK)]
-    return [name for name in work if not name.startswith("IDLE")]
+class NoSuchNodeError(AssertionError):
+    """No node matches a target at this moment."""
+
+    ROBOT_SUPPRESS_NAME = True
 
 
-def _with_actor(nodes: list[Machine], actor: str) -> str:
-    """The first node where an actor of that class is."""
+def _first_with(nodes: Sequence[Machine], wanted: str, what: str, found_on: Callable[[Machine], set[str]]) -> Machine:
+    """The first node that has ``wanted``, or anything if that is empty."""
     seen: set[str] = set()
     for node in nodes:
-        actors = {plain(name.partition(".")[0]) for name in _work_on(node)}
-        if actor in actors:
-            return node.name
-        seen |= actors
-    raise AssertionError(
-        f"no actor '{actor}' was on any node, should be on one; there were: {', '.join(sorted(seen)) or 'none'}"
+        found = found_on(node)
+        if wanted in found or (found and not wanted):
+            return node
+        seen |= found
+    raise NoSuchNodeError(
+        f"no {what} was on any node, should be on one; there were: {', '.join(sorted(seen)) or 'none'}"
     )
+
+
+def _workers_first(nodes: Sequence[Machine]) -> list[Machine]:
+    return [*nodes[1:], *nodes[:1]]
+
+
+def _actors(node: Machine) -> set[str]:
+    return {plain(title.partition(".")[0]) for title in titles_on(node) if not title.startswith("IDLE")}
+
+
+def _replicas(node: Machine) -> set[str]:
+    return set(map(plain, replicas_on(node)))
+
+
+def _labels(node: Machine) -> set[str]:
+    return {text for name, value in labels_of(node).items() for text in (name, f"{name}={value}")}
+
+
+def _resources(node: Machine) -> set[str]:
+    return {name for name, amount in resources_of(node).items() if amount}
 
 
 WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
@@ -39,15 +67,16 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "two workers": lambda nodes: nodes[1:3],
     "all workers": lambda nodes: nodes[1:],
     "every node": lambda nodes: nodes,
-    "the busiest worker": lambda nodes: [max(nodes[1:], key=lambda node: len(_work_on(node)))],
+    "the busiest worker": lambda nodes: [max(nodes[1:], key=lambda node: len(work_on(node)))],
+    "a node with a replica": lambda nodes: [_first_with(_workers_first(nodes), "", "replica", _replicas)],
+    "a node with a gpu": lambda nodes: [_first_with(_workers_first(nodes), "GPU", "GPU", _resources)],
 }
-ACTOR = "the node of actor"
-"""What follows is the name of the actor's class."""
 
 
 class Target(str):
-    """A node's name, or: the head, one worker, two workers, all workers, every node, the busiest worker, the node of
-    actor NAME.
+    """A node's name, or: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
+    replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
+    CLASS. Several have ``+`` between them.
 
     Spares do not count as workers: they are not in the cluster until they are added, and are targeted by name.
     """
@@ -56,22 +85,44 @@ class Target(str):
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """One of these words, or a node's name; ValueError for any other."""
-        phrase = " ".join(text.lower().split())
-        if phrase in WORDS or is_node(phrase) or phrase.startswith(f"{ACTOR} "):
-            return cls(phrase)
-        hint = nearest(text, [*WORDS, *names()], joined=True)
-        known = ", ".join([*WORDS, f"{ACTOR} NAME"])
-        raise ValueError(f"unknown target '{text}'{hint} Targets are: {known}, or a node's name")
+        """One or several of these words, or names of nodes; ValueError for any other."""
+        return cls(AND.join(map(_phrase, re.split(r"\s*\+\s*", text.strip()))))
+
+    @property
+    def parts(self) -> list[Target]:
+        return [Target(part) for part in self.split(AND)]
 
     def resolved(self, lab: Sequence[Machine]) -> Target:
         """The node that is meant now, by its name; words for several nodes stay. AssertionError as of `nodes`."""
-        nodes = self.nodes(lab)
-        return Target(nodes[0]) if len(nodes) == 1 else self
+        found = [(part, part.nodes(lab)) for part in self.parts]
+        return Target(AND.join(nodes[0] if len(nodes) == 1 else part for part, nodes in found))
 
     def nodes(self, lab: Sequence[Machine]) -> list[str]:
-        """The names of the nodes of this lab that are meant now. AssertionError when no node has the actor."""
+        """The names of the nodes of this lab that are meant now. AssertionError when no node matches."""
         members = [node for node in lab if node.role != "spare"]
-        if self.startswith(ACTOR):
-            return [_with_actor(members, plain(self.removeprefix(ACTOR)))]
-        return [node.name for node in WORDS[self](members)] if self in WORDS else [str(self)]
+        return list(dict.fromkeys(name for part in self.parts for name in _nodes(part, members)))
+
+
+def _phrase(text: str) -> str:
+    phrase = " ".join(text.lower().split())
+    if phrase.startswith(f"{LABEL} "):  # labels are case-sensitive
+        label = text.split(maxsplit=len(LABEL.split()))[-1]
+        return f"{LABEL} {'='.join(part.strip() for part in label.split('=', 1))}"
+    if phrase in WORDS or is_node(phrase) or phrase.startswith((f"{ACTOR} ", f"{REPLICA_OF} ")):
+        return phrase
+    hint = nearest(text, [*WORDS, *names()], joined=True)
+    known = ", ".join([*WORDS, f"{REPLICA_OF} NAME", f"{LABEL} NAME=VALUE", f"{ACTOR} NAME"])
+    raise ValueError(f"unknown target '{text}'{hint} Targets are: {known}, or a node's name")
+
+
+def _nodes(phrase: str, members: list[Machine]) -> list[str]:
+    if phrase.startswith(ACTOR):
+        actor = plain(phrase.removeprefix(ACTOR))
+        return [_first_with(members, actor, f"actor '{actor}'", _actors).name]
+    if phrase.startswith(REPLICA_OF):
+        deployment = plain(phrase.removeprefix(REPLICA_OF))
+        return [_first_with(_workers_first(members), deployment, f"replica of '{deployment}'", _replicas).name]
+    if phrase.startswith(LABEL):
+        label = phrase.removeprefix(LABEL).strip()
+        return [_first_with(_workers_first(members), label, f"label '{label}'", _labels).name]
+    return [node.name for node in WORDS[phrase](members)] if phrase in WORDS else [str(phrase)]

@@ -8,16 +8,24 @@ from datetime import timedelta
 from typing import Any, Literal, get_args, get_origin
 
 from robot.libraries.BuiltIn import BuiltIn
+from robot.utils import eq
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
+from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.http_call import HttpCall
+from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese.readers import (
+    read_comparison,
+    read_faults,
     read_host,
+    read_job_promise,
     read_moment,
     read_node,
     read_promise,
@@ -47,6 +55,11 @@ class Chinese:
         timedelta: read_time,
         Workload: read_workload,
         Promise: read_promise,
+        JobPromise: read_job_promise,
+        Faults: read_faults,
+        HttpCall: HttpCall.parse,
+        Metric: Metric.parse,
+        Comparison: read_comparison,
         Moment: read_moment,
         FaultKind: reader_of(FaultKind, words().faults, "故障"),
         NodeState: reader_of(NodeState, words().states, "节点状态"),
@@ -90,8 +103,17 @@ class Chinese:
 
     def run_keyword(self, name: str, args: Sequence[Any], named: Mapping[str, Any]) -> Any:  # noqa: ANN401
         library: Any = BuiltIn().get_library_instance("SageLibrary")
-        plainly = {self._in_english.get(one, one): _value(value) for one, value in named.items()}
-        return library.run_keyword(self._english[name], [_value(value) for value in args], plainly)
+        return library.run_keyword(self._english[name], *self._as_english(args, named))
+
+    def check_keyword(self, name: str, args: Sequence[Any], named: Mapping[str, Any]) -> None:
+        """As `SageLibrary.check_keyword`."""
+        english = next(english for chinese, english in self._english.items() if eq(chinese, name))
+        self._described.check_keyword(english, *self._as_english(args, named))
+
+    def _as_english(self, args: Sequence[Any], named: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
+        return [_value(value) for value in args], {
+            self._in_english.get(one, one): _value(value) for one, value in named.items()
+        }
 
     @staticmethod
     def in_its_language(message: str) -> str:

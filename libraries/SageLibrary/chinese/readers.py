@@ -11,13 +11,17 @@ from typing import TypeVar
 
 from robot.utils import timestr_to_secs
 
+from sage_lab.faults import FaultKind
+from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT, JobPromise
+from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
+from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG, Moment
 from SageLibrary.arguments.node_name import Host, NodeName, names
-from SageLibrary.arguments.target import ACTOR, Target
+from SageLibrary.arguments.target import AND, Target
 from SageLibrary.arguments.vocabulary import LISTED, plain, word_of
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese.words import words
-from SageLibrary.work.promise import ANSWER, STALL, Promise
+from SageLibrary.work.promise import ANSWER, LATENCY, REPLICAS, STALL, WORDS, Promise
 
 Word = TypeVar("Word", bound=Enum)
 ALIKE = 0.4  # Chinese words are short: one wrong character of two is half of them
@@ -40,14 +44,21 @@ def reader_of(members: type[Word], chinese: dict[str, str], what: str) -> Callab
     return read
 
 
+def read_faults(text: str) -> Faults:
+    """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”。"""
+    read = reader_of(FaultKind, words().faults, "故障")
+    restarts = {ROLLING_RESTART, words().operations[ROLLING_RESTART]}
+    return Faults(AND.join(ROLLING_RESTART if part in restarts else read(part).value for part in _parts(text)))
+
+
 def read_target(text: str) -> Target:
-    """节点名，或者：头节点、一个工作节点、两个工作节点、所有工作节点、每个节点、最忙的工作节点、Actor所在节点 NAME。"""
-    chinese = {word: english for english, word in words().targets.items()}
-    actor = words().targets[ACTOR]
+    """节点名，或者：头节点、一个工作节点、两个工作节点、所有工作节点、每个节点、最忙的工作节点、有副本的节点、
+    部署的副本所在节点 NAME、有GPU的节点、带标签的节点 NAME=VALUE、Actor所在节点 NAME；几个目标用 + 连接。
+    """
     try:
-        return Target.parse(chinese.get(text.strip(), text.replace(actor, f"{ACTOR} ")))
+        return Target.parse(AND.join(_in_english(part, words().targets) for part in _parts(text)))
     except ValueError:
-        raise _wrong(text, "故障的目标", [*chinese, *names()], "，也可以写节点名") from None
+        raise _wrong(text, "故障的目标", [*words().targets.values(), *names()], "，也可以写节点名") from None
 
 
 def read_node(text: str) -> NodeName:
@@ -77,16 +88,35 @@ def read_workload(text: str) -> Workload:
 
 
 def read_promise(text: str) -> Promise:
-    """对工作的要求：保持正确、什么也不丢、按文档失败、“最多停顿 10 秒”，或者“至少回答 99.9 %”。"""
-    english = {word: promise for promise, word in words().promises.items()}
-    if text.startswith(longest := words().promises[STALL]):
-        return Promise.to_stall(read_time(text.removeprefix(longest)))
+    """对工作的要求：保持正确、什么也不丢、按文档失败、最多停顿 10 秒、至少回答 99.9 %、p99不超过 500 毫秒、
+    副本恢复不超过 60 秒。
+    """
+    chinese = words().promises
+    at_most = chinese[LATENCY].removeprefix("p99")
+    english = re.sub(rf"^(p[\d.]+) ?{at_most}", r"\1 at most ", _in_english(text, chinese))
     try:
-        return Promise.parse(english.get(text.strip(), text.replace(words().promises[ANSWER], f"{ANSWER} ")))
+        return Promise.parse(_with_english_units(english))
     except ValueError:
-        raise _wrong(
-            text, "对工作的要求", [*english, f"{longest} 10 秒", f"{words().promises[ANSWER]} 99.9 %"]
-        ) from None
+        known = [*(chinese[word] for word in WORDS), f"{chinese[STALL]} 10 秒", f"{chinese[ANSWER]} 99.9 %"]
+        known += [f"{chinese[LATENCY]} 500 毫秒", f"{chinese[REPLICAS]} 60 秒"]
+        raise _wrong(text, "对工作的要求", known) from None
+
+
+def read_job_promise(text: str) -> JobPromise:
+    """对作业的要求：输出相同，或者“用时不超过 60 秒”。"""
+    chinese = words().promises
+    try:
+        return JobPromise.parse(_with_english_units(_in_english(text, chinese)))
+    except ValueError:
+        raise _wrong(text, "对作业的要求", [chinese[SAME_OUTPUT], f"{chinese[FINISH]} 60 秒"]) from None
+
+
+def read_comparison(text: str) -> Comparison:
+    """比较：至少 10、至多 3、大于 0、小于 1.5，或者一个数。"""
+    try:
+        return Comparison.parse(_in_english(str(text), words().comparisons))
+    except ValueError:
+        raise _wrong(text, "比较", [f"{word} 10" for word in words().comparisons.values()]) from None
 
 
 def read_moment(text: str) -> Moment:
@@ -106,12 +136,28 @@ def read_moment(text: str) -> Moment:
 
 def read_time(text: str | float) -> timedelta:
     """时间：30 秒、1 分钟、1 分 30 秒、500 毫秒。"""
-    units = words().units
-    plainly = re.sub("|".join(units), lambda unit: f"{units[unit[0]]} ", str(text))
     try:
-        return timedelta(seconds=float(timestr_to_secs(plainly.strip())))
+        return timedelta(seconds=float(timestr_to_secs(_with_english_units(str(text)))))
     except ValueError:
         raise ValueError(f"“{text}”不是时间。时间写作：{EXAMPLES}") from None
+
+
+def _parts(text: str) -> list[str]:
+    return re.split(r"\s*[+＋]\s*", text.strip())
+
+
+def _in_english(text: str, chinese: dict[str, str]) -> str:
+    """A phrase whose first words, if they are one of these Chinese ones, are in English."""
+    text = text.strip()
+    for english, word in chinese.items():
+        if text.startswith(word):
+            return f"{english} {text.removeprefix(word).strip()}".strip()
+    return text
+
+
+def _with_english_units(text: str) -> str:
+    units = words().units
+    return re.sub("|".join(units), lambda unit: f"{units[unit[0]]} ", text).strip()
 
 
 def _wrong(text: str, what: str, known: Iterable[str], besides: str = "") -> ValueError:

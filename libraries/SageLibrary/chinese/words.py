@@ -25,6 +25,8 @@ class Words:
     """Name and documentation of each keyword, by its English name."""
     arguments: dict[str, str]
     faults: dict[str, str]
+    operations: dict[str, str]
+    comparisons: dict[str, str]
     targets: dict[str, str]
     workloads: dict[str, str]
     promises: dict[str, str]

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from robot.api import SkipExecution, logger
+from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import OperationResult
 from sage_cluster.operations.journal import JournalEvent
@@ -36,6 +37,13 @@ class Component:
     def keep(self, result: OperationResult) -> OperationResult:
         """Log the result of an operation, and let the expectations that follow judge it."""
         return keep_result(self.context, result)
+
+    def add_to_message(self, line: str) -> None:
+        """Log a finding, and add it to the message of the running test."""
+        if BuiltIn().get_variable_value("${TEST NAME}"):
+            BuiltIn().set_test_message(line, append=True, separator="\n")
+        else:
+            logger.info(line)
 
     def last_result(self) -> OperationResult:
         """The result that this test kept last. AssertionError when there is none."""

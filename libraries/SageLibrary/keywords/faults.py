@@ -12,10 +12,11 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNWELL
 from sage_lab import Capability
 from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all, inject
+from SageLibrary.arguments.checks import checked_by, fault_row
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.faults import hold_fault, inject_and_heal, inject_into
+from SageLibrary.steps.faults import Options, hold_fault, inject_and_heal, inject_into
 from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.steps.processes import no_process_should_be_left
@@ -43,6 +44,7 @@ class FaultKeywords(Component):
     """Faults, and how the cluster takes them."""
 
     @keyword(tags=breaks())
+    @checked_by(fault_row)
     def fault_should_be_repaired(
         self,
         kind: FaultKind,
@@ -50,6 +52,7 @@ class FaultKeywords(Component):
         lasting: timedelta = AT_ONCE,
         noticed: timedelta = timedelta(seconds=5),
         repaired: timedelta = timedelta(seconds=60),
+        **options: str,
     ) -> None:
         """The supervisor notices the fault, repairs the target, and everything runs again.
 
@@ -61,7 +64,7 @@ class FaultKeywords(Component):
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=1 s | repaired=30 s |
         """
         before = self.raylets()
-        decisions = self._live_through(kind, target, lasting, noticed, repaired)
+        decisions = self._live_through(kind, target, lasting, noticed, repaired, options)
         if not self.context.is_supervised:
             return
         if not decisions:
@@ -72,6 +75,7 @@ class FaultKeywords(Component):
             raise AssertionError(f"the nodes whose repair started no raylet were {as_text(same)}, should be none")
 
     @keyword(tags=breaks())
+    @checked_by(fault_row)
     def fault_should_be_waited_out(
         self,
         kind: FaultKind,
@@ -79,13 +83,15 @@ class FaultKeywords(Component):
         lasting: timedelta,
         noticed: timedelta = timedelta(seconds=5),
         over: timedelta = timedelta(seconds=30),
+        **options: str,
     ) -> None:
         """The supervisor notices the fault, restarts nothing, and everything runs again ``over`` after its end."""
-        decisions = self._live_through(kind, target, lasting, noticed, over)
+        decisions = self._live_through(kind, target, lasting, noticed, over, options)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
 
     @keyword(tags=breaks())
+    @checked_by(fault_row)
     def fault_should_be_reported(
         self,
         kind: FaultKind,
@@ -93,6 +99,7 @@ class FaultKeywords(Component):
         lasting: timedelta,
         reason: str,
         noticed: timedelta = timedelta(seconds=5),
+        **options: str,
     ) -> None:
         """The supervisor calls the target suspect, with this in its reason, and repairs nothing.
 
@@ -100,18 +107,19 @@ class FaultKeywords(Component):
         """
         if not self.context.is_supervised:
             raise SkipExecution("there is no supervisor, so nobody reports")
-        decisions = self._live_through(kind, target, lasting, noticed, HEALTHY, reason)
+        decisions = self._live_through(kind, target, lasting, noticed, HEALTHY, options, reason)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
 
     @keyword(tags=breaks())
-    def fault_should_do_no_harm(self, kind: FaultKind, target: Target, lasting: timedelta) -> None:
+    @checked_by(fault_row)
+    def fault_should_do_no_harm(self, kind: FaultKind, target: Target, lasting: timedelta, **options: str) -> None:
         """Every node is called running as long as the fault lasts and afterwards: no false alarm, no repair.
 
         It lasts for as long as the supervisor needs to notice a dead node at least: in less time nothing could fail.
         """
         if not self.context.is_supervised:
-            if restarted := self._live_through_unsupervised(kind, target, lasting, SHORT_WHILE):
+            if restarted := self._live_through_unsupervised(kind, target, lasting, SHORT_WHILE, options):
                 raise AssertionError(
                     f"the nodes restarted during '{kind.value}' were {as_text(restarted)}, should be none"
                 )
@@ -120,23 +128,31 @@ class FaultKeywords(Component):
         least = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in waits))
         await_seen_running(self.context)
         began = time.monotonic()
-        inject_and_heal(self.context, kind, target, max(lasting, least))
+        inject_and_heal(self.context, kind, target, max(lasting, least), options)
         await_healthy(self.context)
         alarms = [f"{e['node']}: {e['state']}: {e['reason']}" for e in self.events("observed", since=began)]
         if alarms:
             raise AssertionError(f"the alarms during '{kind.value}' were {as_text(alarms)}, should be none")
 
     @keyword(tags=breaks())
-    def fault_should_come_and_go(self, kind: FaultKind, target: Target) -> None:
+    @checked_by(fault_row)
+    def fault_should_come_and_go(self, kind: FaultKind, target: Target, **options: str) -> None:
         """The fault takes effect, seen from outside, and is healed, seen from outside; needs no cluster.
 
         | Fault Should Come And Go | kernel panic | one worker |
         """
-        inject_into(self.context, kind, target, AT_ONCE).heal()
+        inject_into(self.context, kind, target, AT_ONCE, options).heal()
 
     @keyword(tags=breaks())
+    @checked_by(fault_row)
     def fault_should_show_as(
-        self, kind: FaultKind, target: Target, node: NodeName, state: NodeState, within: timedelta = SHORT_WHILE
+        self,
+        kind: FaultKind,
+        target: Target,
+        node: NodeName,
+        state: NodeState,
+        within: timedelta = SHORT_WHILE,
+        **options: str,
     ) -> None:
         """While the fault lasts, the managers' status has the node in this state; the fault is healed then.
 
@@ -145,19 +161,23 @@ class FaultKeywords(Component):
         | Fault Should Show As | gcs stopped | the head | worker-1 | unregistered |
         """
         ensure_running(self.context)
-        fault = inject_into(self.context, kind, target, AT_ONCE)
+        fault = inject_into(self.context, kind, target, AT_ONCE, options)
         try:
             await_state(self.context, node, state, within)
         finally:
             fault.heal()
 
     @keyword(tags=breaks(left_broken=True))
-    def inject_fault(self, kind: FaultKind, target: Target) -> None:
+    @checked_by(fault_row)
+    def inject_fault(self, kind: FaultKind, target: Target, **options: str) -> None:
         """Break something and see that it is broken; `Heal Every Fault` heals it, a lease on the node does in any case.
 
         A fault that does not take effect makes the test inconclusive; one that this lab cannot do skips it.
+        ``options`` are those of the fault: see ``sage-lab vocabulary fault``. Every keyword with a fault takes them.
+
+        | Inject Fault | lossy | worker-1 | percent=30 |
         """
-        inject_into(self.context, kind, target, AT_ONCE)
+        inject_into(self.context, kind, target, AT_ONCE, options)
 
     @keyword
     def heal_every_fault(self) -> None:
@@ -188,14 +208,21 @@ class FaultKeywords(Component):
             no_process_should_be_left(self.context.lab, node)
 
     def _live_through(
-        self, kind: FaultKind, target: Target, lasting: timedelta, noticed: timedelta, over: timedelta, reason: str = ""
+        self,
+        kind: FaultKind,
+        target: Target,
+        lasting: timedelta,
+        noticed: timedelta,
+        over: timedelta,
+        options: Options,
+        reason: str = "",
     ) -> list[str]:
         """Inject, see it noticed, heal, see it over. Returns the repairs that were decided."""
         if not self.context.is_supervised:
-            return self._live_through_unsupervised(kind, target, lasting, over)
+            return self._live_through_unsupervised(kind, target, lasting, over, options)
         lasting = stretched(lasting)  # on slow nodes the managers wait as much longer before they act
         await_seen_running(self.context)
-        fault = inject_into(self.context, kind, target, lasting)
+        fault = inject_into(self.context, kind, target, lasting, options)
         began = min(fault.injected_at.values())
         try:
             self.context.timeline.expect(fault.id, stretched(noticed).total_seconds(), stretched(over).total_seconds())
@@ -224,13 +251,13 @@ class FaultKeywords(Component):
             raise AssertionError(f"the status showed no incident of {as_text(missing)}, should show '{kind.value}'")
 
     def _live_through_unsupervised(
-        self, kind: FaultKind, target: Target, lasting: timedelta, over: timedelta
+        self, kind: FaultKind, target: Target, lasting: timedelta, over: timedelta, options: Options
     ) -> list[str]:
         """Inject, heal, see all run again in time, whoever repaired it. Returns the nodes that have a new raylet."""
         ensure_running(self.context)  # an earlier fault that nobody repaired is not this one's
         raylets = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
         programs = {name: self._programs_on(name) for name in raylets}
-        fault = inject_into(self.context, kind, target, lasting)
+        fault = inject_into(self.context, kind, target, lasting, options)
 
         def states() -> dict[str, str]:
             found = {}

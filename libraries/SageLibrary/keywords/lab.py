@@ -56,6 +56,7 @@ class LabKeywords(Component):
         """
         keep_lab.when()  # errors show now, not when the lab goes
         self._users += 1
+        self.context.cleanups.open()
         self.context.timeline.clear()
         if not self.context.has_lab:
             workers = workers or int(BuiltIn().get_variable_value("${WORKER COUNT}", WORKERS))
@@ -86,6 +87,7 @@ class LabKeywords(Component):
             self._leave_as_it_is()
             return
         try:
+            self.context.cleanups.close()
             self._stop_cluster()
         finally:
             if self._users <= 0 and self.context.has_lab:

@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-import time
 from datetime import timedelta
 
 from robot.api.deco import keyword
 
-from sage_lab.faults import FaultKind
+from SageLibrary.arguments.checks import checked_by, fault_row
+from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.faults import inject_and_heal
-from SageLibrary.steps.moments import Moments
+from SageLibrary.steps.faults import need_faults
 from SageLibrary.steps.work import Work
 from SageLibrary.tags import breaks
-from SageLibrary.work import history
 from SageLibrary.work.promise import Promise
 
 AT_ONCE = Moment()
@@ -32,19 +31,20 @@ class WorkKeywords(Component):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._moments = Moments(context)
         self._work = Work(context)
 
     @keyword(tags=breaks())
+    @checked_by(fault_row)
     def work_should_survive(
         self,
-        kind: FaultKind,
+        kind: Faults,
         target: Target,
         lasting: timedelta,
         workload: Workload,
         *should: Promise,
         during: str = "",
         when: Moment = AT_ONCE,
+        **options: str,
     ) -> None:
         """Work runs, the fault comes and goes, and the work keeps what it should: see `The Work Should`.
 
@@ -55,20 +55,16 @@ class WorkKeywords(Component):
         the moment of the fault: a time after the start of that operation, a node's phase, or a text in a log. The
         message of a failure, and the history, have the row that repeats it, with the node's name and the second.
 
+        Several faults happen at once with ``+`` between them, on one target or on one each. ``options`` are those of
+        the faults, such as ``percent=30``.
+
         | Work Should Survive | raylet killed | one worker | 0 s | tasks | lose nothing | stall at most 10 s |
         | Work Should Survive | reboot | worker-1 | 0 s | tasks | be right | during=restart --rolling | when=9 s |
+        | Work Should Survive | lossy + frozen | worker-1 + worker-2 | 3 s | tasks | lose nothing | percent=30 |
         """
-
-        def disturb() -> None:
-            with self._moments.during(during, when) as passed:
-                found = target.resolved(self.context.lab.nodes)
-                row = [kind.value, found, f"{lasting.total_seconds():g} s", workload, *should]
-                row += [f"during={during}"] if during else []
-                row += [f"when={Moment.after(passed)}"] if during or when != AT_ONCE else []
-                self._work.record(history.same_again(time.monotonic(), row))
-                inject_and_heal(self.context, kind, found, lasting)
-
-        self._work.live_through(workload, should, disturb).prove()
+        row = Row(Faults.parse(kind), target, lasting, during, when, options)
+        need_faults(self.context, row.faults)
+        self._work.live_through(workload, should, lambda: self._work.disturb(row, workload, *should)).prove()
 
     @keyword
     def work_begins(self, workload: Workload) -> None:
@@ -85,7 +81,9 @@ class WorkKeywords(Component):
         ``be right``: each answer is right, nothing runs twice that must not, of one actor there are never two, and no
         node runs more than it has CPUs for; this is looked for whatever is asked. ``lose nothing``: what Ray may
         execute again gets its answer. ``fail as documented``: what fails does so by an error of Ray's, and nothing is
-        left without an end. ``stall at most 10 s``: nobody waits longer until what he asked answers anybody again.
+        left without an end. ``stall at most 10 s``: nobody waits longer until what he asked answers anybody again;
+        the warm-up does not count. ``p99 at most 500 ms``: a percentile of the latency. A promise that applies to no
+        request, or work without any answer, is inconclusive.
 
         | The Work Should | lose nothing | stall at most 10 s |
         """

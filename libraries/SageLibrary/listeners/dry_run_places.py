@@ -8,6 +8,8 @@ from pathlib import Path
 from robot import result, running
 from robot.libraries.BuiltIn import BuiltIn
 
+from SageLibrary.listeners import dry_run_arguments
+
 REPEATED = re.compile(r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: ")
 ARGUMENT = r"\1: "  # what is wrong with its value follows
 
@@ -31,6 +33,13 @@ class PlacesListener:
 
     def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
         self._found = []
+
+    def end_library_keyword(
+        self, data: running.Keyword, keyword: running.LibraryKeyword, result: result.Keyword
+    ) -> None:
+        if BuiltIn().dry_run_active:
+            dry_run_arguments.check(data, keyword, result)
+        self.end_keyword(data, result)
 
     def end_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
         """Keep a mistake and its place, once: those around it only repeat it."""

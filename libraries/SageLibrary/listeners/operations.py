@@ -60,6 +60,10 @@ class OperationCheck:
             if changed:
                 self._seen = None
 
+    def forget(self) -> None:
+        """What was seen on the nodes no longer holds."""
+        self._seen = None
+
     def problems(self) -> list[str]:
         """The problems since the last call."""
         found, self._problems = self._problems, []

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-import textwrap
+import re
+import time
 from typing import TYPE_CHECKING
 
 from robot import result, running
@@ -14,14 +15,14 @@ from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
 from sage_results.recording.rows import called, named
 from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, outcome_of
+from SageLibrary.blame import excused
 from SageLibrary.listeners.operations import OperationCheck
-from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.tags import BREAKS, OPERATION
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
 
-STANDSTILL_SECONDS = 2.0
+ROBOT_TIMEOUT = re.compile(r"(Setup failed:\s*)?(Test|Keyword) timeout .* exceeded\.")
 LEFT_BY = {
     Origin.TEST: (AssertionError, "the test left behind"),
     Origin.LAB: (InfraError, "a fault was healed, and the lab left behind"),
@@ -40,9 +41,11 @@ class VerdictListener:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._residue = ResidueCheck()
+        self._residue = context.residue
         self._operations = OperationCheck(context)
         self._began_with_lab = False
+        self._began = 0.0
+        self._cleanups = 0
 
     def start_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
         """Before an operation the nodes are looked at, unless it is known how they are."""
@@ -62,7 +65,10 @@ class VerdictListener:
         self._began_with_lab = self._context.has_lab
         if self._began_with_lab:
             self._residue.begin(self._context.lab, data.parent.full_name)
-            self._context.pulse.begin()
+        self._began = time.monotonic()
+        if self._cleanups != self._context.cleanups.count:  # they may have restarted nodes
+            self._cleanups = self._context.cleanups.count
+            self._operations.forget()
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """Add what was found to the test's message. A test that is infra or inconclusive gets that as a tag."""
@@ -71,7 +77,7 @@ class VerdictListener:
         if data.template:
             _name_rows(data, result)
         if self._began_with_lab and self._context.has_lab:
-            self._look_for_a_standstill(result)
+            self._excuse_timeout(result)
             self._look_for_residue(self._context.lab, result)
             if problems := self._operations.problems():
                 _add_failure(result, AssertionError("\n".join(problems)))
@@ -79,11 +85,12 @@ class VerdictListener:
         if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:
             result.tags.add(f"verdict-{outcome.value}")
 
-    def _look_for_a_standstill(self, result: result.TestCase) -> None:
-        seconds = self._context.pulse.worst()
-        if result.failed and seconds >= STANDSTILL_SECONDS:
-            message = textwrap.indent(result.message, "    ")  # so that its parts do not count one by one
-            result.message = _as_raised(InfraError(f"this machine stalled for {seconds:.1f} s meanwhile:\n{message}"))
+    def _excuse_timeout(self, result: result.TestCase) -> None:
+        """Robot's own timeouts do not pass through `SageLibrary.run_keyword`."""
+        if result.failed and ROBOT_TIMEOUT.fullmatch(result.message):
+            error = AssertionError(result.message)
+            verdict = excused(error, self._context.pulse.lost_since(self._began), time.monotonic() - self._began)
+            result.message = _as_raised(verdict)
 
     def _look_for_residue(self, lab: Lab, result: result.TestCase) -> None:
         try:
@@ -113,6 +120,6 @@ def _add_failure(result: result.TestCase, problem: AssertionError) -> None:
     result.status = "FAIL"
 
 
-def _as_raised(error: AssertionError) -> str:
+def _as_raised(error: Exception) -> str:
     """The message that a test has when a keyword raises this."""
     return str(ErrorDetails(error).message)

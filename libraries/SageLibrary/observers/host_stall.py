@@ -1,27 +1,41 @@
-"""Detects stalls of this machine: after one, a missed time is not the cluster's failure."""
+"""Measures the time that this machine withholds from the lab: stalls, and CPUs that other programs take."""
 
 from __future__ import annotations
 
 import threading
 import time
+from collections import deque
+from collections.abc import Callable
 
 INTERVAL_SECONDS = 0.1
+SAMPLE_SECONDS = 0.5
+KEPT_SAMPLES = 20_000
+STALL_SECONDS = 0.5
+"""A wake-up that is later than this is a stall of the whole machine."""
 
 
 class Pulse(threading.Thread):
-    """Wakes every tenth of a second and keeps by how much it was late."""
+    """Wakes every tenth of a second and keeps by how much it was late.
 
-    def __init__(self) -> None:
+    ``starved_seconds`` is the lab's growing total of time spent waiting for CPUs.
+    """
+
+    def __init__(self, starved_seconds: Callable[[], float] = float) -> None:
         super().__init__(name="pulse", daemon=True)
         self._ended = threading.Event()
-        self._worst = 0.0
+        self._worst = self._stalled = 0.0
+        self._starved_seconds = starved_seconds
+        self._woke = time.monotonic()
+        self._samples = deque([(self._woke, starved_seconds(), 0.0)], maxlen=KEPT_SAMPLES)
 
     def run(self) -> None:
-        before = time.monotonic()
         while not self._ended.wait(INTERVAL_SECONDS):
             now = time.monotonic()
-            self._worst = max(self._worst, now - before - INTERVAL_SECONDS)
-            before = now
+            late, self._woke = now - self._woke - INTERVAL_SECONDS, now
+            self._worst = max(self._worst, late)
+            self._stalled += late if late > STALL_SECONDS else 0.0
+            if now - self._samples[-1][0] >= SAMPLE_SECONDS:
+                self._samples.append((now, self._starved_seconds(), self._stalled))
 
     def stop(self) -> None:
         self._ended.set()
@@ -34,3 +48,11 @@ class Pulse(threading.Thread):
     def worst(self) -> float:
         """The longest standstill since `begin`, in seconds."""
         return self._worst
+
+    def lost_since(self, moment: float) -> float:
+        """The seconds that the lab was starved or this machine stood still, from a moment (monotonic) until now."""
+        samples = list(self._samples)
+        _, starved, stalled = next((one for one in reversed(samples) if one[0] <= moment), samples[0])
+        overdue = time.monotonic() - self._woke if self.is_alive() else 0.0  # a stall that has only just ended
+        stalls = self._stalled - stalled + (overdue if overdue > STALL_SECONDS else 0.0)
+        return max(self._starved_seconds() - starved, stalls)

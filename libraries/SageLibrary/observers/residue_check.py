@@ -16,6 +16,8 @@ class ResidueCheck:
     def __init__(self) -> None:
         self._looked_at = ("", "")
         self._before: Residue | LabError | None = None
+        self.allows_files = False
+        """Set while a user's application is on the nodes: its packages, logs and files are no residue."""
 
     def begin(self, lab: Lab, suite: str) -> None:
         """A test of this suite begins. What keeps it from looking is raised by `end`."""
@@ -39,6 +41,6 @@ class ResidueCheck:
 
         def found() -> list[Leak]:
             self._before = snapshot(lab)
-            return compare(before, self._before) if before else []
+            return compare(before, self._before, disk_usage=not self.allows_files) if before else []
 
         return left + wait_while(found, Deadline(SETTLE_SECONDS), every=POLL_SECONDS)

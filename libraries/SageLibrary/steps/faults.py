@@ -3,30 +3,50 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 from robot.api import SkipExecution
 
-from sage_lab.faults import Fault, FaultKind, inject, kind_of
+from sage_lab.faults import Fault, FaultKind, heal_all, inject, kind_of
+from sage_results.recording import recording
+from SageLibrary.arguments.faults import ROLLING_RESTART, Faults, options_by_fault
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
+from SageLibrary.waiting import patient
+
+Options = Mapping[str, object]
+BUSY_SECONDS = 60.0
+"""How long an operation waits for a repair to end."""
 
 
-def inject_into(context: Context, kind: FaultKind, target: Target, lasting: timedelta) -> Fault:
-    """Inject a fault, with the cluster's own port and directory. Raises SkipExecution where it cannot be done."""
-    reason = kind_of(kind).supported(context.lab)
-    if reason:
+def need_fault(context: Context, kind: FaultKind) -> None:
+    """Raise SkipExecution where this fault cannot be injected."""
+    if reason := kind_of(kind).supported(context.lab):
         raise SkipExecution(f"this lab cannot do '{kind.value}': {reason}")
     if kind is FaultKind.DASHBOARD_KILLED and context.cluster.config.get("head.dashboard") is False:
         raise SkipExecution(f"this cluster cannot have '{kind.value}': head.dashboard is false")
-    lab = context.lab
-    nodes = target.nodes(lab.nodes)
-    of_cluster = {
-        "gcs port": context.cluster.config.get("head.head_port"),
-        "temp dir": context.ray_directory(nodes[0]),
-    }
-    options = {one.name: of_cluster[one.of_cluster] for one in kind_of(kind).options if one.of_cluster}
-    return inject(lab, kind, *nodes, duration=lasting.total_seconds() or None, **options)
+
+
+def need_faults(context: Context, faults: Faults) -> None:
+    """Raise SkipExecution unless all of them can be injected."""
+    for name in faults.names:
+        if name != ROLLING_RESTART:
+            need_fault(context, FaultKind(name))
+
+
+def inject_into(
+    context: Context, kind: FaultKind, target: Target, lasting: timedelta, options: Options | None = None
+) -> Fault:
+    """Inject a fault; its port and directory are the cluster's own unless ``options`` name others.
+
+    Raises SkipExecution where it cannot be done.
+    """
+    need_fault(context, kind)
+    nodes = target.nodes(context.lab.nodes)
+    context.announce_fault(nodes)
+    return _inject(context, kind, nodes, lasting, options or {})
 
 
 def hold_fault(began: float, lasting: timedelta) -> None:
@@ -34,10 +54,69 @@ def hold_fault(began: float, lasting: timedelta) -> None:
     time.sleep(max(0.0, began + lasting.total_seconds() - time.monotonic()))
 
 
-def inject_and_heal(context: Context, kind: FaultKind, target: Target, lasting: timedelta) -> None:
+def inject_and_heal(
+    context: Context, kind: FaultKind, target: Target, lasting: timedelta, options: Options | None = None
+) -> None:
     """Inject a fault, let it last, and heal it. Raises SkipExecution where it cannot be done."""
-    fault = inject_into(context, kind, target, lasting)
-    try:
-        hold_fault(min(fault.injected_at.values()), lasting)
-    finally:
-        fault.heal()
+    disturb(context, Faults(kind.value), target, lasting, options or {})
+
+
+def disturb(
+    context: Context, faults: Faults, target: Target, lasting: timedelta, options: Options
+) -> list[recording.Fault]:
+    """Inject the faults of a row at once, let them last, and heal them. Returns where and when each happened.
+
+    A rolling restart lasts as long as it takes. Raises SkipExecution, or AssertionError when the restart fails.
+    """
+    need_faults(context, faults)
+    own = options_by_fault(faults.names, options)
+    planned = [(name, part.nodes(context.lab.nodes)) for name, part in faults.paired_with(target)]
+    for _, nodes in planned:
+        context.announce_fault(nodes)
+    injected: list[Fault] = []
+
+    def begin(name: str, nodes: list[str]) -> None:
+        injected.append(_inject(context, FaultKind(name), nodes, lasting, own[name]))
+
+    with ThreadPoolExecutor() as pool:
+        restarts = [pool.submit(_restart_rolling, context, nodes) for name, nodes in planned if name not in own]
+        try:
+            # Faults of one node follow each other: each has to see its own effect.
+            nodes_hit = [node for name, nodes in planned if name in own for node in nodes]
+            with ThreadPoolExecutor(None if len(nodes_hit) == len(set(nodes_hit)) else 1) as injecting:
+                for future in [injecting.submit(begin, name, nodes) for name, nodes in planned if name in own]:
+                    future.result()
+            if injected:
+                hold_fault(max(min(fault.injected_at.values()) for fault in injected), lasting)
+        finally:
+            if len(injected) > 1:
+                heal_all(context.lab, only=[fault.id for fault in injected])
+            elif injected:
+                injected[0].heal()
+        healed = time.monotonic()
+        happened = [
+            recording.Fault(one.id, one.kind.value, one.targets, min(one.injected_at.values()), healed=healed)
+            for one in injected
+        ]
+        return [*happened, *(restart.result() for restart in restarts)]
+
+
+def _inject(context: Context, kind: FaultKind, nodes: list[str], lasting: timedelta, options: Options) -> Fault:
+    of_cluster = {
+        "gcs port": context.cluster.config.get("head.head_port"),
+        "temp dir": context.ray_directory(nodes[0]),
+    }
+    values = {one.name: of_cluster[one.of_cluster] for one in kind_of(kind).options if one.of_cluster}
+    values |= options_by_fault([kind.value], options)[kind.value]
+    return inject(context.lab, kind, *nodes, duration=lasting.total_seconds() or None, **values)
+
+
+def _restart_rolling(context: Context, nodes: list[str]) -> recording.Fault:
+    workers = [node for node in nodes if context.lab.node(node).role != "head"]
+    if not workers:
+        raise ValueError(f"a {ROLLING_RESTART} restarts only workers; target 'all workers', or one of them")
+    began = time.monotonic()
+    result = context.cluster.workers.restart_workers(names=workers, rolling=True, wait=patient(BUSY_SECONDS))
+    if not result.success:
+        raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
+    return recording.Fault("", ROLLING_RESTART, tuple(workers), began, healed=time.monotonic())

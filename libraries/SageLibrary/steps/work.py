@@ -4,19 +4,30 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from typing import Protocol
 
 from robot.api import SkipExecution, logger
 
 from sage_cluster import NodeState
+from sage_lab.errors import NodeStateError
 from sage_lab.faults.events import FILE
+from sage_lab.waiting import Deadline, wait_while
 from sage_results.recording.events import Event
 from sage_results.report.log import links, work_table
+from SageLibrary.arguments.faults import ROLLING_RESTART
+from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.context import Context
+from SageLibrary.ray_processes import has_executed_work
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
+from SageLibrary.steps.faults import disturb
 from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state_of_all
-from SageLibrary.waiting import patient
+from SageLibrary.steps.moments import Moments
+from SageLibrary.waiting import POLL_SECONDS, patient
 from SageLibrary.wheels import fetch
 from SageLibrary.work import history
 from SageLibrary.work.judge import Judgement, judge
@@ -25,6 +36,15 @@ from SageLibrary.work.running import RunningWork
 
 BEFORE_SECONDS = 2.0
 """So long the work runs undisturbed, for its usual rate."""
+PLACEMENT_SECONDS = 10.0
+"""How long a fault waits for work to reach its target."""
+
+
+class Running(Protocol):
+    """A source of requests."""
+
+    def end(self) -> list[Event]:
+        """Send no more requests, and return the events of all of them."""
 
 
 class Work:
@@ -32,20 +52,45 @@ class Work:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._running: RunningWork | None = None
+        self._moments = Moments(context)
+        self._running: Running | None = None
         self._began = 0.0
         self._more: list[Event] = []
 
     def begin(self, workload: Workload) -> None:
         """Start the workload. Raises AssertionError when another one runs."""
+        self.begin_with(lambda: self._start(workload))
+
+    def begin_with(self, start: Callable[[], Running]) -> None:
+        """Start any source of requests. Raises AssertionError when another one runs."""
         if self._running is not None:
             raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'End The Work'")
+        self._running = start()
+        self._began = time.monotonic()
+        self._more = []
+        self._context.fault_observers.append(self._await_work_on)
+
+    def _await_work_on(self, nodes: Sequence[str]) -> None:
+        """Before a fault: wait until work has reached one of its targets, and record that."""
+        context = self._context
+        deadline = Deadline(patient(PLACEMENT_SECONDS))
+
+        def is_absent() -> bool:
+            for name in nodes:
+                with suppress(NodeStateError):  # an earlier fault has it off or frozen
+                    if has_executed_work(context.lab.node(name), context.ray_directory(name)):
+                        self.record(Event(time.monotonic(), history.RAN, name, {}))
+                        return False
+            return True
+
+        if "head" not in nodes:  # the work's driver runs there
+            wait_while(is_absent, deadline, every=patient(POLL_SECONDS))
+
+    def _start(self, workload: Workload) -> Running:
         context = self._context
         python, address, environ = driver_python(context), gcs_address(context), driver_environ(context)
         wheels = [wheel for program in workload.programs for wheel in self._needed_by(program)]
-        self._running = RunningWork(self._context.lab, workload.programs, python, address, environ, wheels)
-        self._began = time.monotonic()
-        self._more = []
+        return RunningWork(context.lab, workload.programs, python, address, environ, wheels)
 
     def record(self, event: Event) -> None:
         """Add an event to the history of the work that runs."""
@@ -54,26 +99,52 @@ class Work:
     def abandon(self) -> None:
         """End the work without judging it."""
         if self._running is not None:
-            self._running.end()
-            self._running = None
+            self._stop()
 
-    def live_through(self, workload: Workload, should: Sequence[Promise], disturb: Callable[[], None]) -> Judgement:
+    def _stop(self) -> list[Event]:
+        if self._running is None:
+            raise AssertionError("no work runs; say 'Work Begins' first")
+        running, self._running = self._running, None
+        self._context.fault_observers.remove(self._await_work_on)
+        return running.end()
+
+    def live_through(
+        self,
+        workload: Workload | Callable[[], Running],
+        should: Sequence[Promise],
+        disturb: Callable[[], None],
+        await_recovery: Callable[[], None] = lambda: None,
+    ) -> Judgement:
         """Let work run while something disturbs it, and until everything runs again. Returns what became of it."""
         watched = self._context.is_supervised
         if watched:
             await_seen_running(self._context)
-        self.begin(workload)
+        self.begin_with(partial(self._start, workload) if isinstance(workload, Workload) else workload)
         try:
             time.sleep(patient(BEFORE_SECONDS))
+            self.record(Event(time.monotonic(), history.WARM, "", {}))
             disturb()
             if watched:
                 await_state_of_all(self._context, NodeState.RUNNING, HEALTHY)
                 await_healthy(self._context)
+            await_recovery()
         finally:
             judgement = self.end(should)
             if not watched:
                 self._context.cluster.start_cluster()
         return judgement
+
+    def disturb(self, row: Row, *cells: object) -> None:
+        """Apply a row's faults at its moment. ``cells`` follow the row's duration where it is written again."""
+        with self._moments.during(row.during, row.when) as passed:
+            found = row.target.resolved(self._context.lab.nodes)
+            again = [row.faults, found, f"{row.lasting.total_seconds():g} s", *cells]
+            again += [f"during={row.during}"] if row.during else []
+            again += [f"when={Moment.after(passed)}"] if row.during or row.when != Moment() else []
+            again += [f"{name}={value}" for name, value in row.options.items()]
+            self.record(history.same_again(time.monotonic(), again))
+            happened = disturb(self._context, row.faults, found, row.lasting, row.options)
+        self._more += [history.as_event(one) for one in happened if one.kind == ROLLING_RESTART]
 
     def _needed_by(self, program: Path) -> list[Path]:
         """The packages that a workload names in a file beside it. The test is skipped where this Python has none."""
@@ -89,10 +160,7 @@ class Work:
 
     def end(self, should: Sequence[Promise]) -> Judgement:
         """End the work, write its history, and judge it. Raises AssertionError when none runs."""
-        if self._running is None:
-            raise AssertionError("no work runs; say 'Work Begins' first")
-        running, self._running = self._running, None
-        events = running.end()
+        events = [*self._stop(), Event(self._context.timeline.test_began, history.TEST_BEGAN, "", {})]
         faults = self._context.timeline.recording(self._began, faults=self._context.lab.directory / FILE).faults
         events += [history.as_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.results() / "work"
@@ -102,5 +170,5 @@ class Work:
         for figures in judgement.figures:
             self._context.timeline.record_work(figures)
         logger.info(links("every request", {path.name: f"work/{path.name}"}), html=True)
-        logger.info(work_table(judgement.figures), html=True)
+        logger.info(work_table(judgement.figures, self._context.timeline.test_began), html=True)
         return judgement

@@ -5,6 +5,7 @@ Each check reads what requests say of themselves, so it judges any workload that
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -18,10 +19,11 @@ LISTED = 8
 
 @dataclass(frozen=True)
 class Broken:
-    """A promise that was broken: what happened, and the requests that show it."""
+    """A promise that was broken: what happened, and the requests that show it. ``is_late``: only a time was missed."""
 
     message: str
     requests: tuple[Request, ...] = ()
+    is_late: bool = False
 
 
 Check = Callable[[History], Iterator[Broken]]
@@ -48,11 +50,18 @@ def executed_twice(history: History) -> Iterator[Broken]:
             yield Broken(f"{one.id} was executed {len(one.executions)} times, should be once at most", (one,))
 
 
+def is_count(request: Request) -> bool:
+    """Whether a request was answered by an `executions.Counter`."""
+    answer = request.answer
+    has_its_keys = isinstance(answer, dict) and isinstance(answer.get("incarnation"), str)
+    return request.end is End.ANSWERED and has_its_keys and isinstance(answer.get("count"), int)
+
+
 def counts_lost(history: History) -> Iterator[Broken]:
     """A counter never says the same number twice in one life: an addition that was acknowledged would be lost."""
     seen: dict[tuple[str, int], Request] = {}
     for one in history.requests:
-        if one.end is End.ANSWERED and isinstance(one.answer, dict) and "count" in one.answer:
+        if is_count(one):
             place = one.answer["incarnation"], one.answer["count"]
             if place in seen:
                 message = (
@@ -95,7 +104,21 @@ def over_committed(history: History) -> Iterator[Broken]:
                 )
 
 
-CHECKS: tuple[Check, ...] = (cut_short, wrong_answers, executed_twice, counts_lost, two_at_once, over_committed)
+def replicas_missing(history: History) -> Iterator[Broken]:
+    """A service gets all of its replicas back."""
+    if history.replicas_returned == math.inf:
+        yield Broken(f"the replicas did not return in time: {history.output}", is_late=True)
+
+
+CHECKS: tuple[Check, ...] = (
+    cut_short,
+    wrong_answers,
+    executed_twice,
+    counts_lost,
+    two_at_once,
+    over_committed,
+    replicas_missing,
+)
 
 
 def evidence(broken: Broken, history: History) -> str:
@@ -113,7 +136,6 @@ def evidence(broken: Broken, history: History) -> str:
         lines.append((one.asked, f"{one.id} asked{f' of {one.key}' if one.key else ''}"))
         lines += [(execution.began, f"{one.id} executed on {execution.node}") for execution in one.executions]
         lines.append((one.ended, f"{one.id} {one.end}{f' by {one.error}' if one.error else ''}"))
-    zero = min(history.begun.values(), default=begin)
     more = len(broken.requests) - LISTED
-    shown = [f"  {at - zero:7.2f} s  {line}" for at, line in sorted(lines)]
+    shown = [f"  {at - history.zero:7.2f} s  {line}" for at, line in sorted(lines)]
     return "\n".join([broken.message, *shown, *([f"  and {more} requests more"] if more > 0 else [])])

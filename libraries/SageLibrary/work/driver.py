@@ -1,4 +1,4 @@
-"""A Ray program on the head of a lab, from its begin to its output."""
+"""A program on a node of a lab, from its begin to its output."""
 
 from __future__ import annotations
 
@@ -6,23 +6,37 @@ import base64
 import json
 import secrets
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from sage_lab import Lab
-from sage_results.recording.verdict import InfraError
+from sage_results.recording.verdict import ApplicationError, InfraError
 
 PROCESS = Path(__file__).parent / "on_node/driver_process.py"
 BEGIN_SECONDS = 60.0
-MARGIN_SECONDS = 10.0
+MARGIN_SECONDS = 30.0
 
 
 @dataclass(frozen=True)
 class Ended:
-    """How a program ended: its exit ``status``, None when its time was up; what it wrote to its two outputs."""
+    """How a program ended: its exit ``status``, None when its time was up; what it wrote to its two outputs.
+
+    ``seconds`` is its own run time, ``results`` has for each pattern the matching files by path.
+    """
 
     status: int | None
+    output: str
+    errors: str
+    seconds: float = 0.0
+    results: Mapping[str, Mapping[str, bytes]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Progress:
+    """Whether a program still runs, and what it has written so far."""
+
+    is_running: bool
     output: str
     errors: str
 
@@ -39,14 +53,17 @@ class Driver:
         environ: Mapping[str, str],
         works: int = 0,
         wheels: Sequence[Path] = (),
+        *,
+        node: str = "head",
     ) -> None:
         """Begin: ``python`` with these ``argv``, the first of which names one of the ``files``.
 
         The ``wheels`` are laid out beside them, in ``packages``.
 
-        Returns when so many ``works`` have begun. AssertionError with its output when it ended instead.
+        Returns when so many ``works`` have begun. ApplicationError with its output when it ended instead.
         """
         self._lab = lab
+        self._node = node
         self._python = python
         self._directory = f"/var/tmp/sage-driver-{secrets.token_hex(4)}"
         order = {
@@ -57,17 +74,29 @@ class Driver:
             "wheels": [base64.b64encode(wheel.read_bytes()).decode() for wheel in wheels],
         }
         if problem := self._order(order, BEGIN_SECONDS)["problem"]:
-            raise AssertionError(f"{argv[0]} did not begin: {problem}")
+            raise ApplicationError(f"the workload did not start: {problem}")
 
-    def wait(self, seconds: float) -> Ended:
-        """Tell it that it is enough, if it asks for that, and wait for its end; kill it when the time is up."""
-        return Ended(**self._order({"seconds": seconds}, seconds + MARGIN_SECONDS))
+    def watch(self, seconds: float = 0.0, seen: int | None = None) -> Progress:
+        """Wait until it ends, has written more than ``seen`` characters of output, or the time is up."""
+        return Progress(**self._order({"watch": seconds, "seen": seen}, seconds + MARGIN_SECONDS))
+
+    def wait(self, seconds: float, results: Sequence[str] = ()) -> Ended:
+        """Tell it that it is enough, if it asks for that, and wait for its end; kill it when the time is up.
+
+        ``results`` are glob patterns of files to bring back.
+        """
+        ended = self._order({"seconds": seconds, "results": list(results)}, seconds + MARGIN_SECONDS)
+        ended["results"] = {
+            pattern: {name: base64.b64decode(data) for name, data in files.items()}
+            for pattern, files in ended.get("results", {}).items()
+        }
+        return Ended(**ended)
 
     def _order(self, order: dict[str, Any], timeout: float) -> dict[str, Any]:
         program = PROCESS.read_text(encoding="utf-8")
         request = json.dumps({"directory": self._directory, **order})
-        done = self._lab.run("head", [self._python, "-c", program], user="sage", timeout=timeout, stdin=request)
+        done = self._lab.run(self._node, [self._python, "-c", program], user="sage", timeout=timeout, stdin=request)
         if done.returncode:
-            raise InfraError(f"the head cannot run a driver: {done.stderr.strip()[-1000:]}")
+            raise InfraError(f"{self._node} cannot run a driver: {done.stderr.strip()[-1000:]}")
         answer: dict[str, Any] = json.loads(done.stdout)
         return answer

@@ -25,7 +25,7 @@ def measure(history: History, work: str) -> WorkFigures:
     injected = min((fault.injected for fault in history.faults), default=None)
     healed = max((fault.healed or end for fault in history.faults), default=None)
     ends = Counter(one.end for one in requests)
-    stalled, stall = _stall(requests, end)
+    stalled, stall = _stall(requests, _warm(history, work), end, is_service=work in history.services)
     before = during = after = back = None
     if injected is not None and healed is not None:
         hit = max(0, int(injected - begin))
@@ -53,8 +53,19 @@ def measure(history: History, work: str) -> WorkFigures:
     )
 
 
-def _stall(requests: Sequence[Request], end: float) -> tuple[float, float]:
-    """When the longest wait began, and how long it was: until the answer, or until another one about the same came."""
+def _warm(history: History, work: str) -> float:
+    """When the warm-up was over: at the first answer or when it was declared over, and at the first fault at last."""
+    first = min((one.ended for one in history.of(work) if one.end is End.ANSWERED), default=None)
+    if first is None:
+        return history.begun[work]
+    return min([max(first, history.warm or first), *(fault.injected for fault in history.faults)])
+
+
+def _stall(requests: Sequence[Request], warm: float, end: float, *, is_service: bool) -> tuple[float, float]:
+    """When the longest wait after the warm-up began, and how long it was.
+
+    A request waits for its own answer. After a failure, and in a service, any answer about the same ends the wait.
+    """
     answers: dict[str, list[float]] = defaultdict(list)
     for one in sorted(requests, key=lambda one: one.ended):
         if one.end is End.ANSWERED:
@@ -62,11 +73,12 @@ def _stall(requests: Sequence[Request], end: float) -> tuple[float, float]:
     longest = end, 0.0
     for one in requests:
         until = one.ended
-        if one.end is not End.ANSWERED:
+        if is_service or one.end is not End.ANSWERED:
             later = answers[one.key]
             place = bisect_left(later, one.asked)
             until = later[place] if place < len(later) else end
-        longest = max(longest, (one.asked, until - one.asked), key=lambda wait: wait[1])
+        since = max(one.asked, warm)
+        longest = max(longest, (since, until - since), key=lambda wait: wait[1])
     return longest
 
 

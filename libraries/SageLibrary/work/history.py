@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -13,6 +14,9 @@ from typing import Any
 from sage_cli.formats import STAMP, UPGRADE, newer_format
 from sage_results.recording.events import Event, read_events
 from sage_results.recording.recording import Fault
+
+RAN, WARM, TEST_BEGAN = "ran", "warm", "test began"
+REPLICAS_RETURNED, REPLICAS_MISSING = "replicas returned", "replicas missing"
 
 
 class End(StrEnum):
@@ -86,6 +90,20 @@ class History:
     """What the driver wrote besides, such as why it ended."""
     again: str = ""
     """The row that has the same again: its fault has a node's name and a time, whatever the row had."""
+    ran: tuple[tuple[str, float], ...] = ()
+    """Each node on which Ray's processes were seen to have executed work, and when."""
+    services: frozenset[str] = frozenset()
+    """The workloads that are HTTP traffic: an answer to any of their requests ends a stall."""
+    replicas_returned: float | None = None
+    """When a service had all of its replicas again; infinite if it never had, None without a service."""
+    warm: float | None = None
+    """When the warm-up was declared over."""
+    test_began: float | None = None
+
+    @property
+    def zero(self) -> float:
+        """The moment from which messages count seconds: the start of the test, else that of the work."""
+        return min(self.begun.values(), default=0.0) if self.test_began is None else self.test_began
 
     def of(self, work: str) -> list[Request]:
         """A workload's requests in the order in which they were asked."""
@@ -133,8 +151,12 @@ def history_of(events: Sequence[Event]) -> History:
     executions = _executions(events)
     last = events[-1].at if events else 0.0
     cpus: dict[str, float] = next((event.details["cpus"] for event in events if event.name == "cluster"), {})
+    asked = {event.details["request"]: event for event in events if event.name == "asked"}
+    unannounced = [end for request, end in ends.items() if request not in asked]
+    starts = sorted([*asked.values(), *unannounced], key=lambda event: event.at)
+    moments = {event.name: event.at for event in events}
     return History(
-        tuple(_request(e, ends.get(e.details["request"]), executions, last) for e in events if e.name == "asked"),
+        tuple(_request(start, ends.get(start.details["request"]), executions, last) for start in starts),
         _lives(events),
         tuple(
             Fault("", e.details["kind"], tuple(e.details["targets"]), e.at, healed=e.details["healed"])
@@ -147,18 +169,24 @@ def history_of(events: Sequence[Event]) -> History:
         output=next((str(event.details["said"]) for event in events if event.name == "driver ended"), ""),
         again="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
         should=next((tuple(event.details["promises"]) for event in events if event.name == "should"), ()),
+        ran=tuple((event.node, event.at) for event in events if event.name == RAN),
+        services=frozenset(e.details["work"] for e in events if e.name == "begun" and e.details.get("is_service")),
+        replicas_returned=math.inf if REPLICAS_MISSING in moments else moments.get(REPLICAS_RETURNED),
+        warm=moments.get(WARM),
+        test_began=moments.get(TEST_BEGAN),
     )
 
 
 def _request(asked: Event, end: Event | None, executions: dict[str, list[Execution]], last: float) -> Request:
+    """A call that ended before it reached ``request.ask`` counts too; ``asked`` is then its end."""
     begun, became = asked.details, end.details if end else {}
     return Request(
         begun["request"],
         begun["work"],
-        begun["key"],
-        asked.at,
-        begun["expects"],
-        begun["again"],
+        begun.get("key", ""),
+        asked.at - begun.get("seconds", 0.0),
+        begun.get("expects"),
+        begun.get("again", True),
         End(end.name) if end else End.UNANSWERED,
         end.at if end else last,
         became.get("answer"),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from sage_results.recording.verdict import InconclusiveError
+from sage_results.recording.verdict import InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkFigures
 from SageLibrary.work.checks import CHECKS, Broken, evidence
 from SageLibrary.work.figures import measure
-from SageLibrary.work.history import History
+from SageLibrary.work.history import End, History
 from SageLibrary.work.promise import Promise
 
 AFTERMATH_SECONDS = 1.0
@@ -27,10 +27,16 @@ class Judgement:
     broken: list[Broken]
     untested: str
 
-    def prove(self) -> None:
-        """AssertionError with the evidence when a promise was broken, InconclusiveError when nothing was tested."""
+    def prove(self, advice: str = "") -> None:
+        """AssertionError with the evidence when a promise was broken, InconclusiveError when nothing was tested.
+
+        ``advice`` ends the message of a failure.
+        """
+        message = "\n".join(filter(None, (self.report(), advice)))
+        if any(not broken.is_late for broken in self.broken):
+            raise WrongResultError(message)
         if self.broken:
-            raise AssertionError(self.report())
+            raise AssertionError(message)
         if self.untested:
             raise InconclusiveError(self.untested)
 
@@ -64,9 +70,21 @@ def judge(history: History) -> Judgement:
             why = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"
             return Judgement(history, figures, [], why)
     broken = [found for check in CHECKS for found in check(history)]
-    for text in history.should:
-        broken += Promise.parse(text).broken(history, figures)
-    return Judgement(history, figures, broken, _untested(history))
+    promises = [Promise.parse(text) for text in history.should]
+    for promise in promises:
+        broken += promise.broken(history, figures)
+    reasons = [_unanswered(history), _untested(history), *(promise.unobserved(history) for promise in promises)]
+    return Judgement(history, figures, broken, next(filter(None, reasons), ""))
+
+
+def _unanswered(history: History) -> str:
+    """Why a workload proves nothing: none of its requests was answered."""
+    for work in history.begun:
+        requests = history.of(work)
+        if not any(one.end is End.ANSWERED for one in requests):
+            cause = next((f": {one.error} {one.message}" for one in requests if one.error), "")
+            return f"none of the {len(requests)} requests of {work} was answered{cause}".strip()
+    return ""
 
 
 def _untested(history: History) -> str:
@@ -85,5 +103,6 @@ def _nodes(history: History, until: float) -> set[str]:
     return {
         "head",
         *(e.node for one in history.requests for e in one.executions if e.began <= until),
+        *(node for node, at in history.ran if at <= until),
         *(life.node for life in history.lives if life.first <= until),
     }

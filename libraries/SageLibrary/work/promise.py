@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
@@ -12,11 +14,14 @@ from sage_results.recording.work import WorkFigures
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.waiting import stretched
-from SageLibrary.work.checks import Broken
-from SageLibrary.work.history import End, History, Request
+from SageLibrary.work.checks import Broken, is_count
+from SageLibrary.work.history import End, History
 
 STALL = "stall at most"
 ANSWER = "answer at least"
+LATENCY = "p99 at most"
+REPLICAS = "replicas return within"
+PERCENT = r"(100|\d\d?(?:\.\d+)?)"
 Judge = Callable[[History], Iterable[Broken]]
 
 
@@ -46,11 +51,16 @@ WORDS: dict[str, Judge] = {"be right": nothing_more, "lose nothing": lost, "fail
 
 @dataclass(frozen=True)
 class Promise:
-    """``be right``, ``lose nothing``, ``fail as documented``, ``stall at most`` a time, ``answer at least`` a share."""
+    """``be right``, ``lose nothing``, ``fail as documented``, ``stall at most 10 s``, ``answer at least 99 %``,
+    ``p99 at most 500 ms`` (any percentile of the latency), or ``replicas return within 60 s``.
+    """
 
     phrase: str
     stall: timedelta | None = None
     percent: float = 0.0
+    latency: timedelta | None = None
+    """The limit for the percentile ``percent``."""
+    replicas: timedelta | None = None
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -60,9 +70,15 @@ class Promise:
             return cls(words)
         if found := re.fullmatch(rf"{STALL} (.+)", words):
             return cls.to_stall(read_time(found[1]))
-        if found := re.fullmatch(rf"{ANSWER} (100|\d\d?(?:\.\d+)?) ?%", words):
+        if (found := re.fullmatch(rf"{ANSWER} {PERCENT} ?%", words)) and float(found[1]):
             return cls(f"{ANSWER} {float(found[1]):g} %", percent=float(found[1]))
-        known = [*WORDS, f"{STALL} 10 s", f"{ANSWER} 99.9 %"]
+        if (found := re.fullmatch(rf"p{PERCENT} at most (.+)", words)) and float(found[1]):
+            percent, limit = float(found[1]), read_time(found[2])
+            return cls(f"p{percent:g} at most {limit.total_seconds():g} s", percent=percent, latency=limit)
+        if found := re.fullmatch(rf"{REPLICAS} (.+)", words):
+            limit = read_time(found[1])
+            return cls(f"{REPLICAS} {limit.total_seconds():g} s", replicas=limit)
+        known = [*WORDS, f"{STALL} 10 s", f"{ANSWER} 99.9 %", f"{LATENCY} 500 ms", f"{REPLICAS} 60 s"]
         raise ValueError(f"unknown promise '{text}'{nearest(text, known)} Promises are: {', '.join(known)}")
 
     @classmethod
@@ -75,27 +91,69 @@ class Promise:
 
     def broken(self, history: History, figures: Sequence[WorkFigures]) -> list[Broken]:
         """How it was broken, if it was."""
+        if self.latency is not None:
+            return list(_too_slow(history, self.percent, stretched(self.latency).total_seconds()))
+        if self.replicas is not None:
+            return list(_replicas_late(history, stretched(self.replicas).total_seconds()))
+        if self.stall is not None:
+            return list(_stalls(history, figures, stretched(self.stall).total_seconds()))
         if self.percent:
-            return [
-                Broken(
-                    f"{one.name} answered {one.answered} of {one.asked} requests, should be {self.percent:g} % at least"
-                )
-                for one in figures
-                if one.answered < one.asked * self.percent / 100
-            ]
-        if self.stall is None:
-            return list(WORDS[self.phrase](history))
-        most = stretched(self.stall).total_seconds()
-        return [
-            Broken(
-                f"{one.name} stalled for {one.stall:.1f} s, from {one.stalled - one.begin:.1f} s on, "
-                f"should be {most:g} s at most",
-                _longest(o for o in history.of(one.name) if o.asked == one.stalled),
+            return list(_too_few(history, figures, self.percent))
+        return list(WORDS[self.phrase](history))
+
+    def unobserved(self, history: History) -> str:
+        """Why the history has nothing that this promise could be judged by; empty when it has."""
+        requests = history.requests
+        if self.phrase == "lose nothing" and not any(one.again for one in requests):
+            return f"'{self}' applies to no request: Ray may execute none of them again; use '{ANSWER} 100 %'"
+        if self.phrase == "be right" and not any(one.expects is not None or is_count(one) for one in requests):
+            return f"'{self}' has nothing to compare: no request names its right answer"
+        if self.replicas is not None and history.replicas_returned is None:
+            return f"'{self}' applies only to a Ray Serve application"
+        return ""
+
+
+def _too_few(history: History, figures: Sequence[WorkFigures], percent: float) -> Iterator[Broken]:
+    for one in figures:
+        if one.answered < one.asked * percent / 100:
+            missed = [request for request in history.of(one.name) if request.end is not End.ANSWERED]
+            causes = Counter(f"{request.error or 'no answer'} {request.message}".strip() for request in missed)
+            cause, times = causes.most_common(1)[0]
+            yield Broken(
+                f"{one.name} answered {one.answered} of {one.asked} requests, should be {percent:g} % at least; "
+                f"{times} ended with: {cause}"
             )
-            for one in figures
-            if one.stall > most
-        ]
 
 
-def _longest(requests: Iterable[Request]) -> tuple[Request, ...]:
-    return (max(requests, key=lambda one: one.ended),)
+def _stalls(history: History, figures: Sequence[WorkFigures], limit: float) -> Iterator[Broken]:
+    for one in figures:
+        if one.stall > limit:
+            waiting = [request for request in history.of(one.name) if request.asked <= one.stalled]
+            began_it = [request for request in waiting if request.asked == one.stalled] or waiting
+            yield Broken(
+                f"{one.name} stalled for {one.stall:.1f} s, from {one.stalled - history.zero:.1f} s on, "
+                f"should be {limit:g} s at most",
+                (max(began_it, key=lambda request: request.ended),),
+                is_late=True,
+            )
+
+
+def _too_slow(history: History, percent: float, limit: float) -> Iterator[Broken]:
+    """By the nearest rank; a request without an answer is slower than any other."""
+    for work in history.begun:
+        after_warm_up = [one for one in history.of(work) if one.asked >= (history.warm or 0.0)] or history.of(work)
+        latencies = sorted(one.ended - one.asked if one.end is End.ANSWERED else math.inf for one in after_warm_up)
+        latency = latencies[math.ceil(len(latencies) * percent / 100) - 1] if latencies else 0.0
+        if latency > limit:
+            seen = f"{latency:.3f} s" if math.isfinite(latency) else "a request without an answer"
+            message = f"p{percent:g} of {len(latencies)} requests to {work} was {seen}, should be {limit:g} s at most"
+            yield Broken(message, is_late=math.isfinite(latency))
+
+
+def _replicas_late(history: History, limit: float) -> Iterator[Broken]:
+    """Counted from the end of the last fault. Replicas that never return are always a failure: see `CHECKS`."""
+    returned = history.replicas_returned
+    healed = max((fault.healed or fault.injected for fault in history.faults), default=None)
+    if returned is not None and healed is not None and limit < returned - healed < math.inf:
+        message = f"the replicas returned {returned - healed:.1f} s after the fault, should be within {limit:g} s"
+        yield Broken(message, is_late=True)

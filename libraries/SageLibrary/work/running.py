@@ -51,7 +51,7 @@ class RunningWork:
     def end(self) -> list[Event]:
         """Let them ask no more, wait until all is answered, and gather what they and all nodes wrote."""
         ended = self._driver.wait(patient(END_SECONDS))
-        asked = self._by_this_clock("head", ended.output)
+        asked = by_this_clock(self._lab, "head", ended.output)
         with ThreadPoolExecutor(max_workers=len(self._lab.nodes)) as pool:
             diaries = pool.map(self._diary, (node.name for node in self._lab.nodes))
             executed = [event for diary in diaries for event in diary]
@@ -62,21 +62,22 @@ class RunningWork:
         done = self._lab.run(node, ["sh", "-c", DIARY, f"sage-work-{self._run}"])
         if done.returncode:
             raise InfraError(f"the diary of {node} cannot be read: {done.stderr.strip()}")
-        return [replace(event, node=node) for event in self._by_this_clock(node, done.stdout)]
+        return [replace(event, node=node) for event in by_this_clock(self._lab, node, done.stdout)]
 
-    def _by_this_clock(self, node: str, text: str) -> list[Event]:
-        """The events of a node; its clock is asked, and one of this machine's kernel is this machine's.
 
-        Events from before its last boot are placed by the time of day, since its clock began anew with that boot.
-        """
-        asked = time.monotonic()
-        uptime, _, boot = self._lab.run(node, ["cat", "/proc/uptime", str(BOOT)]).stdout.split()
-        took = time.monotonic() - asked
-        late = 0.0 if boot == BOOT.read_text(encoding="utf-8").strip() else float(uptime) - asked - took / 2
-        day = time.time() - time.monotonic()
+def by_this_clock(lab: Lab, node: str, text: str) -> list[Event]:
+    """The events of a node; its clock is asked, and one of this machine's kernel is this machine's.
 
-        def at(event: Event) -> float:
-            is_older = event.details.get("boot", boot) != boot
-            return float(event.details["wall"]) - day if is_older else event.at - late
+    Events from before its last boot are placed by the time of day, since its clock began anew with that boot.
+    """
+    asked = time.monotonic()
+    uptime, _, boot = lab.run(node, ["cat", "/proc/uptime", str(BOOT)]).stdout.split()
+    took = time.monotonic() - asked
+    late = 0.0 if boot == BOOT.read_text(encoding="utf-8").strip() else float(uptime) - asked - took / 2
+    day = time.time() - time.monotonic()
 
-        return [replace(event, at=at(event)) for event in of_text(text).events]
+    def at(event: Event) -> float:
+        is_older = event.details.get("boot", boot) != boot
+        return float(event.details["wall"]) - day if is_older else event.at - late
+
+    return [replace(event, at=at(event)) for event in of_text(text).events]

@@ -35,6 +35,16 @@ class InconclusiveError(AssertionError):
     """Nothing was tested: a fault did not take effect, or too little was seen."""
 
 
+class ApplicationError(AssertionError):
+    """The user's application failed although nothing was broken: this is not the failure of the managers."""
+
+
+class WrongResultError(AssertionError):
+    """Something was wrong rather than late, so a busy machine does not excuse it."""
+
+    ROBOT_SUPPRESS_NAME = True
+
+
 OF_ERROR = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
 BAD = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
 """What did not prove the cluster good, the most severe first."""
@@ -45,9 +55,9 @@ FLAKY = "flaky"
 MEANING = {
     Outcome.PASSED: "the cluster did what it should",
     Outcome.FLAKY: "all passed, some of them only when they were run again",
-    Outcome.FAILED: "the cluster or its managers were wrong",
-    Outcome.INFRA: "the lab broke: this says nothing of the cluster",
-    Outcome.INCONCLUSIVE: "nothing was tested: a fault did not take effect, or the run was stopped",
+    Outcome.FAILED: "the cluster, its managers or the application did not behave as required",
+    Outcome.INFRA: "the lab broke or was starved of CPU: this says nothing of the cluster",
+    Outcome.INCONCLUSIVE: "nothing was tested: a fault did not take effect or met no work, or the run was stopped",
     Outcome.SKIPPED: "not run here; the reason stands with the test",
 }
 
@@ -60,6 +70,19 @@ def verdict_of(outcomes: Iterable[Outcome]) -> Outcome:
     """The verdict of a run: the most severe of its outcomes; inconclusive when no test was run, or all were skipped."""
     found = set(outcomes)
     return next((outcome for outcome in MOST_SEVERE_FIRST if outcome in found), Outcome.INCONCLUSIVE)
+
+
+def is_application_failure(messages: Iterable[str]) -> bool:
+    """Whether these messages of failed tests all say that the user's application failed without any fault."""
+    names = {named[1] if (named := NAME.match(one)) else "" for message in messages for one in failures(message)}
+    return names == {ApplicationError.__name__}
+
+
+def meaning_of(verdict: Outcome, failed: Iterable[str]) -> str:
+    """What a run's verdict means, given the messages of its ``failed`` tests."""
+    if verdict is Outcome.FAILED and is_application_failure(failed):
+        return "the application failed without any fault: this says nothing of the cluster or its managers"
+    return MEANING[verdict]
 
 
 def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome:

@@ -21,13 +21,21 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     Exit status: 0 passed, 1 failed, 2 wrong usage, 3 infra (the lab broke), 4 inconclusive (a fault did not take
     effect, or no test was run), 5 flaky (all passed, some only when they were run again).
     """
-    from sage_results.recording.verdict import BAD, MEANING, STATUS, verdict_of
-    from sage_results.report.summary import EndedTest, as_annotations, as_json, as_markdown, counted, ended_run
+    from sage_results.recording.verdict import BAD, STATUS, verdict_of
+    from sage_results.report.summary import (
+        EndedTest,
+        as_annotations,
+        as_json,
+        as_markdown,
+        counted,
+        ended_run,
+        meaning_for,
+    )
 
     result = ended_run(output)
     tests = [EndedTest.of(test) for test in result.suite.all_tests]
     verdict = verdict_of(test.outcome for test in tests)
-    meaning = MEANING[verdict] if tests else "no test was run"
+    meaning = meaning_for(tests) if tests else "no test was run"
     click.echo(f"verdict: {verdict.value.upper()}: {meaning} ({counted(tests)})")
     for test in tests:
         if test.outcome in BAD:

@@ -12,7 +12,7 @@ from sage_results.recording import history
 from sage_results.recording.figures import Kept
 from sage_results.recording.run import FILE as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
-from sage_results.recording.verdict import BAD, MOST_SEVERE_FIRST, Outcome, verdict_of
+from sage_results.recording.verdict import BAD, MOST_SEVERE_FIRST, Outcome, meaning_of, verdict_of
 from sage_results.report import green, trend, wording
 from sage_results.report.failures import evidence_name, first_errors, replay_command
 from sage_results.report.frame import render
@@ -92,7 +92,8 @@ def page(run: Run, past: list[dict[str, Any]], results: Path, last_green: green.
     return render(
         "run",
         run=run,
-        verdict=verdict_of(test.outcome for test in run.tests),
+        verdict=(verdict := verdict_of(test.outcome for test in run.tests)),
+        meaning=meaning_of(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
         headline=headline(run, last_green),
         entries=entries,
         anchors=_anchors(entries),

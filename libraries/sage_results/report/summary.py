@@ -19,7 +19,7 @@ from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it 
 from sage_cli.formats import STAMP
 from sage_results.recording.rows import PLACE, failures
 from sage_results.recording.text import plain_lines
-from sage_results.recording.verdict import BAD, FLAKY, MEANING, STATUS, Outcome, outcome_of, verdict_of
+from sage_results.recording.verdict import BAD, FLAKY, STATUS, Outcome, meaning_of, outcome_of, verdict_of
 from sage_results.report.markdown import escaped
 from sage_results.report.tracebacks import HEADER, last_exception
 
@@ -76,6 +76,12 @@ def counted(tests: Sequence[EndedTest]) -> str:
     return ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
 
 
+def meaning_for(tests: Sequence[EndedTest]) -> str:
+    """What the verdict of these tests means."""
+    failed = [test.message for test in tests if test.outcome is Outcome.FAILED]
+    return meaning_of(verdict_of(test.outcome for test in tests), failed)
+
+
 def as_json(tests: Sequence[EndedTest]) -> str:
     """``verdict``, ``status`` (the exit status), ``counts`` by outcome, and ``tests`` with all that is known."""
     verdict = verdict_of(test.outcome for test in tests)
@@ -92,7 +98,7 @@ def as_json(tests: Sequence[EndedTest]) -> str:
 def as_markdown(tests: Sequence[EndedTest], title: str) -> str:
     """A heading with the verdict, the counts, and a table of what did not pass and what was flaky."""
     verdict = verdict_of(test.outcome for test in tests)
-    lines = [f"## {escaped(title)}: {verdict.value}", "", f"{MEANING[verdict].capitalize()}. {counted(tests)}."]
+    lines = [f"## {escaped(title)}: {verdict.value}", "", f"{meaning_for(tests).capitalize()}. {counted(tests)}."]
     rows = [test for test in tests if test.outcome in BAD or test.flaky]
     if rows:
         lines += ["", "| test | outcome | seconds | why |", "|---|---|---|---|"]

@@ -86,7 +86,7 @@ def write_page(path: Path) -> None:
 
 
 def _keyword(one: Any, group: str, chinese: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
-    arguments = tuple(_argument(argument) for argument in one.args)
+    arguments = tuple(_argument(argument) for argument in one.args if argument.name)
     return Keyword(one.name, arguments, one.doc, group, chinese.get(one.name, ""))
 
 

@@ -9,14 +9,16 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults.catalogue import catalogue
 from sage_test.reference.arguments import ARGUMENTS
+from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT
 from SageLibrary.arguments import times
+from SageLibrary.arguments.faults import ROLLING_RESTART
 from SageLibrary.arguments.moment import LOG
-from SageLibrary.arguments.target import ACTOR
+from SageLibrary.arguments.target import ACTOR, LABEL, REPLICA_OF
 from SageLibrary.arguments.vocabulary import plain, word_of
 from SageLibrary.arguments.workload import Workload, names
 from SageLibrary.chinese.words import words
 from SageLibrary.keywords.connection import SshProblem
-from SageLibrary.work.promise import ANSWER, STALL, WORDS
+from SageLibrary.work.promise import ANSWER, LATENCY, REPLICAS, STALL, WORDS
 
 TARGETS = {
     "the head": "The head.",
@@ -25,12 +27,20 @@ TARGETS = {
     "all workers": "Every worker of the lab, without spares.",
     "every node": "The head and every worker.",
     "the busiest worker": "The worker on which most of Ray's processes work when the fault is injected.",
+    "a node with a replica": "A worker with a replica of the Ray Serve application; the head if no worker has one.",
+    REPLICA_OF: "The same for one deployment: 'a node with a replica of Prices'.",
+    "a node with a gpu": "The first worker that offers a GPU; see `Declare Worker`.",
+    LABEL: "The first worker with this label: 'a node with label zone=east'.",
     ACTOR: "The node where an actor of this class is when the fault is injected: 'the node of actor Counter'.",
 }
 PROMISES = {
     **{words: judge.__doc__ or "" for words, judge in WORDS.items()},
     ANSWER: "So many of all requests get an answer, whatever Ray may execute again: 'answer at least 99.9 %'.",
     STALL: "Nobody waits longer than the time that follows: 'stall at most 10 s'.",
+    LATENCY: "A percentile of the latency, in which a failed request is the slowest: 'p99 at most 500 ms'.",
+    REPLICAS: "A service has all replicas again in this time after the fault's end: 'replicas return within 60 s'.",
+    SAME_OUTPUT: "A job's driver prints the same lines as without faults.",
+    FINISH: "A job takes at most this long, the fault included: 'finish within 60 s'.",
 }
 MOMENTS = {
     "worker-1 is starting": "When the operation says so of this node; so with stopping, draining and others.",
@@ -87,6 +97,8 @@ def values() -> list[Value]:
         options = "".join(f" {option.name}={option.default}: {option.meaning}." for option in kind.options)
         word = chinese.faults.get(plain(kind.name), "")
         found.append(Value(f"{kind.family.value} fault", kind.name, kind.does + options, word))
+    restart = "The target's workers are drained and restarted one after another. Only for work, jobs and services."
+    found.append(Value("operation as a fault", ROLLING_RESTART, restart, chinese.operations[ROLLING_RESTART]))
     found += [Value("target", word, meaning, chinese.targets.get(word, "")) for word, meaning in TARGETS.items()]
     found += [Value("node", word, meaning) for word, meaning in NODES.items()]
     for path in Workload.parse(", ".join(names())).programs:

@@ -16,13 +16,14 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_lab.faults import FaultKind
 from sage_test.running.durations import Durations, Expected, clock, expected, so_many_tests
 from sage_test.running.rows import Rows
+from SageLibrary.arguments.faults import ROLLING_RESTART
 from SageLibrary.arguments.node_name import is_node
-from SageLibrary.arguments.target import WORDS
+from SageLibrary.arguments.target import AND, WORDS
 from SageLibrary.arguments.vocabulary import plain
 from SageLibrary.arguments.workload import names as workloads
 from SageLibrary.tags import faults_in
 
-FAULTS = {kind.value for kind in FaultKind}
+FAULTS = {ROLLING_RESTART, *(kind.value for kind in FaultKind)}
 
 
 @dataclass(frozen=True)
@@ -98,12 +99,12 @@ class _TestArguments:
             values += map(str, value) if isinstance(value, list) else [str(value)]
         self.arguments[self._test] += values
         works = [work for word in values for work in map(plain, word.split(",")) if work in workloads()]
-        faults = [fault for fault in map(_plain, values) if fault in FAULTS]
+        faults = [fault for cell in values for fault in map(_plain, cell.split(AND)) if fault in FAULTS]
         self.met[self._test] += [(fault, work) for fault in faults for work in works]
 
 
 def _planned(test: result.TestCase, listener: _TestArguments, durations: Durations) -> PlannedTest:
-    values = dict.fromkeys(map(_plain, listener.arguments[test.full_name]))
+    values = dict.fromkeys(_plain(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND))
     suite = test.parent.full_name if test.parent else ""
     return PlannedTest(
         suite,

@@ -14,7 +14,7 @@ from robot.libdocpkg import LibraryDocumentation
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.arguments.target import ACTOR
+from SageLibrary.arguments.target import ACTOR, LABEL, REPLICA_OF
 from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import word_of
 from SageLibrary.chinese import Chinese
@@ -35,7 +35,8 @@ def plain(members: Iterable[Enum]) -> set[str]:
 
 def test_every_keyword_and_argument_has_chinese_words() -> None:
     assert {keyword.name for keyword in ENGLISH} == set(words().keywords), ADD
-    assert {argument.name for keyword in ENGLISH for argument in keyword.args} == set(words().arguments), ADD
+    arguments = {argument.name for keyword in ENGLISH for argument in keyword.args} - {""}  # the marker "*" has none
+    assert arguments == set(words().arguments), ADD
     assert all(name and doc for name, doc in words().keywords.values())
 
 
@@ -46,7 +47,7 @@ def test_every_keyword_and_argument_has_chinese_words() -> None:
         (plain(NodeState), words().states),
         (plain(Health), words().supervised_states),
         (plain(SshProblem), words().problems),
-        ({*TARGETS, ACTOR}, words().targets),
+        ({*TARGETS, ACTOR, LABEL, REPLICA_OF}, words().targets),
     ],
     ids=["faults", "states", "supervised", "problems", "targets"],
 )
@@ -68,6 +69,9 @@ WRONG = {
     "节点状态应为    wroker-1    运行": "节点: “wroker-1”不是节点名，是不是“worker-1”？",
     "节点状态应为    head    运行    限时=5 秒种": "限时: “5 秒种”不是时间。时间写作：30 秒",
     "伸缩集群    增加    new-worker": "'增加'",
+    "提交作业    sums/sums.py    应含有=42": "did you mean '应含'?",
+    "部署服务    shop/serve.yml": "did you mean 'shop/serve.yaml'?",
+    "作业应经受住    冻结    头节点    1 秒    输出相等": "“输出相等”不是对作业的要求，是不是“输出相同”？",
     "启动集": "Did you mean:\n    SageLibrary.chinese.Chinese.启动集群",
 }
 RIGHT = [
@@ -75,6 +79,11 @@ RIGHT = [
     "故障应被修复    断电    worker-1    4 秒    发现=5 秒    修复=1 分 30 秒",
     "节点状态应为    head    running    限时=500 毫秒",
     "伸缩集群    添加    new-worker:22",
+    "注入故障    丢包    带标签的节点 zone=east    percent=30",
+    "部署服务    shop/serve.yaml    请求=GET /price?item=3    字段=price    应含=42",
+    "服务应经受住    断电 + 冻结    有副本的节点 + worker-2    4 秒    p95不超过 500 毫秒    副本恢复不超过 1 分钟",
+    "作业应经受住    滚动重启    所有工作节点    0 秒    输出相同    用时不超过 2 分钟",
+    "指标应为    ray_tasks    至少 3    限时=30 秒",
 ]
 
 

@@ -26,6 +26,21 @@ MISTAKES = {
     "Node Should Bee    head": "Did you mean:\n    SageLibrary.Node Should Be",
     "Node Should Be    head": "expected 2 to 3 arguments, got 1",
     "Run On Node    head    true    timeout=half a day": "timeout: invalid duration 'half a day'",
+    "Run On Node    head    true    usr=sage": "unknown argument 'usr'; did you mean 'user'?",
+    "Node Should Be    head    running    wihtin=5 s": "unknown argument 'wihtin'; did you mean 'within'?",
+    "Submit Job    sums/sums.py    expcet=3": "unknown argument 'expcet'; did you mean 'expect'?",
+    "Submit Job    python sum.py    working_dir=sums": "did you mean 'sums.py'?",
+    "Submit Job    python ${EXECDIR}/absent.py": "absent.py' does not exist",
+    "Serve Application    shop/serv.yaml": "did you mean 'shop/serve.yaml'?",
+    "Serve Application    shop/serve.yaml    field=price": "add expect=",
+    "Install Requirements    etl/requirement.txt": "did you mean 'etl/requirements.txt'?",
+    "Inject Fault    lossy    worker-1    precent=30": "unknown argument 'precent'; did you mean 'percent'?",
+    "Inject Fault    lossy    worker-1    percent=300": "option percent cannot be '300'",
+    "Fault Should Be Repaired    frozen    head    notcied=1 s": "unknown argument 'notcied'; did you mean 'noticed'?",
+    "Job Should Survive    frozen + reboot    head + worker-1 + worker-2    1 s": "2 faults have 3 targets",
+    "Job Should Survive    roling restart    all workers    0 s": "did you mean 'rolling restart'?",
+    "Declare Worker    worker-1    memory=1 GiG": "invalid size '1 GiG'",
+    "Declare Worker    worker-1    labels=east": "the label 'east' has no value",
 }
 RIGHT = [
     "Inject Fault    Read-Only Temp Dir    worker-17",
@@ -34,6 +49,11 @@ RIGHT = [
     "Scale The Cluster    add    198.18.1.99:2222",
     "Connecting Should Fail    unknown host    no-such-node",
     "Run On Node    ${ANY NODE}    true    timeout=0.5s",
+    "Inject Fault    lossy    worker-1    percent=30",
+    "Inject Fault    frozen    a node with label zone=east",
+    "Fault Should Be Reported    sshd down    head    6 s    listens on port=22",
+    "Work Should Survive    lossy + frozen    head + worker-2    3 s    tasks    p50 at most 1 s    percent=30",
+    "Submit Job    ${KNOWN ONLY IN A RUN}",
 ]
 
 

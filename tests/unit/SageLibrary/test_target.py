@@ -8,6 +8,7 @@ import pytest
 
 from sage_lab import Completed, LabNode
 from SageLibrary.arguments.target import Target
+from SageLibrary.ray_processes import work_on
 
 NODES = [
     LabNode("head", "head", "c", "h"),
@@ -70,3 +71,39 @@ def test_the_node_of_an_actor_is_where_its_class_runs() -> None:
     assert Target.parse("the node of actor Counter").nodes(nodes) == ["worker-1"]
     with pytest.raises(AssertionError, match="no actor 'service' was on any node, should be on one; there were: "):
         Target.parse("The Node Of Actor Service").nodes(nodes)
+
+
+RAYLET = '/ray/raylet --static_resource_list=CPU,1,GPU,{gpus} --labels={{"zone": "{zone}"}} --x=y'
+SERVING = [
+    BusyNode("head", "head", "c", "h", processes=("ray::ServeReplica:shop:Cart", RAYLET.format(gpus=0, zone="west"))),
+    BusyNode("worker-1", "worker", "c", "h", processes=("ray::ProxyActor", RAYLET.format(gpus=0, zone="East"))),
+    BusyNode(
+        "worker-2", "worker", "c", "h", processes=("ray::ServeReplica:shop:Prices", RAYLET.format(gpus=1, zone="b"))
+    ),
+]
+
+
+@pytest.mark.parametrize(
+    ("words", "names"),
+    [
+        ("a node with a replica", ["worker-2"]),
+        ("a node with a replica of Cart", ["head"]),
+        ("the busiest worker", ["worker-2"]),
+        ("a node with a GPU", ["worker-2"]),
+        ("A Node With Label zone = East", ["worker-1"]),
+        ("a node with label zone=b+the head", ["worker-2", "head"]),
+    ],
+)
+def test_nodes_are_found_by_replica_label_and_gpu(words, names):
+    assert Target.parse(words).nodes(SERVING) == names
+
+
+def test_an_absent_label_is_answered_with_those_that_there_are():
+    with pytest.raises(AssertionError, match=r"no label 'zone=east' was on any node.*zone=East"):
+        Target.parse("a node with label zone=east").nodes(SERVING)
+
+
+def test_rays_own_agents_and_helper_actors_are_no_work():
+    helpers = ("ray::DashboardAgent", "ray::RuntimeEnvAgent", "ray::PreemptionWatcher", "ray::_StatsActor.update")
+    node = BusyNode("worker-1", "worker", "c", "h", processes=(*helpers, "ray::ProxyActorOfMine"))
+    assert work_on(node) == ["ProxyActorOfMine"]

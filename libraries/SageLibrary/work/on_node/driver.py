@@ -37,7 +37,7 @@ class Request:
         self.id = f"{work.name} {number}"
         self._work = work
         self._key = ""
-        self._asked = 0.0
+        self._asked = time.monotonic()
 
     def ask(self, expects: object = None, *, key: str = "", again: bool = True) -> None:
         """It is asked now. ``expects`` is the right answer; ``key`` what it is about, such as an actor.
@@ -50,16 +50,18 @@ class Request:
 
     async def perform(self) -> None:
         """Ask, wait for the answer, and write what came; whoever cancels it does not know what became of it."""
+        self._work.waiting[self.id] = self._asked
         try:
             answer = await self._work.program.answer(self)
         except asyncio.CancelledError:
-            self._write("unanswered")
+            self._write("unanswered", seconds=time.monotonic() - self._asked)
         except Exception as error:  # noqa: BLE001 - whatever it is, the history has it, and the checks judge it
             self._work.failing.setdefault(self._key, self._asked)
-            self._write("failed", error=type(error).__name__, by_ray=is_rays(error), said=str(error)[-SAID:])
+            cause = {"error": type(error).__name__, "by_ray": is_rays(error), "said": str(error)[-SAID:]}
+            self._write("failed", seconds=time.monotonic() - self._asked, **cause)
         else:
             self._work.failing.pop(self._key, None)
-            self._write("answered", answer=answer)
+            self._write("answered", seconds=time.monotonic() - self._asked, answer=answer)
         finally:
             self._work.waiting.pop(self.id, None)
 
@@ -113,7 +115,7 @@ class Work:
 
 def write(event: str, **details: object) -> None:
     """Add a line to the history."""
-    print(json.dumps({"monotonic": time.monotonic(), "event": event, **details}), flush=True)  # noqa: T201
+    print(json.dumps({"monotonic": time.monotonic(), "event": event, **details}, default=repr), flush=True)  # noqa: T201
 
 
 def is_rays(error: Exception) -> bool:

@@ -1,14 +1,17 @@
-"""Begins and ends a Ray program on the head; a JSON object on standard input says which, and one is the answer.
+"""Begins, watches and ends a program on a node; a JSON object on standard input says which, and one is the answer.
 
 ``directory`` is where the program's files lie. To begin: ``files`` by name, ``wheels`` in base64, to be unpacked into
 ``packages``, the program's ``argv`` and ``environ``, and how many ``works`` have to have begun; the answer is the
 ``problem``. To end: ``seconds`` that it has left; the answer is its ``status``, null when it was killed, and its
-``output`` and ``errors``.
+``output``, ``errors`` and ``seconds``, and in base64 the files that match each pattern of ``results``. To ``watch``:
+the seconds to wait for its end, or for more than ``seen`` characters; the answer is ``is_running`` and both outputs.
 """
 
 from __future__ import annotations
 
 import base64
+import glob
+import hashlib
 import io
 import json
 import os
@@ -18,11 +21,16 @@ import subprocess
 import sys
 import time
 import zipfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 POLL_SECONDS = 0.05
-KEEP_STATUS = '"$@"; echo $? >status'
+KEEP_STATUS = (
+    'read began _ </proc/uptime; "$@"; status=$?; read ended _ </proc/uptime; echo $status $began $ended >status'
+)
+WORKING_DIRECTORY = "work"
+MAX_RESULT_BYTES = 50_000_000
 
 
 def begin(directory: Path, order: dict[str, Any]) -> dict[str, Any]:
@@ -42,7 +50,10 @@ def begin(directory: Path, order: dict[str, Any]) -> dict[str, Any]:
             stderr=errors,
             start_new_session=True,
         )
-    (directory / "pid").write_text(str(process.pid), encoding="utf-8")
+    with (directory / "pid").open("w", encoding="utf-8") as file:
+        file.write(str(process.pid))
+        file.flush()
+        os.fsync(file.fileno())  # the directory outlives a power cut
     while _read(directory, "output").count('"begun"') < order["works"]:
         if process.poll() is not None:
             return {"problem": _read(directory, "errors") or "it wrote nothing"}
@@ -50,26 +61,65 @@ def begin(directory: Path, order: dict[str, Any]) -> dict[str, Any]:
     return {"problem": ""}
 
 
-def end(directory: Path, seconds: float) -> dict[str, Any]:
-    """Tell the program that it is enough, and wait for its end; kill it with all that it started when time is up."""
+def watch(directory: Path, seconds: float, seen: int | None) -> dict[str, Any]:
+    """Wait until the program ends, has written more than ``seen`` characters, or time is up."""
     deadline = time.monotonic() + seconds
-    (directory / "enough").touch()
-    pid = int(_read(directory, "pid"))
-    while (alive := Path(f"/proc/{pid}").exists()) and time.monotonic() < deadline:
+    while (is_running := _is_running(directory)) and time.monotonic() < deadline:
+        if seen is not None and len(_read(directory, "output")) > seen:
+            break
         time.sleep(POLL_SECONDS)
-    if alive:
-        os.killpg(pid, signal.SIGKILL)
-    status = _read(directory, "status") if (directory / "status").exists() else ""
-    ended = {"output": _read(directory, "output"), "errors": _read(directory, "errors")}
-    shutil.rmtree(directory)
-    return {"status": int(status) if status else None, **ended}
+    return {"is_running": is_running, "output": _read(directory, "output"), "errors": _read(directory, "errors")}
+
+
+def end(directory: Path, seconds: float, results: Sequence[str] = ()) -> dict[str, Any]:
+    """Tell the program that it is enough, and wait for its end; kill it with all that it started when time is up."""
+    (directory / "enough").touch()
+    ended = watch(directory, seconds, None)
+    if ended.pop("is_running"):
+        os.killpg(int(_read(directory, "pid")), signal.SIGKILL)
+    if recorded := _read(directory, "status").split():
+        ended.update(status=int(recorded[0]), seconds=float(recorded[2]) - float(recorded[1]))
+    if results:
+        ended["results"] = {pattern: _files(directory / WORKING_DIRECTORY, pattern) for pattern in results}
+    shutil.rmtree(directory, ignore_errors=True)  # a process that was just killed may still write there
+    return {"status": None, **ended}
+
+
+def _is_running(directory: Path) -> bool:
+    """By its working directory too: after a reboot another process may have its pid."""
+    try:
+        return Path(f"/proc/{int(_read(directory, 'pid'))}/cwd").samefile(directory)
+    except (OSError, ValueError):
+        return False
+
+
+def _files(directory: Path, pattern: str) -> dict[str, str]:
+    """The matching files by path. Beyond MAX_RESULT_BYTES in all, a file's digest stands for its content."""
+    found, room = {}, MAX_RESULT_BYTES
+    for name in sorted(glob.glob(str(Path(glob.escape(str(directory)), pattern)), recursive=True)):  # noqa: PTH207 - it may be absolute
+        if Path(name).is_file():
+            data = Path(name).read_bytes()
+            room -= len(data)
+            content = data if room >= 0 else f"sha256 {hashlib.sha256(data).hexdigest()}".encode()
+            found[name.removeprefix(f"{directory}/")] = base64.b64encode(content).decode()
+    return found
 
 
 def _read(directory: Path, name: str) -> str:
-    return (directory / name).read_text(encoding="utf-8", errors="replace")
+    try:
+        return (directory / name).read_text(encoding="utf-8", errors="replace")
+    except FileNotFoundError:
+        return ""
+
+
+def main(order: dict[str, Any]) -> dict[str, Any]:
+    directory = Path(order["directory"])
+    if "argv" in order:
+        return begin(directory, order)
+    if "watch" in order:
+        return watch(directory, order["watch"], order["seen"])
+    return end(directory, order["seconds"], order.get("results", ()))
 
 
 if __name__ == "__main__":
-    order = json.load(sys.stdin)
-    place = Path(order["directory"])
-    print(json.dumps(begin(place, order) if "argv" in order else end(place, order["seconds"])))  # noqa: T201
+    print(json.dumps(main(json.load(sys.stdin))))  # noqa: T201

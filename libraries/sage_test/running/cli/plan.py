@@ -23,10 +23,10 @@ HISTORY = ".jsonl"
 @selection
 @variables
 def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
-    """Find misspelt keywords, faults, nodes and times, each with its place. Touches no machine and no results.
+    """Find misspelt keywords, arguments, faults, nodes and times, and missing files. Touches no machine and no results.
 
     A history of work that a run left (results/work/*.jsonl) is judged again. The exit status is 1 when something is
-    wrong.
+    wrong, and 4 for a history that proves nothing.
 
     \b
     Examples:
@@ -87,7 +87,8 @@ def _planned(suites: tuple[str, ...], durations: Durations, **chosen: tuple[str,
 
 
 def _judge_again(histories: list[Path]) -> int:
-    """Print of each history whether it keeps its promises. The exit status: 1 when one does not."""
+    """Print of each history whether it keeps its promises. Returns the exit status of the verdict."""
+    from sage_results.recording.verdict import STATUS, Outcome
     from SageLibrary.work.history import read
     from SageLibrary.work.judge import judge
 
@@ -99,4 +100,6 @@ def _judge_again(histories: list[Path]) -> int:
         click.echo(f"{path}: {judgement.summary()}")
         if judgement.broken:
             click.echo(judgement.report())
-    return 1 if any(judgement.broken for judgement in judgements.values()) else 0
+    if any(judgement.broken for judgement in judgements.values()):
+        return STATUS[Outcome.FAILED]
+    return STATUS[Outcome.INCONCLUSIVE] if any(judgement.untested for judgement in judgements.values()) else 0

@@ -78,7 +78,7 @@ def test_a_share_of_answers_counts_whatever_became_of_the_rest() -> None:
     written.add(103, "failed", request=written.ask(100, 102, again=False), error="NodeDiedError", by_ray=True)
     assert judge(asked(written, "answer at least 95 %")).broken == []
     (broken,) = judge(asked(written, "answer at least 99 %")).broken
-    assert broken.message == "tasks answered 20 of 21 requests, should be 99 % at least"
+    assert broken.message == "tasks answered 20 of 21 requests, should be 99 % at least; 1 ended with: NodeDiedError"
 
 
 def test_a_stall_over_the_limit_names_the_operation_that_waited() -> None:

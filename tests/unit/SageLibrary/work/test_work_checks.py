@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from sage_results.recording.recording import Fault
 from SageLibrary.work import checks
-from SageLibrary.work.history import as_event
+from SageLibrary.work.history import REPLICAS_MISSING, as_event
 from SageLibrary.work.judge import judge
 from tests.support.histories import Spoil, Written, begun, good
 
@@ -42,6 +42,10 @@ def too_much_at_once(written: Written) -> None:
         written.execute(written.ask(number, 110), "worker-2", 110 + (number - 2000) / 100, seconds=1)
 
 
+def replica_gone(written: Written) -> None:
+    written.add(110, REPLICAS_MISSING)
+
+
 SPOILT = {
     checks.cut_short: driver_died,
     checks.wrong_answers: wrong_answer,
@@ -49,6 +53,7 @@ SPOILT = {
     checks.counts_lost: forgotten_addition,
     checks.two_at_once: second_life,
     checks.over_committed: too_much_at_once,
+    checks.replicas_missing: replica_gone,
 }
 
 

@@ -1,0 +1,73 @@
+"""When each node executed tasks or actors, sampled from its process table; the application needs no change for it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+from sage_lab import Lab
+from sage_results.recording.events import Event
+from SageLibrary.ray_processes import NOT_WORK
+from SageLibrary.waiting import patient
+from SageLibrary.work.driver import Driver
+from SageLibrary.work.running import by_this_clock
+
+PROGRAM = Path(__file__).parent / "on_node/activity.py"
+END_SECONDS = 5.0
+Span = tuple[float, float]
+
+
+@dataclass(frozen=True)
+class Activity:
+    """The busy spans of each node on this machine's monotonic clock; one that was never seen to end is endless."""
+
+    spans: Mapping[str, Sequence[Span]]
+
+    @classmethod
+    def of(cls, events: Mapping[str, Iterable[Event]]) -> Self:
+        spans: dict[str, list[Span]] = {node: [] for node in events}
+        for node, own in events.items():
+            for event in own:
+                if event.name == "busy":
+                    spans[node].append((event.at, math.inf))
+                elif event.name == "idle" and spans[node]:
+                    spans[node][-1] = (spans[node][-1][0], event.at)
+        return cls(spans)
+
+    @property
+    def busy_nodes(self) -> list[str]:
+        return [node for node, spans in self.spans.items() if spans]
+
+    def was_busy(self, nodes: Iterable[str], begin: float, end: float) -> bool:
+        """Whether one of the nodes executed work at some moment of that time."""
+        return any(first <= end and last >= begin for node in nodes for first, last in self.spans.get(node, ()))
+
+    def longest_stretch(self, until: float) -> float:
+        """The most seconds between the first and the last work of a node."""
+        return max((min(spans[-1][1], until) - spans[0][0] for spans in self.spans.values() if spans), default=0.0)
+
+
+class ActivityWatch:
+    """Samples these nodes from now on."""
+
+    def __init__(self, lab: Lab, nodes: Sequence[str]) -> None:
+        self._lab = lab
+
+        def start(node: str) -> Driver:
+            return Driver(lab, lab.node(node).python, [PROGRAM], [PROGRAM.name, NOT_WORK], {}, works=1, node=node)
+
+        with ThreadPoolExecutor() as pool:
+            self._samplers = dict(zip(nodes, pool.map(start, nodes), strict=True))
+
+    def end(self) -> Activity:
+        """Stop sampling. Every node has to be running again."""
+
+        def events(node: str) -> list[Event]:
+            return by_this_clock(self._lab, node, self._samplers[node].wait(patient(END_SECONDS)).output)
+
+        with ThreadPoolExecutor() as pool:
+            return Activity.of(dict(zip(self._samplers, pool.map(events, self._samplers), strict=True)))

@@ -1,0 +1,106 @@
+"""A job as a suite describes it, and what is wrong with one of its runs."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from dataclasses import dataclass
+from typing import Self
+
+from SageLibrary.application.advice import advice_for
+from SageLibrary.application.files import locate
+from SageLibrary.application.matching import contains
+from SageLibrary.application.sources import (
+    Sources,
+    find_directory,
+    read_environment,
+    resolve_requirements,
+    split_list,
+    split_words,
+)
+from SageLibrary.work.driver import Ended
+
+ERROR_LENGTH = 200
+"""The most characters of an error that are shown."""
+COLOUR = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
+_PYTHON = re.compile(r"python[\d.]*")
+
+
+@dataclass(frozen=True)
+class Job:
+    """A shell ``command`` that should end with ``status`` and print ``expect``; ``results`` are patterns of files."""
+
+    command: str
+    sources: Sources
+    expect: str = ""
+    results: tuple[str, ...] = ()
+    status: int = 0
+
+    @classmethod
+    def of(
+        cls,
+        command: str,
+        *,
+        working_dir: str = "",
+        requirements: str = "",
+        environment: str = "",
+        expect: str = "",
+        results: str = "",
+        status: int = 0,
+    ) -> Self:
+        """The job of a suite's cells. Raises ValueError for a missing file or a cell that cannot be read."""
+        words = split_words(command)
+        if not words:
+            raise ValueError("the job has no command; write one such as 'python job.py'")
+        if words[0].endswith(".py"):
+            command, words = f"python {command}", ["python", *words]
+        first = next((word for word in words[1:] if not word.startswith("-")), "")
+        script = first if _PYTHON.fullmatch(words[0]) and first.endswith(".py") else ""
+        if working_dir:
+            path = find_directory(working_dir)
+            if script and not (path / script).is_file():
+                locate(script, "script", path)  # it suggests a name where there is no such file at all
+                raise ValueError(f"the script '{script}' is not in the working directory {path}; name it from there")
+        elif script:
+            path = locate(script, "script")
+            written = next(form for form in (shlex.quote(script), f'"{script}"', f"'{script}'", "") if form in command)
+            command = command.replace(written, shlex.quote(path.name), 1) if written else command
+        else:
+            raise ValueError(f"'{words[0]}' runs no Python script that could be sent alone; give working_dir=")
+        needed = resolve_requirements(split_list(requirements), *([path] if path.is_dir() else []))
+        return cls(
+            command, Sources(path, needed, read_environment(environment)), expect, tuple(split_list(results)), status
+        )
+
+    def problem_of(self, ended: Ended) -> str:
+        """Why a run did not end as it should; empty when it did."""
+        if problem := problem_of(ended, "", self.status):
+            return problem
+        if missing := [pattern for pattern, files in ended.results.items() if not files]:
+            return f"it wrote no result file '{missing[0]}'"
+        files = (data.decode(errors="replace") for found in ended.results.values() for data in found.values())
+        is_elsewhere = any(contains(text, self.expect) for text in (ended.errors, *files))
+        return "" if is_elsewhere else problem_of(ended, self.expect, self.status)
+
+
+def problem_of(ended: Ended, expected: str, status: int = 0) -> str:
+    """Why a job did not end with this status and output, and what would help it; empty when it did."""
+    if ended.status is None:
+        return f"it had not ended; its last output: {_last_line(ended.output + ended.errors)}"
+    advice = advice_for(ended.output + ended.errors)
+    if ended.status != status:
+        wanted = f", should be {status}" if status else ""
+        return "; ".join([f"it ended with status {ended.status}{wanted}: {_error(ended.errors)}", *advice])
+    if not contains(ended.output, expected):
+        return "; ".join([f"its output ended with '{_last_line(ended.output)}', should have '{expected}'", *advice])
+    return ""
+
+
+def _error(text: str) -> str:
+    """The last exception in what a program wrote, else its last line."""
+    found = re.findall(r"^[\w.]*(?:Error|Exception)\b.*", COLOUR.sub("", text), re.MULTILINE)
+    return found[-1][:ERROR_LENGTH] if found else _last_line(text)
+
+
+def _last_line(text: str) -> str:
+    return (COLOUR.sub("", text).strip().splitlines() or ["nothing"])[-1][-ERROR_LENGTH:]

@@ -1,0 +1,53 @@
+"""Writes an event whenever this node starts or stops executing tasks and actors, until the file ``enough`` exists.
+
+Usage: activity.py NOT_WORK, a pattern for the titles of Ray's processes that do not count. Nor do processes that
+work already: they belong to another application.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+SAMPLE_SECONDS = 0.05
+MAX_SECONDS = 6 * 3600
+"""It ends by itself when its controller is gone."""
+BOOT = Path("/proc/sys/kernel/random/boot_id")
+
+
+def working_processes(not_work: str) -> set[str]:
+    found = set()
+    for name in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - it runs 20 times a second
+        with suppress(OSError), open(f"/proc/{name}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123 - as above
+            title = file.read(200).decode(errors="replace")
+            if title.startswith("ray::") and not re.match(not_work, title[len("ray::") :]):
+                found.add(name)
+    return found
+
+
+def write(event: str) -> None:
+    """Write through to the disk, since a power cut may follow. On a full disk the event is lost."""
+    record = {"monotonic": time.monotonic(), "wall": time.time(), "boot": BOOT.read_text().strip(), "event": event}
+    with suppress(OSError):
+        os.write(1, f"\n{json.dumps(record)}\n".encode())
+        os.fsync(1)
+
+
+def main(not_work: str) -> None:
+    of_others = working_processes(not_work)
+    write("begun")
+    was_busy, deadline = False, time.monotonic() + MAX_SECONDS
+    while not Path("enough").exists() and time.monotonic() < deadline:
+        if bool(working_processes(not_work) - of_others) != was_busy:
+            was_busy = not was_busy
+            write("busy" if was_busy else "idle")
+        time.sleep(SAMPLE_SECONDS)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,0 +1,123 @@
+"""A Ray Serve application as a suite describes it."""
+
+from __future__ import annotations
+
+import copy
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Self
+
+import yaml
+
+from sage_cli.data import project_root
+from SageLibrary.application.files import locate
+from SageLibrary.application.sources import Sources, find_directory, read_environment, resolve_requirements, split_list
+
+CONFIG_SUFFIXES = (".yaml", ".yml", ".json")
+DEFAULT_PORT = 8000
+IMPORT_PATH = re.compile(r"([\w.]+)[:.]\w+")
+INSTALLERS = ("pip", "uv")
+"""Keys of a runtime environment that would install packages on the nodes, which have no package index."""
+
+
+@dataclass(frozen=True)
+class Service:
+    """``config`` is a Serve config without the keys that ``sources`` replace."""
+
+    name: str
+    config: Mapping[str, Any]
+    sources: Sources
+
+    @classmethod
+    def of(cls, application: str, *, working_dir: str = "", requirements: str = "", environment: str = "") -> Self:
+        """The service of a config file or an import path. Raises ValueError for a missing file or a wrong cell."""
+        if application.lower().endswith(CONFIG_SUFFIXES):
+            file = locate(application, "Serve config", *([find_directory(working_dir)] if working_dir else []))
+            config = _read_config(file)
+            directory = find_directory(working_dir) if working_dir else _directory_of(config, file)
+        elif IMPORT_PATH.fullmatch(application) and not application.endswith(".py"):
+            config = {"applications": [{"name": "default", "import_path": application}]}
+            directory = find_directory(working_dir) if working_dir else project_root()
+        else:
+            raise ValueError(f"'{application}' is neither a Serve config (serve.yaml) nor an import path (module:app)")
+        needed = ["ray[serve]", *split_list(requirements)]
+        for one in config["applications"]:
+            needed += _take_packages(one)
+            for deployment in one.get("deployments") or ():
+                needed += _take_packages(deployment.get("ray_actor_options") or {})
+        sources = Sources(directory, resolve_requirements(needed, directory), read_environment(environment))
+        for one in config["applications"]:
+            _check_module(one["import_path"], sources)
+        return cls(application, config, sources)
+
+    @property
+    def port(self) -> int:
+        return int((self.config.get("http_options") or {}).get("port", DEFAULT_PORT))
+
+    def config_for(self, working_dir: str, environment: Mapping[str, str]) -> dict[str, Any]:
+        """The config to deploy: with the URI of its files on the nodes, and proxies that other machines reach."""
+        config = copy.deepcopy(dict(self.config))
+        config["http_options"] = {**(config.get("http_options") or {}), "host": "0.0.0.0"}  # noqa: S104 - Serve's default
+        for application in config["applications"]:
+            own = application.get("runtime_env") or {}
+            variables = {**(own.get("env_vars") or {}), **environment}
+            application["runtime_env"] = {**own, "working_dir": working_dir, "env_vars": variables}
+        return config
+
+
+def is_service_name(text: str) -> bool:
+    """Whether a text names a Serve config file, or an import path with a colon."""
+    return text.lower().endswith(CONFIG_SUFFIXES) or (":" in text and bool(IMPORT_PATH.fullmatch(text)))
+
+
+def _read_config(file: Path) -> dict[str, Any]:
+    try:
+        config = yaml.safe_load(file.read_bytes())
+    except (OSError, yaml.YAMLError) as error:
+        raise ValueError(f"{file} cannot be read: {' '.join(str(error).split())}") from error
+    applications = config.get("applications") if isinstance(config, dict) else None
+    if not isinstance(applications, list) or not applications or not all(map(_has_import_path, applications)):
+        raise ValueError(f"{file} is not a Serve config: it needs a list 'applications', each with an 'import_path'")
+    return dict(config)
+
+
+def _has_import_path(application: object) -> bool:
+    return isinstance(application, dict) and isinstance(application.get("import_path"), str)
+
+
+def _directory_of(config: Mapping[str, Any], file: Path) -> Path:
+    """The directory of the config, or the nearest one above it in the project that has the first module."""
+    module = _module_file(config["applications"][0]["import_path"])
+    above = [place for place in file.parents if place.is_relative_to(project_root().resolve())]
+    return next((place for place in above if _has_module(place, module)), file.parent)
+
+
+def _module_file(import_path: str) -> str:
+    found = IMPORT_PATH.fullmatch(import_path)
+    return (found[1] if found else import_path.partition(":")[0]).replace(".", "/")
+
+
+def _has_module(directory: Path, module: str) -> bool:
+    return (directory / f"{module}.py").is_file() or (directory / module).is_dir()
+
+
+def _check_module(import_path: str, sources: Sources) -> None:
+    """A module that is not in the working directory may come from Ray, from a requirement, or from a PYTHONPATH."""
+    module = _module_file(import_path)
+    may_be_elsewhere = len(sources.requirements) > 1 or module.startswith("ray/") or "PYTHONPATH" in sources.environment
+    if not may_be_elsewhere and not _has_module(sources.path, module):
+        found = locate(f"{module}.py", "module", sources.path)
+        raise ValueError(f"'{import_path}' is not in the working directory {sources.path}, but in {found.parent}")
+
+
+def _take_packages(section: dict[str, Any]) -> list[str]:
+    """Remove the packages from a section's runtime environment, and return them."""
+    runtime_env = section.get("runtime_env") or {}
+    found: list[str] = []
+    for key in INSTALLERS:
+        value = runtime_env.pop(key, None) or []
+        value = value.get("packages", []) if isinstance(value, dict) else value
+        found += [value] if isinstance(value, str) else map(str, value)
+    return found

@@ -1,0 +1,67 @@
+"""What jobs and services have in common: their files, requirements and environment, read from a suite's cells."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from sage_cluster.deployment.requirements import is_file_name, read_requirements
+from sage_cluster.errors import DeploymentError
+from SageLibrary.application.files import locate
+
+SHARED = "SHARED_DIR"
+"""The environment variable that names the directory which all nodes share."""
+_BETWEEN_ITEMS = re.compile(r"[,\uff0c](?![^\[]*\])(?!\s*[<>=!~])")
+"""A comma, but none inside of ``ray[data,train]`` or ``numpy>=1,<3``."""
+
+
+@dataclass(frozen=True)
+class Sources:
+    """``path`` is the working directory, or a single script."""
+
+    path: Path
+    requirements: tuple[str, ...]
+    environment: Mapping[str, str]
+
+
+def split_list(text: str) -> list[str]:
+    """The items of a cell that has commas between them."""
+    return [item.strip() for item in _BETWEEN_ITEMS.split(text) if item.strip()]
+
+
+def resolve_requirements(entries: Iterable[str], *first: Path) -> tuple[str, ...]:
+    """Packages as they are and files by their absolute paths. Raises ValueError for a wrong one."""
+    found = tuple(str(locate(one, "requirements file", *first)) if is_file_name(one) else one for one in entries)
+    try:
+        read_requirements(found)
+    except DeploymentError as error:
+        raise ValueError(str(error)) from error
+    return found
+
+
+def read_environment(text: str) -> dict[str, str]:
+    """Variables written as for a shell: ``MODE=fast TITLE='two words'``. Raises ValueError."""
+    words = split_words(text)
+    for position, word in enumerate(words, start=1):
+        if not re.match(r"[A-Za-z_][A-Za-z0-9_]*=", word):
+            raise ValueError(f"word {position} of the environment is not NAME=value; quote a value that has spaces")
+    return {name: value for name, _, value in (word.partition("=") for word in words)}
+
+
+def split_words(text: str) -> list[str]:
+    """The words of a line for the shell. Raises ValueError for an open quote."""
+    try:
+        return shlex.split(text)
+    except ValueError as error:
+        raise ValueError(f"a command or environment cannot be read: {str(error).lower()}") from error
+
+
+def find_directory(name: str) -> Path:
+    """A working directory. Raises ValueError."""
+    path = locate(name, "working directory")
+    if not path.is_dir():
+        raise ValueError(f"the working directory '{name}' is a file; name the directory that has it")
+    return path

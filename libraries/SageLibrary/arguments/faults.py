@@ -1,0 +1,73 @@
+"""What a row does to the cluster: one fault, several at once, or a rolling restart; and their options."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Self
+
+from sage_lab import LabError
+from sage_lab.faults import FaultKind, kind_of
+from sage_lab.faults.options import complete
+from SageLibrary.arguments.target import AND, Target
+from SageLibrary.arguments.vocabulary import nearest, plain, reader_of
+
+ROLLING_RESTART = "rolling restart"
+_read_kind = reader_of(FaultKind, "fault")
+
+
+class Faults(str):
+    """A fault, several that happen at once (``power cut + frozen``), or ``rolling restart``."""
+
+    __slots__ = ()
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Faults with ``+`` between them; ValueError for an unknown one."""
+        names = []
+        for part in re.split(r"\s*\+\s*", text.strip()):
+            if ROLLING_RESTART in nearest(part, [ROLLING_RESTART, *(kind.value for kind in FaultKind)]):
+                if plain(part) != ROLLING_RESTART:
+                    raise ValueError(f"unknown fault '{part}'; did you mean '{ROLLING_RESTART}'?")
+                names.append(ROLLING_RESTART)
+            else:
+                names.append(_read_kind(part).value)
+        return cls(AND.join(names))
+
+    @property
+    def names(self) -> list[str]:
+        return self.split(AND)
+
+    def paired_with(self, target: Target) -> list[tuple[str, Target]]:
+        """Each fault with its target: one target for all, or one each. Raises ValueError for any other number."""
+        names, targets = self.names, target.parts
+        if len(names) == 1 or len(targets) == 1:
+            return [(name, target) for name in names]
+        if len(names) != len(targets):
+            raise ValueError(f"{len(names)} faults have {len(targets)} targets; name one target, or one for each fault")
+        return list(zip(names, targets, strict=True))
+
+
+def options_by_fault(
+    faults: Sequence[str], options: Mapping[str, object], arguments: Sequence[str] = ()
+) -> dict[str, dict[str, object]]:
+    """The options of each fault; one that several faults have goes to all of them.
+
+    Raises ValueError for a wrong value, and for an unknown name, with the nearest option or one of ``arguments``.
+    """
+    kinds = {name: kind_of(name) for name in faults if name != ROLLING_RESTART}
+    names = {name: [option.name for option in kind.options] for name, kind in kinds.items()}
+    known = list(dict.fromkeys(option for own in names.values() for option in own))
+    for name in options:
+        if name not in known:
+            hint = nearest(name, [*known, *arguments], joined=True)
+            raise ValueError(
+                f"unknown argument '{name}'{hint} Options of '{AND.join(faults)}': {', '.join(known) or 'none'}"
+            )
+    found = {name: {option: value for option, value in options.items() if option in names[name]} for name in kinds}
+    for name, own in found.items():
+        try:
+            complete(kinds[name], own)
+        except LabError as error:
+            raise ValueError(str(error)) from error
+    return found

@@ -1,0 +1,39 @@
+"""An HTTP request as a cell: ``GET /price?item=3``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Self
+from urllib.parse import quote
+
+from SageLibrary.arguments.vocabulary import nearest
+
+METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS")
+
+
+@dataclass(frozen=True)
+class HttpCall:
+    """A method and a path with its query: ``GET /price?item=3``, ``POST /orders``. A path alone is a GET."""
+
+    method: str = "GET"
+    path: str = "/"
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """The request that this text is; ValueError for any other."""
+        text = text.strip()
+        method, _, path = ("GET", "", text) if text.startswith("/") else text.partition(" ")
+        if method.upper() not in METHODS:
+            hint = nearest(method, [one.lower() for one in METHODS])
+            raise ValueError(f"unknown method '{method}'{hint} A request is written like 'GET /price?item=3'")
+        if not path.strip().startswith("/"):
+            raise ValueError(f"the path of '{text}' does not begin with '/'; write it like 'GET /price?item=3'")
+        return cls(method.upper(), path.strip())
+
+    @property
+    def encoded_path(self) -> str:
+        """With spaces and other scripts' letters percent-encoded."""
+        return quote(self.path, safe="/?&=%:+,;@!$'()*[]")
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.path}"

@@ -1,0 +1,47 @@
+"""What has to be undone when the current test or suite ends, so that suites need no teardown for it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from robot.api import logger
+
+from sage_cluster import SageError
+from sage_lab import LabError
+
+
+class Cleanups:
+    """A stack of scopes, one for each suite that uses the lab and one for the running test."""
+
+    def __init__(self) -> None:
+        self._scopes: list[list[Callable[[], object]]] = [[]]
+        self.count = 0
+        """How many cleanups have run."""
+
+    def open(self) -> None:
+        self._scopes.append([])
+
+    def add(self, cleanup: Callable[[], object]) -> None:
+        """Run it when the innermost scope is closed, before those that were added earlier."""
+        self._scopes[-1].append(cleanup)
+
+    @contextmanager
+    def for_suite(self) -> Iterator[None]:
+        """Cleanups that are added in the block run when the outermost suite leaves the lab."""
+        inner, self._scopes = self._scopes[2:], self._scopes[:2]
+        try:
+            yield
+        finally:
+            self._scopes += inner
+
+    def close(self) -> None:
+        """Run the cleanups of the innermost scope. One that fails is a warning, and the others still run."""
+        cleanups = self._scopes.pop()
+        self._scopes = self._scopes or [[]]
+        for cleanup in reversed(cleanups):
+            self.count += 1
+            try:
+                cleanup()
+            except (AssertionError, LabError, SageError) as error:
+                logger.warn(f"cleaning up failed: {error}")

@@ -1,0 +1,127 @@
+"""Keywords for what any application needs and shows: packages, workers, logs and metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any
+
+from robot.api import logger
+from robot.api.deco import keyword
+
+from sage_cli.sizes import parse_size
+from sage_lab.providers import Machine
+from SageLibrary.application.sources import resolve_requirements, split_list
+from SageLibrary.arguments.checks import checked_by
+from SageLibrary.arguments.metric import Comparison, Metric
+from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.arguments.target import Target
+from SageLibrary.keywords.component import Component
+from SageLibrary.observers.metrics import scrape, total
+from SageLibrary.steps.packages import install_requirements
+from SageLibrary.steps.staging import members
+from SageLibrary.steps.worker_settings import declare_worker
+from SageLibrary.waiting import wait_until
+
+EVERY_NODE = Target("every node")
+LOG_DELAY = timedelta(seconds=10)
+METRIC_DELAY = timedelta(seconds=30)
+
+
+def _requirements(arguments: Mapping[str, Any]) -> tuple[str, ...]:
+    if not (entries := [entry for cell in arguments["requirements"] for entry in split_list(cell)]):
+        raise ValueError("no requirement is named; name packages or requirements files")
+    return resolve_requirements(entries)
+
+
+def _worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
+    settings = {"num_cpus": arguments["cpus"], "num_gpus": arguments["gpus"]}
+    if negative := [count for count in settings.values() if count is not None and count < 0]:
+        raise ValueError(f"a worker cannot have {negative[0]} CPUs or GPUs; give a whole number from 0")
+    labels = [label.partition("=") for label in split_list(arguments["labels"])]
+    if wrong := [name for name, equals, _ in labels if not equals]:
+        raise ValueError(f"the label '{wrong[0]}' has no value; write labels=zone=east, disk=fast")
+    settings["labels"] = {name.strip(): value.strip() for name, _, value in labels} or None
+    settings["memory"] = parse_size(arguments["memory"]) if arguments["memory"] else None
+    if not (given := {key: value for key, value in settings.items() if value is not None}):
+        raise ValueError("nothing is declared; give cpus=, gpus=, memory= or labels=")
+    return given
+
+
+def _has_text(arguments: Mapping[str, Any]) -> None:
+    if not arguments["text"].strip():
+        raise ValueError("the text is empty, and every log would contain it")
+
+
+class ApplicationKeywords(Component):
+    """What your application needs, and what it shows."""
+
+    @keyword
+    @checked_by(_requirements)
+    def install_requirements(self, *requirements: str) -> None:
+        """Give every node these packages and requirements files, with their dependencies, until the suite ends.
+
+        This machine resolves and caches them for the nodes' Python. A running cluster is restarted to see them.
+        Fails when they conflict with the versions that Ray runs with on the nodes.
+
+        | Install Requirements | requirements.txt | ray[data] |
+        """
+        install_requirements(self.context, _requirements({"requirements": requirements}))
+
+    @keyword
+    @checked_by(_worker_settings)
+    def declare_worker(
+        self, worker: NodeName, *, cpus: int | None = None, gpus: int | None = None, memory: str = "", labels: str = ""
+    ) -> None:
+        """Let a worker offer these resources and labels until the test ends, or the suite if its setup declares it.
+
+        The resources are logical, as in Ray: a GPU needs no hardware. A running worker is restarted; fails when it
+        does not start. Faults can then target ``a node with a GPU`` or ``a node with label zone=east``.
+
+        | Declare Worker | worker-2 | cpus=2 | gpus=1 | memory=1.5 GiB | labels=zone=east, accelerator=a100 |
+        """
+        settings = _worker_settings({"cpus": cpus, "gpus": gpus, "memory": memory, "labels": labels})
+        declare_worker(self.context, worker, settings)
+
+    @keyword
+    @checked_by(_has_text)
+    def log_should_contain(self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_DELAY) -> None:
+        """Fail unless a line with this text is in a log of Ray, of a task, actor or replica, or in the job's output.
+
+        Only lines count that were written since the last job or service started, on one of the ``target`` nodes.
+
+        | Log Should Contain | resumed from checkpoint | within=30 s |
+        """
+        logs, nodes = self.context.application_logs, self._nodes(target)
+
+        def first() -> str:
+            found = ((node.name, logs.find(node, self.context.ray_directory(node.name), text)) for node in nodes)
+            return next((f"{name}, {line}" for name, line in found if line), "absent")
+
+        wait_until(f"a log line with '{text}'", first, lambda seen: seen != "absent", within, f"on {target}")
+
+    @keyword
+    def metric_should_be(
+        self, metric: Metric, comparison: Comparison, *, target: Target = EVERY_NODE, within: timedelta = METRIC_DELAY
+    ) -> None:
+        """Fail unless a Prometheus metric of Ray or of your application has this value in time.
+
+        The value is the sum of the samples with these labels on the ``target`` nodes. A metric without samples never
+        passes. Ray publishes new values about every 10 s.
+
+        | Metric Should Be | ray_serve_num_http_requests_total{route="/price"} | at least 10 | within=30 s |
+        """
+        nodes = self._nodes(target)
+
+        def value() -> float | str:
+            return total(metric, (one for node in nodes for one in scrape(node, self.context.ray_directory(node.name))))
+
+        def is_right(seen: float | str) -> bool:
+            return not isinstance(seen, str) and comparison.holds_for(seen)
+
+        logger.info(f"{metric} is {wait_until(f'the metric {metric}', value, is_right, within, str(comparison))}")
+
+    def _nodes(self, target: Target) -> list[Machine]:
+        """Those of the target's nodes that are in the cluster, and neither off nor frozen."""
+        names = target.nodes(self.context.lab.nodes)
+        return [node for node in members(self.context) if node.name in names and node.health().state == "running"]

@@ -1,0 +1,25 @@
+"""Gives each test a scope for its cleanups."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from robot import result, running
+
+if TYPE_CHECKING:
+    from SageLibrary.context import Context
+
+
+class CleanupListener:
+    """Ends what a test has started. It comes after the listeners that collect evidence."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
+        self._context.cleanups.open()
+
+    def end_test(self, _: running.TestCase, __: result.TestCase) -> None:
+        self._context.cleanups.close()

@@ -1,0 +1,48 @@
+"""Finds in a dry run what Robot does not: missing files, wrong options of faults, and misspelt argument names."""
+
+from __future__ import annotations
+
+import difflib
+import re
+
+from robot import result, running
+from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
+from robot.libraries.BuiltIn import BuiltIn
+
+NAMED = re.compile(r"([\w -]+?)=")
+ALIKE = 0.75
+
+
+def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: result.Keyword) -> None:
+    """Fail a step of one of our libraries that would fail in a real run, or add a suggestion to its failure."""
+    check_keyword = getattr(keyword.owner.instance, "check_keyword", None) if keyword.owner else None
+    if check_keyword is None:
+        return
+    problem = _misspelt(data, keyword, has_failed=outcome.failed)
+    if not problem and not outcome.failed:
+        try:
+            args, named = keyword.resolve_arguments(data.args, data.named_args, BuiltIn()._variables)
+        except (DataError, ValueError):  # a variable that only a real run has
+            return
+        try:
+            check_keyword(keyword.name, args, dict(named))
+        except ValueError as error:
+            problem = str(error)
+    if problem:
+        outcome.status, outcome.message = "FAIL", problem
+
+
+def _misspelt(data: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:
+    """A cell ``name=value`` whose name is nearly that of an argument. Robot passes it on as a positional value."""
+    spec = keyword.args
+    names = [*spec.positional_or_named, *spec.named_only]
+    for position, cell in enumerate(data.args):
+        found = NAMED.match(str(cell))
+        is_free_text = position < spec.minargs or (spec.var_positional and not has_failed)
+        if not found or found[1] in names or is_free_text or spec.var_named:
+            continue
+        if near := difflib.get_close_matches(found[1].lower(), names, n=1, cutoff=0.6 if has_failed else ALIKE):
+            return f"unknown argument '{found[1]}'; did you mean '{near[0]}'?"
+        if has_failed and spec.named_only:
+            return f"unknown argument '{found[1]}'. Arguments are: {', '.join(names)}"
+    return ""

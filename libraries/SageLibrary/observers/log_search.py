@@ -1,0 +1,54 @@
+"""Searches the logs of Ray and its applications on the nodes, from where they ended at an earlier moment."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from sage_lab.providers import Machine
+
+PROGRAM = """
+import json, pathlib, sys
+order = json.load(sys.stdin)
+sizes, found = {}, None
+for path in pathlib.Path(order["directory"], "session_latest/logs").resolve().rglob("*"):
+    try:
+        if not path.is_file():
+            continue
+        sizes[str(path)] = size = path.stat().st_size
+        start = order["offsets"].get(str(path), 0)
+        if order["text"] and not found:
+            with path.open("rb") as file:
+                file.seek(start if start <= size else 0)  # it was rotated
+                line = next((line for line in file if order["text"].encode() in line), None)
+            found = line and path.name + ": " + line.decode(errors="replace").strip()
+    except OSError:
+        continue
+print(json.dumps({"sizes": sizes, "found": found}))
+"""
+
+
+@dataclass
+class LogOffsets:
+    """The size of each log by node and path, and the output of the last job, which is in no log of Ray's."""
+
+    sizes: dict[str, Mapping[str, int]] = field(default_factory=dict)
+    job_output: str = ""
+
+    def mark(self, node: Machine, ray_directory: str) -> None:
+        """Ignore from now on what the node has logged so far."""
+        self.sizes[node.name] = self._query(node, ray_directory, "")["sizes"]
+
+    def find(self, node: Machine, ray_directory: str, text: str) -> str:
+        """The first line with this text after the mark, with its file's name; empty without one."""
+        if node.role == "head":
+            for line in self.job_output.splitlines():
+                if text in line:
+                    return f"the job's output: {line}"
+        return str(self._query(node, ray_directory, text)["found"] or "")
+
+    def _query(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - the program's answer
+        order = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}
+        return json.loads(node.run([node.python, "-c", PROGRAM], user="sage", stdin=json.dumps(order)).stdout)

@@ -1,0 +1,75 @@
+"""What a node's process table shows of Ray: its tasks and actors, and the settings of its raylet."""
+
+from __future__ import annotations
+
+import json
+import re
+
+from sage_lab.providers import Machine
+
+WORK = "ray::"
+"""The start of a worker process's title; the task or actor that it executes follows, or IDLE."""
+_HELPERS = """
+    DashboardAgent RuntimeEnvAgent JobSupervisor ServeController ServeControllerAvatar ProxyActor HAProxyManager
+    _StatsActor _StatsSummaryActor _UsageCollectionActor _AutoscalingCoordinatorActor AutoscalingRequester
+    ActorLocationTracker DatasetManager SplitCoordinator TrainController TrainStateActor SynchronizationActor
+    PlacementGroupCleaner PreemptionWatcher TunerInternal _QueueActor
+"""
+"""Ray's agents, and the actors that its libraries start for their own bookkeeping."""
+NOT_WORK = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_HELPERS.split())})\b"
+"""A pattern for the titles of processes that execute nothing of an application."""
+_REPLICA = re.compile(r"ServeReplica:.*?:([^:.]+)")
+_HAS_EXECUTED = """
+for process in $(ps -eo pid=,args= | grep -E '^ *[0-9]+ ray::IDLE' | awk '{print $1}'); do
+    grep -qsE '^:(task|actor)_name:' "$0"/session_latest/logs/worker-*-"$process".out && exit
+done
+exit 1
+"""
+
+
+def titles_on(node: Machine) -> list[str]:
+    """The titles of Ray's worker processes: names of tasks, actors and their methods, or IDLE."""
+    processes = node.run(["ps", "-eo", "args="]).stdout.splitlines()
+    return [process.removeprefix(WORK).strip() for process in processes if process.startswith(WORK)]
+
+
+def work_on(node: Machine) -> list[str]:
+    """The tasks and actors of applications that the node executes now."""
+    return [title for title in titles_on(node) if not re.match(NOT_WORK, title)]
+
+
+def working_processes(node: Machine) -> set[str]:
+    """The pids of the processes behind `work_on`."""
+    processes = (
+        line.strip().partition(f" {WORK}") for line in node.run(["ps", "-eo", "pid=,args="]).stdout.splitlines()
+    )
+    return {pid for pid, is_rays, title in processes if is_rays and pid.isdigit() and not re.match(NOT_WORK, title)}
+
+
+def has_executed_work(node: Machine, ray_directory: str) -> bool:
+    """Whether the node executes work, or has an idle process that did. Such a process ends with its job."""
+    return bool(work_on(node)) or not node.run(["sh", "-c", _HAS_EXECUTED, ray_directory]).returncode
+
+
+def replicas_on(node: Machine) -> list[str]:
+    """The deployment of each Ray Serve replica on the node."""
+    return [found[1] for found in map(_REPLICA.match, titles_on(node)) if found]
+
+
+def raylet_option(node: Machine, name: str) -> str:
+    """The value of an option of the node's raylet; empty without a raylet."""
+    arguments = node.run(["ps", "-C", "raylet", "-o", "args=", "-ww"]).stdout
+    found = re.findall(rf" --{re.escape(name)}=(.*?)(?= --|$)", arguments, re.MULTILINE)
+    return str(found[-1]).strip() if found else ""
+
+
+def labels_of(node: Machine) -> dict[str, str]:
+    """The labels with which Ray runs on the node."""
+    labels: dict[str, str] = json.loads(raylet_option(node, "labels") or "{}")
+    return labels
+
+
+def resources_of(node: Machine) -> dict[str, float]:
+    """The resources that the node offers, such as CPU and GPU."""
+    words = raylet_option(node, "static_resource_list").split(",")
+    return {name: float(amount) for name, amount in zip(words[::2], words[1::2], strict=False)}

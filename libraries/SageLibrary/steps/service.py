@@ -1,0 +1,188 @@
+"""Deploys a user's Ray Serve application, and sends it requests while faults come and go."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from sage_results.recording.events import Event, of_text
+from sage_results.recording.verdict import ApplicationError, InconclusiveError
+from SageLibrary.application.advice import advice_for
+from SageLibrary.application.serve_status import ServeStatus
+from SageLibrary.application.service import Service
+from SageLibrary.application.sources import SHARED
+from SageLibrary.application.traffic import Probe, Traffic
+from SageLibrary.arguments.row import Row
+from SageLibrary.context import Context
+from SageLibrary.ray_processes import replicas_on, titles_on
+from SageLibrary.steps.faults import need_faults
+from SageLibrary.steps.staging import ON_NODE, Stage, await_cluster, members
+from SageLibrary.steps.work import Work
+from SageLibrary.waiting import patient, stretched
+from SageLibrary.work import history
+from SageLibrary.work.driver import Driver, Progress
+from SageLibrary.work.promise import Promise
+from SageLibrary.work.running import by_this_clock
+
+SERVE_DRIVER = ON_NODE / "serve_driver.py"
+REPLICAS_SECONDS = 120.0
+"""How long replicas may take to return when the row sets no longer limit."""
+SHUTDOWN_SECONDS = 45.0
+FIRST_ANSWER_SECONDS = 10.0
+AFTER_SECONDS = 2.0
+"""How long requests go on when everything is back."""
+POLL_SECONDS = 1.0
+MESSAGE_LINES = 12
+
+
+class ServedApplication:
+    """A service that runs until the test, or else the suite, ends."""
+
+    def __init__(self, context: Context, service: Service, probe: Probe, timeout: timedelta) -> None:
+        """Deploy it, and wait for its first right answer. Raises ApplicationError."""
+        self._context, self._service, self._probe = context, service, probe
+        self._timeout = stretched(timeout).total_seconds()
+        needs_shared = SHARED in " ".join(service.sources.environment.values())
+        self._stage = Stage(context, service.sources, needs_shared_directory=needs_shared)
+        self._driver: Driver | None = None
+        self._progress = Progress(is_running=False, output="", errors="")
+        context.cleanups.add(self.shut_down)
+        self._deploy()
+
+    def shut_down(self) -> None:
+        """Delete the service, if it runs."""
+        driver, self._driver = self._driver, None
+        if driver:
+            driver.wait(patient(SHUTDOWN_SECONDS))
+
+    def survive(self, row: Row, should: Sequence[Promise]) -> str:
+        """Send requests while a row's faults come and go, and return in words how it went.
+
+        Raises AssertionError, or InconclusiveError when the faults met no replica.
+        """
+        context = self._context
+        need_faults(context, row.faults)
+        await_cluster(context)
+        if not self._await_replicas(patient(REPLICAS_SECONDS)):  # an earlier row, or a restart, has ended it
+            self._deploy()
+        advice = self._status.advice(self._most_replicas_on_one_node())
+        row = replace(row, target=row.target.resolved(context.lab.nodes))
+        address = self._proxy_outside_of(row.target.nodes(context.lab.nodes))
+        limits = [stretched(one.replicas).total_seconds() for one in should if one.replicas is not None]
+        work = Work(context)
+
+        def await_recovery() -> None:
+            work.record(self._replicas_event(max([patient(REPLICAS_SECONDS), *limits])))
+            if self._progress.is_running:
+                time.sleep(patient(AFTER_SECONDS))
+            work.record(Event(time.monotonic(), "driver ended", "head", {"said": self._description()}))
+
+        try:
+            judgement = work.live_through(
+                lambda: Traffic(self._probe, address, self._service.port),
+                should,
+                lambda: work.disturb(row, *should),
+                await_recovery,
+            )
+        finally:
+            self._record_output()
+        judgement.prove(advice)
+        (figures,) = judgement.figures
+        how = "answered correctly" if self._probe.expect else f"got status {self._probe.status}"
+        return f"{figures.answered} of {figures.asked} requests {how}, longest gap {figures.stall:.1f} s"
+
+    def _deploy(self) -> None:
+        self.shut_down()
+        await_cluster(self._context)
+        config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
+        self._driver = self._stage.launch(
+            f"python ../{SERVE_DRIVER.name}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
+        )
+        self._progress = Progress(is_running=True, output="", errors="")
+        try:
+            if not self._await_replicas(self._timeout):
+                is_late = self._progress.is_running and not self._status.has_failed and not self._status.messages
+                how = f" within {self._timeout:g} s" if is_late else ""
+                raise (AssertionError if is_late else ApplicationError)(
+                    f"the application {self._service.name} did not start{how}, without any fault: {self._description()}"
+                )
+            self._await_first_answer()
+        finally:
+            self._record_output()
+
+    def _await_first_answer(self) -> None:
+        """Proxies learn of routes a moment after the application runs."""
+        address, deadline = self._proxy_outside_of([]), time.monotonic() + patient(FIRST_ANSWER_SECONDS)
+        while True:
+            end, details = self._probe.send(address, self._service.port)
+            if end == history.End.ANSWERED or time.monotonic() > deadline:
+                break
+            time.sleep(patient(POLL_SECONDS / 4))
+        problem = ""
+        if end != history.End.ANSWERED:
+            problem = f"{details['error']} {details['said']}, should be status {self._probe.status}"
+        elif details["answer"] != self._probe.expect:
+            where = f" in the field {self._probe.field}" if self._probe.field else ""
+            problem = f"{details['answer']}, should have '{self._probe.expect}'{where}"
+        if problem:
+            raise ApplicationError(
+                f"without any fault, {self._service.name} answered '{self._probe.call}' with {problem}"
+            )
+
+    def _await_replicas(self, seconds: float) -> bool:
+        """Whether all replicas run in time, by Serve's status and by the nodes: Serve notices a loss only later."""
+        deadline = time.monotonic() + seconds
+        while self._driver:
+            processes = sum(len(replicas_on(node)) for node in members(self._context))
+            self._progress = self._driver.watch()
+            status = self._status
+            if self._progress.is_running and status.is_complete and processes >= status.replicas:
+                return True
+            if not self._progress.is_running or status.has_failed or time.monotonic() > deadline:
+                break
+            self._driver.watch(patient(2 * POLL_SECONDS), len(self._progress.output))
+        return False
+
+    def _replicas_event(self, seconds: float) -> Event:
+        if not self._await_replicas(seconds):
+            return Event(time.monotonic(), history.REPLICAS_MISSING, "", {})
+        changed = by_this_clock(self._context.lab, "head", self._progress.output)[-1].at
+        return Event(changed, history.REPLICAS_RETURNED, "", {})
+
+    @property
+    def _status(self) -> ServeStatus:
+        events = of_text(self._progress.output).events
+        return ServeStatus(events[-1].details["status"] if events else {})
+
+    def _description(self) -> str:
+        """The status, the end of the reason for it, and advice."""
+        reason = self._status.messages if self._progress.is_running else self._progress.errors
+        status = str(self._status) if self._progress.is_running else "Serve has ended"
+        return "\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:], *advice_for(reason)])
+
+    def _most_replicas_on_one_node(self) -> Counter[str]:
+        most: Counter[str] = Counter()
+        for node in members(self._context):
+            most |= Counter(replicas_on(node))
+        return most
+
+    def _proxy_outside_of(self, targets: Sequence[str]) -> str:
+        """The address of a proxy that the faults spare, as a load balancer would choose; the head's if they hit all."""
+        head, *_ = nodes = members(self._context)
+        spared = [node for node in nodes if node.name not in targets]
+        if head in spared or not spared:
+            return head.cluster_address
+        for node in spared:
+            if any(title.startswith(("ProxyActor", "HAProxyManager")) for title in titles_on(node)):
+                return node.cluster_address
+        raise InconclusiveError(
+            f"no node outside of {', '.join(targets)} has a proxy to send requests to; "
+            "set proxy_location to EveryNode, and have a replica on a worker"
+        )
+
+    def _record_output(self) -> None:
+        self._context.timeline.record_output(f"service {self._service.name}", self._progress.errors)

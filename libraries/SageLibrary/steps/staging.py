@@ -1,0 +1,129 @@
+"""Prepares the nodes for an application, and launches its command on the head."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import secrets
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from robot.api import SkipExecution, logger
+
+import SageLibrary.application
+from sage_lab.errors import NodeStateError
+from sage_lab.files import SHARED_DIRECTORY
+from sage_lab.providers import Machine
+from sage_results.recording.verdict import InfraError
+from SageLibrary.application.files import Archive, pack
+from SageLibrary.application.sources import SHARED, Sources
+from SageLibrary.context import Context
+from SageLibrary.observers.log_search import LogOffsets
+from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
+from SageLibrary.steps.health import await_seen_running
+from SageLibrary.steps.operations import ensure_running
+from SageLibrary.steps.packages import install_requirements
+from SageLibrary.work.driver import Driver
+
+ON_NODE = Path(SageLibrary.application.__file__).parent / "on_node"
+OWN_SHARED_DIRECTORY = "SAGE_LAB_SHARED_DIRECTORY"
+RECEIVE = 'umask 077 && mkdir -p "$0" && base64 --decode >"$0/$1" && sync "$0/$1" "$0"'
+COPY_SECONDS = 120.0
+
+
+def members(context: Context) -> list[Machine]:
+    """The nodes of the lab that the cluster's configuration names."""
+    hosts = {host for host, _ in context.cluster.config.get_workers_ssh_hosts()}
+    return [node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & hosts]
+
+
+def await_cluster(context: Context) -> None:
+    """Wait until the supervisor has repaired all nodes, or start them where none runs."""
+    if not context.is_supervised or not context.supervision.is_running():
+        ensure_running(context)
+    await_seen_running(context)
+
+
+class Stage:
+    """An application's packages and files on all nodes. The files go when the test, or else the suite, ends."""
+
+    def __init__(self, context: Context, sources: Sources, *, needs_shared_directory: bool) -> None:
+        """Raises ApplicationError, or SkipExecution when the nodes share no directory and that is needed."""
+        self._context = context
+        token = f"sage-application-{secrets.token_hex(4)}"
+        self._directory = f"/var/tmp/{token}"
+        self._shared = f"{os.environ.get(OWN_SHARED_DIRECTORY) or SHARED_DIRECTORY}/{token}"
+        archive = pack(sources.path)
+        self._archive = f"{self._directory}/{archive.name}"
+        if archive.left_out:
+            logger.info(f"not sent to the nodes: {', '.join(archive.left_out[:20])}")
+        context.allow_files()
+        context.cleanups.add(self._remove)
+        self.has_shared_directory = self._make_shared_directory()
+        if needs_shared_directory and not self.has_shared_directory:
+            raise SkipExecution(
+                f"the nodes of this lab share no directory for ${SHARED}; "
+                f"mount one at the same path on all of them, and set {OWN_SHARED_DIRECTORY} to that path"
+            )
+        shared = {SHARED: self._shared} if self.has_shared_directory else {}
+        self.environment = {**shared, **{name: self.expanded(value) for name, value in sources.environment.items()}}
+        install_requirements(context, sources.requirements)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(partial(self._copy, archive), context.lab.nodes))
+
+    @property
+    def uri(self) -> str:
+        """The working directory for a runtime environment."""
+        return f"file://{self._archive}"
+
+    def expanded(self, text: str) -> str:
+        """A text with the shared directory in the place of its variable."""
+        return text.replace(f"${{{SHARED}}}", self._shared).replace(f"${SHARED}", self._shared)
+
+    def launch(self, command: str, programs: Sequence[Path] = (), variables: Mapping[str, str] | None = None) -> Driver:
+        """Run a shell command in a fresh copy of the working directory, with an empty shared directory.
+
+        The ``programs`` lie in the directory above it; only the command itself gets the ``variables``.
+        """
+        context = self._context
+        context.application_logs = logs = LogOffsets()
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: logs.mark(node, context.ray_directory(node.name)), members(context)))
+        order = {
+            "command": command,
+            "archive": self._archive,
+            "environment": self.environment,
+            "ray_directory": context.ray_directory("head"),
+            "shared": self._shared if self.has_shared_directory else "",
+        }
+        environ = {
+            **(context.cluster.config.get("head.env") or {}),
+            "RAY_ADDRESS": gcs_address(context),
+            **driver_environ(context),
+            **(variables or {}),
+            "SAGE_LAUNCH": json.dumps(order),
+        }
+        files = [ON_NODE / "launcher.py", *programs]
+        return Driver(context.lab, driver_python(context), files, ["launcher.py"], environ)
+
+    def _make_shared_directory(self) -> bool:
+        """Whether every node can write into a directory that the head has made."""
+        head, *others = self._context.lab.nodes
+        if head.run(["mkdir", "--", self._shared], user="sage").returncode:
+            return False
+        return not any(node.run(["test", "-w", self._shared], user="sage").returncode for node in others)
+
+    def _copy(self, archive: Archive, node: Machine) -> None:
+        argv = ["sh", "-c", RECEIVE, self._directory, archive.name]
+        done = node.run(argv, user="sage", timeout=COPY_SECONDS, stdin=base64.b64encode(archive.data).decode())
+        if done.returncode:
+            raise InfraError(f"the application's files cannot be copied to {node.name}: {done.stderr.strip()}")
+
+    def _remove(self) -> None:
+        for node in self._context.lab.nodes:
+            with suppress(NodeStateError):
+                node.run(["rm", "-rf", "--", self._directory, self._shared], user="sage")

@@ -1,0 +1,40 @@
+"""Gives one worker its own resources and labels for a test or a suite."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from robot.api import SkipExecution
+
+from SageLibrary.context import Context
+from SageLibrary.steps.faults import BUSY_SECONDS
+from SageLibrary.waiting import patient
+
+
+def declare_worker(context: Context, worker: str, settings: Mapping[str, object]) -> None:
+    """Set keys of the worker's entry, and restart it if the cluster runs; the end of the test or suite undoes both.
+
+    Raises AssertionError for a node that is no worker of the cluster, or does not start.
+    """
+    if context.managers_by_command:
+        raise SkipExecution("these managers cannot give one worker settings of its own")
+    config = context.cluster.config
+    hosts = [host for host, _ in config.get_workers_ssh_hosts()]
+    if worker not in hosts:
+        raise AssertionError(f"{worker} is no worker of the cluster; its workers are: {', '.join(hosts)}")
+    before = {key: config.get(f"ssh.workers.{hosts.index(worker)}.{key}") for key in settings}
+    context.cleanups.add(partial(_apply, context, worker, before))
+    _apply(context, worker, settings)
+
+
+def _apply(context: Context, worker: str, settings: Mapping[str, object]) -> None:
+    hosts = [host for host, _ in context.cluster.config.get_workers_ssh_hosts()]
+    if worker not in hosts:  # the test has removed it
+        return
+    entry = f"ssh.workers.{hosts.index(worker)}"
+    context.configure_for_suite({f"{entry}.{key}": value for key, value in settings.items()})
+    if context.cluster.status_cluster().head_running:
+        result = context.cluster.workers.restart_workers(names=[worker], wait=patient(BUSY_SECONDS))
+        if not result.success:
+            raise AssertionError(f"'{result.operation}' failed:\n{result.message}")

@@ -1,0 +1,23 @@
+"""Sizes in bytes, written the same way in every file and table."""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+
+UNITS = {
+    "b": 1,
+    **{f"{prefix}b": 1000**power for power, prefix in enumerate("kmgt", start=1)},
+    **{f"{prefix}ib": 1024**power for power, prefix in enumerate("kmgt", start=1)},
+}
+EXPECTED = "bytes, or a size such as 512 MiB, 1.5 GiB or 2 GB"
+
+
+def parse_size(text: str | int) -> int:
+    """The bytes of ``1.5 GiB``, ``2 GB`` or a whole number. Raises ValueError for anything else."""
+    found = re.fullmatch(r"([0-9]+)|([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)", str(text).strip().lower())
+    if found and found[1]:
+        return int(found[1])
+    if found and found[3] in UNITS:
+        return int(Decimal(found[2]) * UNITS[found[3]])
+    raise ValueError(f"invalid size '{text}'; write {EXPECTED}")

@@ -1,0 +1,23 @@
+"""A Ray Core job: adds the numbers below --tasks, each multiplied by the variable FACTOR in a task of its own."""
+
+import argparse
+import os
+import time
+
+import ray
+
+TASK_SECONDS = 1.5
+
+
+@ray.remote
+def multiplied(number: int) -> int:
+    time.sleep(TASK_SECONDS)
+    return number * int(os.environ.get("FACTOR", "1"))
+
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("--tasks", type=int, default=9)
+options = parser.parse_args()
+
+ray.init()
+print(f"total {sum(ray.get([multiplied.remote(number) for number in range(options.tasks)]))}")

@@ -1,0 +1,96 @@
+"""Negative controls on real nodes: applications that prove nothing, or do not start, never pass."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from sage_results.recording.verdict import outcome_of
+
+pytestmark = pytest.mark.lab
+
+ROOT = Path(__file__).parents[3]
+FILES = {
+    "no_ray.py": 'print("no Ray at all")',
+    "prepares.py": """
+import ray, time
+ray.init()
+time.sleep(8)
+task = ray.remote(max_retries=0)(lambda: time.sleep(3))
+print(ray.get([task.remote() for _ in range(3)]))
+""",
+    "on_head.py": """
+import ray, time
+ray.init()
+ray.get(ray.remote(resources={"node:__internal_head__": 0.01})(lambda: time.sleep(2)).remote())
+""",
+    "random_result.py": """
+import os, ray, time
+ray.init()
+task = ray.remote(lambda: time.sleep(3))
+ray.get([task.remote() for _ in range(3)])
+open("result.txt", "w").write(os.urandom(8).hex())
+""",
+    "broken.py": "import absent_module",
+}
+JOBS = {
+    "No Ray": ("no_ray.py", "inconclusive", "was not seen to run any task or actor"),
+    "Still Preparing": ("prepares.py", "failed", "give it max_retries"),
+    "Nothing On The Target": ("on_head.py", "inconclusive", "ended before it had work on the busiest worker"),
+    "Another Result": ("random_result.py    results=result.txt", "failed", "'result.txt' differs from the run without"),
+    "Does Not Start": ("broken.py", "failed", "ApplicationError: the job 'python broken.py' fails without any fault"),
+    "Nothing Compared": ("random_result.py", "passed", "ended with status 0 (no result was compared)"),
+}
+HEAD = f"""*** Settings ***
+Resource    {ROOT}/resources/cluster.resource
+Suite Setup    Bring The Lab Up With A Running Cluster
+Suite Teardown    Leave The Lab
+Test Teardown    Heal Every Fault
+
+*** Test Cases ***
+"""
+
+
+@pytest.fixture
+def run(run_robot, tmp_path):
+    def run_test(*steps):
+        for name, text in FILES.items():
+            (tmp_path / name).write_text(text)
+        (tmp_path / "own.robot").write_text(HEAD + "Own\n" + "".join(f"    {step}\n" for step in steps))
+        (test,) = run_robot(str(tmp_path / "own.robot")).suite.all_tests
+        return outcome_of(test.status, test.message).value, test.message
+
+    return run_test
+
+
+@pytest.mark.parametrize(("job", "outcome", "message"), JOBS.values(), ids=JOBS)
+def test_a_job_gets_the_verdict_that_it_has_earned(run, job, outcome, message):
+    found = run(f"Submit Job    ${{CURDIR}}/{job}", "Job Should Survive    raylet killed    the busiest worker    0 s")
+    assert found[0] == outcome, found[1]
+    assert message in found[1]
+
+
+def test_a_service_that_does_not_start_is_reported_with_its_own_error(run, tmp_path):
+    outcome, message = run("Serve Application    broken:app    working_dir=${CURDIR}")
+    assert outcome == "failed"
+    assert message.startswith("ApplicationError: the application broken:app did not start")
+    assert "No module named 'absent_module'" in message
+    assert "The application failed without any fault" in (tmp_path / "run.html").read_text()
+
+
+def test_a_fault_beside_the_replica_is_inconclusive(run):
+    outcome, message = run(
+        "Declare Worker    worker-2    gpus=1",
+        "Serve Application    shop/fragile.yaml    ask=GET /price?item=3    expect=42",
+        "Service Should Survive    frozen    worker-1    1 s    answer at least 99 %",
+    )
+    assert (outcome, "nothing of the work ran on worker-1" in message) == ("inconclusive", True), message
+
+
+def test_the_workload_of_the_guide_is_conclusive(run, tmp_path):
+    guide = (ROOT / "docs/writing-tests.md").read_text(encoding="utf-8")
+    (tmp_path / "words.py").write_text(re.search(r"```python\n(.*?)```", guide, re.DOTALL)[1])
+    row = "Work Should Survive    raylet killed    one worker    0 s    ${CURDIR}/words.py    lose nothing    be right"
+    assert run(row) == ("passed", "")

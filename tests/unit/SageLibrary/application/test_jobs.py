@@ -1,0 +1,146 @@
+"""A job from a suite's cells, its files, and the judgement of its runs."""
+
+from __future__ import annotations
+
+import io
+import math
+import zipfile
+
+import pytest
+
+from sage_results.recording.events import Event
+from SageLibrary.application import files
+from SageLibrary.application.activity import Activity
+from SageLibrary.application.advice import advice_for
+from SageLibrary.application.job import Job
+from SageLibrary.application.job_promise import output_difference, result_differences
+from SageLibrary.application.matching import contains
+from SageLibrary.application.sources import split_list
+from SageLibrary.work.driver import Ended
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    for name in ("app/job.py", "app/data/in.parquet", "app/.env", "app/big/x", "app/.venv/y", "my dir/one job.py"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text("content")
+    (tmp_path / "app/.rayignore").write_text("big/\n")
+    (tmp_path / "app/requirements.txt").write_text("pandas\n")
+    monkeypatch.chdir(tmp_path)
+    return tmp_path.resolve()
+
+
+@pytest.mark.parametrize(
+    ("command", "runs", "script"),
+    [
+        ("app/job.py --rows 3", "python job.py --rows 3", "app/job.py"),
+        ("python -u app/job.py app/job.py", "python -u job.py app/job.py", "app/job.py"),
+        ('python3 "my dir/one job.py"', "python3 'one job.py'", "my dir/one job.py"),
+        ('python "app/job.py"', 'python "job.py"', "app/job.py"),
+    ],
+)
+def test_without_a_working_directory_only_the_script_is_sent(project, command, runs, script):
+    job = Job.of(command)
+    assert (job.command, job.sources.path) == (runs, project / script)
+
+
+def test_cells_are_read(project):
+    job = Job.of("bash run.sh", working_dir="app", requirements="requirements.txt, a[b,c]>=1,<2", environment="A='b c'")
+    assert job.sources.requirements == (str(project / "app/requirements.txt"), "a[b,c]>=1,<2")
+    assert job.sources.environment == {"A": "b c"}
+    assert split_list("a.csv\uff0cb/*.txt ,") == ["a.csv", "b/*.txt"]
+
+
+@pytest.mark.parametrize(
+    ("command", "cells", "problem"),
+    [
+        ("python jbo.py", {"working_dir": "app"}, "did you mean 'job.py'"),
+        ("python app/job.py", {"working_dir": "app"}, "is not in the working directory"),
+        ("python job.py", {"working_dir": "ap"}, "did you mean 'app'"),
+        ("python job.py", {"working_dir": "app/job.py"}, "is a file"),
+        ("python job.py", {"working_dir": "app", "requirements": "requirement.txt"}, "did you mean 'requirements.txt'"),
+        ("app/job.py", {"requirements": "two words"}, "is not a package name"),
+        ("app/job.py", {"environment": "A=b secret"}, "word 2 of the environment is not NAME=value"),
+        ("python 'app/job.py", {}, "no closing quotation"),
+        ("bash run.sh", {}, "give working_dir="),
+        ("", {}, "has no command"),
+    ],
+)
+def test_a_wrong_cell_is_refused(project, command, cells, problem):
+    with pytest.raises(ValueError, match=problem):
+        Job.of(command, **cells)
+
+
+def test_data_is_packed_and_secrets_are_not(project):
+    archive = files.pack(project / "app")
+    names = {name for name in zipfile.ZipFile(io.BytesIO(archive.data)).namelist() if not name.startswith(".sage")}
+    assert names == {".rayignore", "data/in.parquet", "job.py", "requirements.txt"}
+    assert files.pack(project / "app").name == archive.name
+    (project / "app/job.py").write_text("changed")
+    assert files.pack(project / "app").name != archive.name
+
+
+def test_a_directory_that_is_too_large_names_its_largest_file(project, monkeypatch):
+    monkeypatch.setattr(files, "MAX_BYTES", 100)
+    (project / "app/model.bin").write_bytes(bytes(101))
+    with pytest.raises(ValueError, match=r"\.rayignore, such as model\.bin"):
+        files.pack(project / "app")
+
+
+@pytest.mark.parametrize(
+    ("text", "is_there"),
+    [*((text, True) for text in ("42", "is 42.", '{"a":42}', "42.0", "答案42", "item-42")),
+     *((text, False) for text in ("142", "421", "42.5", "0.42", "-42", "is -42", ""))],
+)  # fmt: skip
+def test_a_number_matches_whole(text, is_there):
+    assert contains(text, "42") is is_there
+
+
+@pytest.mark.parametrize(
+    ("ended", "problem"),
+    [
+        (Ended(3, "", "", results={"*.csv": {"a.csv": b"sum 42"}}), ""),
+        (Ended(3, "sum 42", "", results={"*.csv": {}}), "it wrote no result file '*.csv'"),
+        (Ended(3, "sum 421", "", results={"*.csv": {"a.csv": b""}}), "its output ended with 'sum 421', should have"),
+        (Ended(0, "sum 42", ""), "it ended with status 0, should be 3"),
+    ],
+)
+def test_status_output_and_files_are_checked(project, ended, problem):
+    found = Job.of("app/job.py", expect="sum 42", results="*.csv", status=3).problem_of(ended)
+    assert found.startswith(problem)
+    assert bool(found) == bool(problem)
+
+
+def differences(pattern, before, after):
+    runs = (Ended(0, "", "", results={pattern: dict(enumerate(contents))}) for contents in (before, after))
+    return list(result_differences(*runs))
+
+
+def test_sharded_results_may_be_split_anew_but_have_each_row_once():
+    assert not differences("*.csv", [b"1\n2\n", b"3\n"], [b"3\n1\n", b"2\n"])
+    (twice,) = differences("*.csv", [b"1\n2\n"], [b"1\n", b"1\n"])
+    assert twice.endswith("1 missing lines, such as '2' and 1 extra lines, such as '1'")
+    assert differences("a.csv", [b"1\n2\n"], [b"2\n1\n"])[0].endswith("the same lines in another order")
+
+
+def test_messages_of_ray_are_not_the_jobs_output():
+    baseline = Ended(0, "start\n(f pid=1) working\nsum 3\n", "")
+    noise = "\x1b[33m(raylet)\x1b[0m Raylet is terminated\n    [state-dump] a\nmore\n(f pid=2, ip=a) working\n"
+    assert not output_difference(baseline, Ended(0, f"start\n{noise}sum 3\n", ""))
+    assert "1 missing lines, such as 'sum 3'" in output_difference(baseline, Ended(0, f"start\n{noise}sum 4\n", ""))
+    assert "1 extra lines" in output_difference(baseline, Ended(0, f"start\n{noise}sum 3\nsum 3\n", ""))
+
+
+def test_a_librarys_advice_replaces_that_for_the_error_behind_it():
+    (advice,) = advice_for("ActorDiedError\nWorkerGroupError: Training failed")
+    assert "max_failures" in advice
+    assert advice_for("KeyError: 1") == []
+
+
+def test_a_node_is_busy_between_its_events():
+    events = [Event(at, name, "", {}) for at, name in ((1, "begun"), (2, "busy"), (4, "idle"), (6, "busy"))]
+    activity = Activity.of({"worker-1": events, "worker-2": events[:1]})
+    assert activity.spans["worker-1"] == [(2, 4), (6, math.inf)]
+    assert activity.busy_nodes == ["worker-1"]
+    assert [activity.was_busy(["worker-1"], at, at + 0.2) for at in (1, 3.9, 5, 60)] == [False, True, False, True]
+    assert activity.longest_stretch(until=10) == 8

@@ -1,0 +1,158 @@
+"""A service from a suite's cells, the requests to it, its status, and metrics."""
+
+from __future__ import annotations
+
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from sage_results.recording.verdict import WrongResultError
+from SageLibrary.application.serve_status import ServeStatus
+from SageLibrary.application.service import Service
+from SageLibrary.application.traffic import Probe, Traffic
+from SageLibrary.arguments.http_call import HttpCall
+from SageLibrary.arguments.metric import Comparison, Metric
+from SageLibrary.observers.metrics import samples_in, total
+from SageLibrary.work.history import history_of
+from SageLibrary.work.judge import judge
+
+CONFIG = """
+http_options: {port: 8123, host: 127.0.0.1}
+applications:
+  - import_path: shop.main:app
+    runtime_env: {working_dir: "https://example.invalid/shop.zip", pip: [pandas], env_vars: {A: a, B: b}}
+    deployments:
+      - {name: Prices, ray_actor_options: {runtime_env: {pip: {packages: [scipy]}}}}
+"""
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    for name, text in {"robot.toml": "", "shop/main.py": "", "deploy/serve.yaml": CONFIG, "list.yaml": "[]"}.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.chdir(tmp_path)
+    return tmp_path.resolve()
+
+
+def test_a_production_config_runs_on_nodes_without_internet(project):
+    service = Service.of("deploy/serve.yaml", requirements="mine")
+    assert (service.sources.path, service.port) == (project, 8123)
+    assert service.sources.requirements == ("ray[serve]", "mine", "pandas", "scipy")
+    config = service.config_for("file:///a.zip", {"B": "new"})
+    assert config["http_options"] == {"port": 8123, "host": "0.0.0.0"}
+    (application,) = config["applications"]
+    assert application["runtime_env"] == {"working_dir": "file:///a.zip", "env_vars": {"A": "a", "B": "new"}}
+    assert application["deployments"][0]["ray_actor_options"] == {"runtime_env": {}}
+
+
+@pytest.mark.parametrize(
+    ("application", "problem"),
+    [
+        ("deploy/serv.yaml", "did you mean 'deploy/serve.yaml'"),
+        ("list.yaml", "is not a Serve config"),
+        ("shop.mian:app", "did you mean 'shop/main.py'"),
+        ("main.py", "neither a Serve config"),
+    ],
+)
+def test_a_wrong_application_is_refused(project, application, problem):
+    with pytest.raises(ValueError, match=problem):
+        Service.of(application)
+
+
+class Echo(BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200 if (self.path, self.headers["Content-Type"]) == ("/a%20b", "application/json") else 503)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def server():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Echo) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield server.server_address
+        server.shutdown()
+
+
+def judged(server, **cells):
+    return judge(history_of(Traffic(Probe(HttpCall.parse("post /a b"), **cells), *server).end()))
+
+
+@pytest.mark.parametrize(
+    ("field", "expect"),
+    [("", ""), ("", "42"), ("a.0.price", "42"), ("a.0.price", "42.0"), ("name", "7"), ("ok", "true")],
+)
+def test_a_right_answer_passes(server, field, expect):
+    judgement = judged(server, body='{"a": [{"price": 42}], "name": "7", "ok": true}', field=field, expect=expect)
+    judgement.prove()
+    assert judgement.figures[0].answered == judgement.figures[0].asked > 0
+
+
+@pytest.mark.parametrize(
+    ("body", "field", "expect"),
+    [("142", "", "42"), ("42", "price", "42"), ('{"a": 1, "b": 42}', "a", "42"), ('{"a": true}', "a", "1")],
+)
+def test_a_wrong_answer_fails(server, body, field, expect):
+    with pytest.raises(WrongResultError, match=f"should be '{expect}'"):
+        judged(server, body=body, field=field, expect=expect).prove()
+
+
+def test_another_status_is_no_answer(server):
+    assert "was answered: HTTP 503 no json" in judged(server, body="no json").untested
+
+
+def status(state="RUNNING", **replicas):
+    deployments = {"Prices": {"state": "HEALTHY", "message": "", "replicas": replicas}}
+    return ServeStatus({"shop": {"state": state, "message": "", "deployments": deployments}})
+
+
+def test_a_service_is_complete_when_all_replicas_run():
+    assert status(RUNNING=2).is_complete
+    assert not any(one.is_complete for one in (status(RUNNING=1, STARTING=1), status("DEPLOYING"), ServeStatus({})))
+
+
+def test_advice_names_the_setting():
+    assert "set num_replicas to 2" in status(RUNNING=1).advice({"Prices": 1})
+    assert "ran on one node: set max_replicas_per_node" in status(RUNNING=2).advice({"Prices": 2})
+    assert status(RUNNING=2).advice({"Prices": 1}) == ""
+
+
+PAGE = '# TYPE hits counter\nhits_total{route="/a",code="200"} 3\nhits_total{route="/b,c",code="200"} 4\n'
+
+
+@pytest.mark.parametrize(
+    ("metric", "value"),
+    [
+        ("hits_total", 7),
+        ('hits_total{route="/b,c", code=200}', 4),
+        ("hits_total{code='404'}", 'absent with these labels; it has code="200"'),
+        ("hit_total", "absent; the nearest name is hits_total"),
+    ],
+)
+def test_a_metric_is_the_sum_of_its_samples(metric, value):
+    assert total(Metric.parse(metric), samples_in(PAGE)) == value
+
+
+def test_comparisons():
+    texts = ("3", "At Least 3", "at most 3", "more than 3", "less than 3.5")
+    assert [Comparison.parse(text).holds_for(3) for text in texts] == [True, True, True, False, True]
+
+
+@pytest.mark.parametrize(
+    ("parse", "text"),
+    [
+        (Metric.parse, 'a{b=~"c"}'),
+        (Metric.parse, "a{b"),
+        (Comparison.parse, "at lest 3"),
+        (HttpCall.parse, "GET price"),
+    ],
+)
+def test_a_wrong_cell_is_refused(parse, text):
+    with pytest.raises(ValueError, match=r"(?i)write"):
+        parse(text)

@@ -1,0 +1,59 @@
+"""Whose failure it is when this machine withheld the CPU, and when the application itself failed."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from sage_lab.machine import cgroups
+from sage_results.recording.verdict import ApplicationError, InfraError, Outcome, WrongResultError, meaning_of
+from SageLibrary.blame import excused
+from SageLibrary.observers.host_stall import Pulse
+
+LATE = [
+    "the state of worker-1 was 'stopped', should be 'running' within 60 s; seen: 'stopped' from 0.0 s on",
+    "'start cluster' failed:\nhead: ray start did not end within 120 s",
+    "'start cluster' took 95.0 s, should be 60 s or less",
+    "it was detected after 2.10 s, should be 1 s",
+    "Test timeout 3 minutes exceeded.",
+]
+WRONG = [
+    WrongResultError("tasks 3 was answered '8', should be '9'\ntasks stalled for 9.0 s"),
+    ApplicationError("the job fails without any fault: TimeoutError"),
+    AssertionError("the active workers were worker-1, should be worker-1, worker-2"),
+]
+
+
+@pytest.mark.parametrize("message", LATE)
+def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
+    error = AssertionError(message)
+    assert isinstance(excused(error, lost=50, seconds=60), InfraError)
+    assert excused(error, lost=2.5, seconds=60) is error
+
+
+@pytest.mark.parametrize("error", WRONG)
+def test_starvation_excuses_no_wrong_result(error):
+    assert excused(error, lost=59, seconds=60) is error
+
+
+def test_only_starvation_since_the_moment_counts():
+    total = [7.0]
+    pulse = Pulse(lambda: total[0])
+    moment = time.monotonic()
+    total[0] += 3
+    assert pulse.lost_since(moment) == 3
+
+
+def test_starvation_is_the_time_in_which_the_whole_group_waited(tmp_path, monkeypatch):
+    monkeypatch.setattr(cgroups, "trees", lambda: [tmp_path / "v1", tmp_path])
+    assert cgroups.starved_seconds("lab") == 0
+    (tmp_path / "lab").mkdir()
+    (tmp_path / "lab/cpu.pressure").write_text("some avg10=1.00 total=9000000\nfull avg10=0.50 total=2500000\n")
+    assert cgroups.starved_seconds("lab") == 2.5
+
+
+def test_an_application_that_does_not_start_is_not_blamed_on_the_managers():
+    own = "Parent suite setup failed:\nApplicationError: the application shop:app did not start"
+    assert meaning_of(Outcome.FAILED, [own, own]).startswith("the application failed without any fault")
+    assert "its managers or the application" in meaning_of(Outcome.FAILED, [own, "'start cluster' failed"])
