@@ -9,7 +9,8 @@ from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.compare import bisect, compare, defects, investigate, negative_control, vary
 from sage_test.running.cli.init import init
 from sage_test.running.cli.plan import check, plan
-from sage_test.running.cli.run import explore, merge, rerun, run, try_job
+from sage_test.running.cli.run import explore, merge, rerun, run
+from sage_test.running.cli.try_application import try_job
 
 
 @click.group("sage-test", cls=CommandLine)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import importlib.util
 import os
-import re
 import sys
 from pathlib import Path
 
@@ -124,35 +123,6 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
 
     merge_shards(runs, outputdir)
     _judge(outputdir)
-
-
-@click.command("try")
-@click.argument("job", type=click.Path(path_type=Path, exists=True, dir_okay=False))
-@click.option("--expect", default="", metavar="TEXT", help="What it prints when all is well.")
-@outputdir("results/try")
-def try_job(job: Path, expect: str, outputdir: Path) -> None:
-    """Run a Ray program of yours quietly, then once for each fault that it may meet.
-
-    It runs on the head of a lab, where `ray.init()` finds the cluster. For each fault you learn whether it came
-    through, how much longer it took, and if it did not, what would help. The exit status is 1 when it did not.
-
-    \b
-    Examples:
-      sage-test try my_job.py --expect 'answer 42'
-    """
-    from sage_results.recording.rows import PLACE
-    from sage_results.recording.verdict import STATUS, verdict_of
-    from sage_results.report.page import FILE as PAGE
-    from sage_test.running.run import ended_tests
-
-    _run_own_suite("try", outputdir, f"JOB:{job.resolve()}", f"EXPECT:{expect}")
-    tests = ended_tests(outputdir)
-    click.echo(f"\n{job.name}, fault by fault:")
-    for test in tests:
-        reason = re.sub(f"^{PLACE}", "", test.reason)
-        click.echo(f"  {test.name.rpartition('.')[2]}: {test.outcome.value}, {reason}")
-    click.echo(f"open: {(outputdir / PAGE).resolve()}")
-    sys.exit(STATUS[verdict_of(test.outcome for test in tests)])
 
 
 @click.command("explore")

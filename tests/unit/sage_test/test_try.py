@@ -1,0 +1,75 @@
+"""`sage-test try` writes a suite that says what was typed, and refuses mistakes before any lab is made."""
+
+from __future__ import annotations
+
+import shlex
+
+import pytest
+from click.testing import CliRunner
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from robot import running
+from robot.variables import Variables
+
+from sage_test.running import run
+from sage_test.running.cli import main, try_application
+from sage_test.running.trial_suite import escaped
+from tests.support.robot_runs import run_module
+
+
+@pytest.fixture
+def tried(tmp_path, monkeypatch):
+    """Calls the command in a project, without running its suite."""
+    (tmp_path / "job.py").write_text("")
+    (tmp_path / "serve.yaml").write_text("applications: [{import_path: 'job:app'}]")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(run, "run", lambda *_: 0)
+    monkeypatch.setattr(try_application, "_report", lambda *_: None)
+    return lambda words: CliRunner().invoke(main, ["try", *shlex.split(words)])
+
+
+def test_a_command_line_becomes_a_suite_that_passes_lint(tried, tmp_path):
+    words = "--working-dir . -r 'ray[data]' --fault 'Power Cut' --fault 'rolling restart' --workers 3 --save r/a.robot"
+    done = tried(f"{words} -- python job.py --out=$SHARED_DIR/x 'a b' '$HOME'")
+    assert done.exit_code == 0, done.output
+    suite = running.TestSuite.from_file_system(tmp_path / "r/a.robot")
+    rows = [test.body[0].args for test in suite.tests]
+    assert rows == [("power cut", "the busiest worker", "4 s"), ("rolling restart", "all workers", "0 s")]
+    command = """python job.py --out\\="$SHARED_DIR"/x 'a b' '$HOME'"""
+    assert suite.resource.keywords[0].body[-1].args == (command, "working_dir=.", "requirements=ray[data]")
+    assert "${WORKER COUNT}    3" in (tmp_path / "r/a.robot").read_text()
+    assert run_module("robocop", "format", "--check", "--no-cache", "r", cwd=tmp_path).returncode == 0
+
+
+def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
+    assert tried("serve.yaml --ask 'GET /a?b=1' --expect 42").exit_code == 0
+    suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
+    assert len(suite.tests) == 7
+    assert suite.tests[1].body[0].args[1:4] == ("a node with a replica", "0 s", "answer at least 95 %")
+
+
+@pytest.mark.parametrize(
+    ("words", "problem"),
+    [
+        ("jbo.py", "did you mean 'job.py'?"),
+        ("job.py --fault 'power cutt'", "did you mean 'power cut'?"),
+        ("job.py --should 'same outptu'", "did you mean 'same output'?"),
+        ("job.py --ask /", "--ask does not apply to a job"),
+        ("job.py -r absent.txt", "the requirements file 'absent.txt' does not exist"),
+        ("job.py --save job.py", "exists already"),
+    ],
+)
+def test_a_mistake_is_wrong_usage(tried, tmp_path, words, problem):
+    done = tried(words)
+    assert done.exit_code == 2
+    assert problem in done.output
+    assert not (tmp_path / "results").exists()
+
+
+@settings(derandomize=True, max_examples=150, deadline=None)
+@given(st.text(" \t\n\u00a0\\$@&%{}#.=an雷", min_size=1, max_size=8))
+def test_robot_reads_a_cell_back_as_it_was_typed(text):
+    suite = running.TestSuite.from_string(f"*** Test Cases ***\nA\n    Log    {escaped(text)}\n")
+    variables = Variables()
+    variables["${SPACE}"] = " "
+    assert variables.replace_list(suite.tests[0].body[0].args) == [text]
