@@ -1,7 +1,7 @@
 # Two commands: `make lifecycle` (the main job) and `make test` (what proves the project).
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help lifecycle lifecycle-compose lifecycle-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work deployment scaling stress reliability
+.PHONY: help lifecycle lifecycle-compose lifecycle-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work applications deployment scaling stress reliability
 .PHONY: test nightly wheel fresh trends lint unit mutants bench docs constraints release clean
 
 help:           ## This list
@@ -65,6 +65,10 @@ scaling:        ## Workers join and leave, one and many; ten go up, restart one 
 work:           ## Jobs run while things break: do they get through, are they right, how long does anybody wait
 	@provision/controller/install.sh
 	@scripts/acceptance.sh work robot/work.robot
+
+applications:   ## Unchanged applications on Ray Serve, Data, Train and Tune under faults, and their fragile variants
+	@provision/controller/install.sh
+	@scripts/acceptance.sh applications robot/applications.robot
 
 stress:         ## Many workers, OPERATIONS (100) at random from a SEED, eight callers at once, a SOAK (15m) of random faults
 	@provision/controller/install.sh

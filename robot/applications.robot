@@ -1,0 +1,129 @@
+*** Settings ***
+Documentation     Unchanged applications on Ray Serve, Data, Train and Tune meet faults, and keep the promises that Ray
+...               documents for these libraries. Each has a fragile variant, which has to fail with advice.
+...               The applications are in 'resources/applications'.
+
+Resource          ../resources/cluster.resource
+
+Suite Setup       Bring The Lab Up With A Running Cluster
+Suite Teardown    Leave The Lab With A Timeline
+Test Teardown     Heal Every Fault
+Test Timeout      15 minutes
+
+Test Tags         applications    orchestration    destructive
+
+
+*** Test Cases ***
+A Service Survives A Killed Raylet
+    [Tags]    smoke
+    [Setup]    Serve Application    shop/serve.yaml    ask=GET /price?item=3    field=price    expect=42
+    [Template]    Service Should Survive
+    # FAULT    TARGET    LASTING    SHOULD
+    raylet killed    a node with a replica    0 s    answer at least 90 %    replicas return within 90 s
+
+A Job Survives A Killed Raylet
+    [Tags]    smoke
+    [Setup]    Submit Job    python sums.py --tasks 9    working_dir=sums    environment=FACTOR=2    expect=total 72
+    [Template]    Job Should Survive
+    # FAULT    TARGET    LASTING    SHOULD
+    raylet killed    the busiest worker    0 s    same output    finish within 90 s
+
+Ray Serve Gives No Wrong Answer
+    [Setup]    Serve Application    shop/serve.yaml    ask=GET /price?item=3    field=price    expect=42
+    [Template]    Service Should Survive
+    # FAULT    TARGET    LASTING    SHOULD
+    raylet killed    a node with a replica    0 s    answer at least 95 %    stall at most 5 s
+    power cut    a node with a replica    10 s    answer at least 95 %    stall at most 5 s
+    frozen    a node with a replica of Prices    5 s    lose nothing    stall at most 5 s
+    isolated    a node with a replica    5 s    lose nothing    stall at most 5 s
+    disk full    a node with a replica    5 s    lose nothing    p99 at most 2 s
+    rolling restart    all workers    0 s    answer at least 95 %    stall at most 5 s
+
+Ray Data Yields Each Row Exactly Once
+    [Setup]    Submit The Data Job
+    [Template]    Job Should Survive
+    # FAULT    TARGET    LASTING
+    raylet killed    the busiest worker    0 s
+    power cut    the busiest worker    4 s
+    frozen    the busiest worker    5 s
+    isolated    the busiest worker    5 s
+    disk full    the busiest worker    5 s
+    rolling restart    all workers    0 s
+
+Ray Train Resumes From The Last Checkpoint
+    [Setup]    Submit The Training Job
+    [Template]    Job Should Survive
+    # FAULT    TARGET    LASTING    WHEN
+    raylet killed    the busiest worker    0 s    when=log says 'finished epoch 4'
+    power cut    the busiest worker    4 s    when=log says 'finished epoch 4'
+    frozen    the busiest worker    5 s    when=log says 'finished epoch 4'
+    isolated    the busiest worker    5 s    when=log says 'finished epoch 4'
+    disk full    the busiest worker    5 s    when=log says 'finished epoch 4'
+    rolling restart    all workers    0 s    when=log says 'finished epoch 4'
+
+Ray Tune Finishes Every Trial
+    [Setup]    Submit The Tuning Job
+    [Template]    Job Should Survive
+    # FAULT    TARGET    LASTING
+    raylet killed    the busiest worker    0 s
+    power cut    the busiest worker    4 s
+    frozen    the busiest worker    5 s
+    isolated    the busiest worker    5 s
+    disk full    the busiest worker    5 s
+    rolling restart    all workers    0 s
+
+A Service With One Replica Fails With Advice
+    Given Declare Worker    worker-2    gpus=1
+    And Serve Application    shop/fragile.yaml    ask=GET /price?item=3    field=price    expect=42
+    Then Run Keyword And Expect Error    *Prices has one replica: set num_replicas to 2*
+    ...    Service Should Survive    power cut    a node with a GPU    10 s    stall at most 5 s
+
+A Data Job Without Retries Fails With Advice
+    Given Submit The Data Job    --max-retries 0
+    Then Run Keyword And Expect Error    *give it max_retries*
+    ...    Job Should Survive    raylet killed    the busiest worker    0 s
+
+Training Without Restarts Fails With Advice
+    Given Submit The Training Job    --max-failures 0
+    Then Run Keyword And Expect Error    *Ray Train did not restart its workers: set max_failures*
+    ...    Job Should Survive    raylet killed    the busiest worker    0 s    when=log says 'finished epoch 4'
+
+Tuning Without Restarts Fails With Advice
+    Given Submit The Tuning Job    --max-failures 0
+    Then Run Keyword And Expect Error    *a trial of Ray Tune was not run again: set max_failures*
+    ...    Job Should Survive    raylet killed    the busiest worker    0 s
+
+A Service Shows In Logs And Metrics
+    Given Install Requirements    ray[serve]
+    When Serve Application    shop:app    working_dir=shop    ask=GET /?item=3    expect=42
+    Then Log Should Contain    price list loaded
+    And Metric Should Be    ray_shop_quotes_total{deployment="Prices"}    at least 1
+    And Run Keyword And Expect Error    *was 'absent'*    Log Should Contain    price list lost    within=0 s
+    And Run Keyword And Expect Error    *the nearest name is ray_shop_quotes_total*
+    ...    Metric Should Be    ray_shop_quote_total    at most 5    within=0 s
+
+Two Faults Hit Workers Chosen By Label
+    Given Declare Worker    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
+    And Submit Job    python sums.py --tasks 24    working_dir=sums    expect=total 276
+    Then Metric Should Be    ray_resources{Name="CPU"}    2    target=a node with label zone=East
+    And Job Should Survive    frozen + memory hog    a node with label zone=East + worker-2    3 s    percent=30
+
+
+*** Keywords ***
+Submit The Data Job
+    [Documentation]    Several files, an argument and a requirements file.
+    [Arguments]    ${options}=${EMPTY}
+    Submit Job    python etl.py --rows 2400 ${options}    working_dir=etl    requirements=requirements.txt
+    ...    expect=2400 rows, 2400 distinct    results=squares.csv
+
+Submit The Training Job
+    [Documentation]    An epoch that was trained twice would have two checkpoints.
+    [Arguments]    ${options}=${EMPTY}
+    Submit Job    python train.py $SHARED_DIR ${options}    working_dir=training    requirements=requirements.txt
+    ...    expect=slope 2.9999 after 15 checkpoints of 15 epochs
+
+Submit The Tuning Job
+    [Documentation]    One trial runs on each node.
+    [Arguments]    ${options}=${EMPTY}
+    Submit Job    python search.py $SHARED_DIR ${options}    working_dir=tuning    requirements=requirements.txt
+    ...    expect=3 of 3 trials finished, best score 36
