@@ -16,17 +16,17 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 # No test takes the machines of a developer's `vagrant up` for its lab.
 os.environ["VAGRANT_DOTFILE_PATH"] = os.devnull
 
-GUIDE = Path(__file__).parents[1] / "docs/writing-tests.md"
+GUIDES = [Path(__file__).parents[1] / "docs" / page for page in ("writing-tests.md", "your-application.md")]
 
 
 @pytest.fixture(scope="session")
 def guide() -> Callable[[str], str]:
     """Gives the block below the comment of a title, as a tester would copy it."""
-    text = GUIDE.read_text(encoding="utf-8")
+    text = "".join(page.read_text(encoding="utf-8") for page in GUIDES)
 
     def block(title: str) -> str:
         found = re.findall(rf"<!-- {re.escape(title)} -->\n```\w+\n(.*?)```\n", text, re.DOTALL)
-        assert len(found) == 1, f"{GUIDE} has {len(found)} blocks '{title}', should have one"
+        assert len(found) == 1, f"the guides have {len(found)} blocks '{title}', should have one"
         return str(found[0])
 
     return block

@@ -31,3 +31,11 @@ def test_commands_of_ones_own_run_as_the_guide_says(
     suite.write_text(text.replace("../resources", f"{ROOT}/resources").replace("${CURDIR}/", ""), encoding="utf-8")
     (test,) = run_robot(str(suite)).suite.all_tests
     assert (test.status, test.message) == ("PASS", "")
+
+
+@pytest.mark.parametrize("name", ["Our Shop Survives*", "Our Shop Logs*", "Our Pipeline*", "Our Job*"])
+def test_ones_own_application_is_tested_as_the_guide_says(guide, run_robot, tmp_path, name):
+    suite = tmp_path / "own.robot"
+    suite.write_text(guide("suite robot/own.robot"), encoding="utf-8")
+    (test,) = run_robot("--test", name, str(suite)).suite.all_tests
+    assert test.passed, test.message
