@@ -28,6 +28,15 @@ OF_RAY_CORE = {
         "an object was lost: return it from a task, which Ray can run again, instead of putting it with ray.put"
     ),
 }
+AFTER_POWER_CUT = (
+    "Ray learns of a task on a node that lost its power only by gRPC's keepalive, after 5 minutes: "
+    "set RAY_grpc_client_keepalive_time_ms=60000 in the job's environment, or allow 'finish within 10 min'"
+)
+
+
+def advice_for_hang(output: str) -> list[str]:
+    """What would help a job that did not end."""
+    return [AFTER_POWER_CUT] if "has been marked dead" in output else advice_for(output)
 
 
 def advice_for(output: str) -> list[str]:

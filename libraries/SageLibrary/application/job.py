@@ -7,7 +7,7 @@ import shlex
 from dataclasses import dataclass
 from typing import Self
 
-from SageLibrary.application.advice import advice_for
+from SageLibrary.application.advice import advice_for, advice_for_hang
 from SageLibrary.application.files import locate
 from SageLibrary.application.matching import contains
 from SageLibrary.application.sources import (
@@ -86,7 +86,8 @@ class Job:
 def problem_of(ended: Ended, expected: str, status: int = 0) -> str:
     """Why a job did not end with this status and output, and what would help it; empty when it did."""
     if ended.status is None:
-        return f"it had not ended; its last output: {_last_line(ended.output + ended.errors)}"
+        output = ended.output + ended.errors
+        return "; ".join([f"it had not ended; its last output: {_last_line(output)}", *advice_for_hang(output)])
     advice = advice_for(ended.output + ended.errors)
     if ended.status != status:
         wanted = f", should be {status}" if status else ""

@@ -71,11 +71,12 @@ class SubmittedJob:
                 "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             )
         happened: list[recording.Fault] = []
-        limit = 3 * self.baseline.seconds + patient(PATIENCE_SECONDS)
+        allowed = [stretched(promise.within).total_seconds() for promise in should if promise.within is not None]
+        limit = max(allowed, default=3 * self.baseline.seconds + patient(PATIENCE_SECONDS))
         ended, activity = self._run(lambda driver: happened.extend(self._disturb(driver, row)), limit)
         if self._context.is_supervised:
             await_healthy(self._context)
-        self._judge(ended, should)
+        self._judge(ended, should, limit)
         self._check_that_work_was_hit(row, happened, activity)
         is_compared = self._job.expect or self._job.results or JobPromise(SAME_OUTPUT) in should
         how = "finished correctly" if is_compared else f"ended with status {ended.status} (no result was compared)"
@@ -137,18 +138,18 @@ class SubmittedJob:
         """The nodes whose work a fault on these targets meets: the job's driver and the GCS are on the head."""
         return [node.name for node in members(self._context)] if "head" in targets else targets
 
-    def _judge(self, ended: Ended, should: Sequence[JobPromise]) -> None:
+    def _judge(self, ended: Ended, should: Sequence[JobPromise], limit: float) -> None:
         problem = self._job.problem_of(ended)
         if ended.status is None:
-            raise AssertionError(problem)
+            raise AssertionError(f"{limit:.0f} s after the fault {problem}")
         wrong = [problem] if problem else list(result_differences(self.baseline, ended))
         if not problem and JobPromise(SAME_OUTPUT) in should:
             wrong += filter(None, [output_difference(self.baseline, ended)])
         if wrong:
             raise WrongResultError(f"after {ended.seconds:.0f} s {'; '.join(wrong)}")
-        for limit in (stretched(promise.within).total_seconds() for promise in should if promise.within is not None):
-            if ended.seconds > limit:
-                raise AssertionError(f"the job took {ended.seconds:.1f} s, should be {limit:g} s at most")
+        for most in (stretched(promise.within).total_seconds() for promise in should if promise.within is not None):
+            if ended.seconds > most:
+                raise AssertionError(f"the job took {ended.seconds:.1f} s, should be {most:g} s at most")
         if JobPromise(SAME_OUTPUT) in should and not own_output(ended):
             raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
 

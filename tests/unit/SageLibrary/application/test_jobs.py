@@ -12,7 +12,7 @@ from sage_results.recording.events import Event
 from SageLibrary.application import files
 from SageLibrary.application.activity import Activity
 from SageLibrary.application.advice import advice_for
-from SageLibrary.application.job import Job
+from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_promise import output_difference, result_differences
 from SageLibrary.application.matching import contains
 from SageLibrary.application.sources import split_list
@@ -144,3 +144,7 @@ def test_a_node_is_busy_between_its_events():
     assert activity.busy_nodes == ["worker-1"]
     assert [activity.was_busy(["worker-1"], at, at + 0.2) for at in (1, 3.9, 5, 60)] == [False, True, False, True]
     assert activity.longest_stretch(until=10) == 8
+
+
+def test_a_job_that_hangs_after_a_node_was_lost_is_told_of_the_keepalive():
+    assert "RAY_grpc_client_keepalive_time_ms" in problem_of(Ended(None, "node a has been marked dead", ""), "")
