@@ -144,6 +144,7 @@ faults:
   clock drifting: 时钟漂移
   port taken: 端口被占用
   stale session directory: 过期的会话目录
+  temp dir emptied: 临时目录被清空
   conda missing: 缺少conda
   ray missing: 缺少Ray
   wrong ray version: Ray版本不符

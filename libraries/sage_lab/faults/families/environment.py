@@ -6,7 +6,13 @@ import socket
 
 from sage_lab.faults.kinds import Family, Kind, Option, Plan
 from sage_lab.faults.means import OnNode
-from sage_lab.faults.on_node.environment_faults import MovedAside, StaleSession, TakenPort, WrongRayVersion
+from sage_lab.faults.on_node.environment_faults import (
+    EmptiedTempDir,
+    MovedAside,
+    StaleSession,
+    TakenPort,
+    WrongRayVersion,
+)
 from sage_lab.files import TEMP_DIRECTORY
 from sage_lab.lab import Lab
 
@@ -38,6 +44,13 @@ KINDS = (
         Family.ENVIRONMENT,
         "The temp dir holds the session of a Ray that died uncleanly, as the latest one.",
         OnNode(StaleSession, lasts=True),
+        (Option("directory", TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
+    ),
+    Kind(
+        "temp dir emptied",
+        Family.ENVIRONMENT,
+        "All files in the temp dir are deleted while Ray runs, as by a temp cleaner; healing brings none back.",
+        OnNode(EmptiedTempDir, lasts=True),
         (Option("directory", TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(

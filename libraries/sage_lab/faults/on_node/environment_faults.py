@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from sage_lab.faults.on_node import lease
+from sage_lab.faults.on_node import lease, processes
 from sage_lab.faults.on_node.as_user import give_to_user
 from sage_lab.faults.on_node.effect import CannotError, Effect, check_not_aside
 from sage_lab.faults.on_node.sockets import listeners
@@ -97,6 +97,47 @@ class StaleSession(Effect):
         scratch.symlink_to(target)
         give_to_user(scratch)  # Ray's links are its user's, and a stop leaves those of others alone
         scratch.replace(self._root / LATEST)
+
+
+class EmptiedTempDir(Effect):
+    """Everything in ``directory`` is deleted under a running raylet. Only a new start of Ray brings its files back."""
+
+    @property
+    def _marker(self) -> Path:
+        """It tells this fault from a stop, which removes sessions too."""
+        return Path(self.plan["directory"], f".sage-fault-{self.fault}")
+
+    def prepare(self) -> dict[str, Any]:
+        root = Path(self.plan["directory"])
+        entries = [path.name for path in root.iterdir()] if root.is_dir() else []
+        if not processes.find("raylet"):
+            raise CannotError(f"no raylet of user {processes.USER} runs here")
+        if entries and LATEST not in entries:
+            raise CannotError(f"{root} is not Ray's temp dir: it has no {LATEST}")
+        return {"made": not root.exists(), "entries": entries}
+
+    def begin(self) -> None:
+        if self.plan["made"]:
+            self._marker.parent.mkdir(parents=True)
+        for path in (self._marker.parent / name for name in self.plan["entries"]):
+            if path.is_dir() and not path.is_symlink():
+                shutil.rmtree(path, ignore_errors=True)  # Ray writes new logs meanwhile
+            else:
+                path.unlink(missing_ok=True)
+        self._marker.touch()
+
+    def heal(self) -> None:
+        self._marker.unlink(missing_ok=True)
+        if self.plan["made"] and self._marker.parent.is_dir() and not any(self._marker.parent.iterdir()):
+            self._marker.parent.rmdir()
+
+    def effective(self) -> str:
+        sessions = (self._marker.parent / name for name in self.plan["entries"] if name != LATEST)
+        left = [str(socket) for session in sessions for socket in session.glob("sockets/raylet")]
+        return f"{left[0]} is still there" if left else "" if self._marker.exists() else "nothing was deleted"
+
+    def recovered(self) -> str:
+        return f"{self._marker} is still there" if self._marker.exists() else ""
 
 
 class MovedAside(Effect):
