@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from pathlib import PurePosixPath
 
 from sage_cli.deprecation import former_arguments, formerly_positional
 from sage_cluster import compat
@@ -16,7 +15,7 @@ from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.parallel import on_all, start_with_retry
 from sage_cluster.nodes.spec import RayNode, head_node, peers_of
 from sage_cluster.nodes.status import head_status, probe_or_error
-from sage_cluster.on_node.authentication import WITHOUT_TOKEN, token_environ
+from sage_cluster.on_node.authentication import WITHOUT_TOKEN
 from sage_cluster.on_node.protocol import Dashboard, HeadStarted, Stopped
 from sage_cluster.options import check_options
 
@@ -99,12 +98,7 @@ class HeadManager:
         config = self._config.load()
         if not config.cluster.auth_token_path:
             return dict(WITHOUT_TOKEN)
-        # Only the node knows its temp_dir in full: it may have the name of the user who logs in there.
-        head = head_node(config)
-        logs = PurePosixPath(self._nodes.read_log(head, "gcs_server.out", 0)["path"]).parent
-        if logs.name != "logs":  # those of a session that was stopped lie elsewhere
-            raise NodeError("the head was stopped, and its token removed", where=head.name, fix="start the head")
-        return token_environ(str(logs.parents[1]))
+        return self._nodes.client_environ(head_node(config))
 
     def log(self, name: str = "gcs_server.out", lines: int = 100, containing: str = "") -> str:
         """The last lines of a log of the head's newest session, or of those ``containing`` a text.

@@ -22,7 +22,7 @@ class NodeState(StrEnum):
     CUT_OFF = "cut_off"  # it does not answer, though Ray calls it ALIVE
     UNREGISTERED = "unregistered"  # its raylet runs, but Ray does not call it ALIVE
     HUNG = "hung"  # its raylet exists but does not answer
-    INCOMPLETE = "incomplete"  # processes of the cluster are left, but no raylet, or no GCS on the head
+    INCOMPLETE = "incomplete"  # processes are left, but the raylet, its sockets or the head's GCS are gone
 
 
 @former_arguments(compat.node_status_arguments)
@@ -31,7 +31,7 @@ class NodeStatus:
     """One node. ``name`` is the name as configured; ``ports`` are those its Ray processes listen on.
 
     ``resources`` is what it offers to tasks and actors, by Ray's names ("CPU", "GPU", "memory" in bytes); empty unless
-    Ray knows the node.
+    Ray knows the node. ``warnings`` name the node and what is likely to keep it from working soon.
     """
 
     name: str
@@ -50,6 +50,7 @@ class NodeStatus:
     load: float | None = None
     free_bytes: int | None = None
     problem: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 class SupervisorView(TypedDict):
@@ -183,6 +184,11 @@ class OperationResult:
         """What failed, a line or more each; empty when nothing did. A node's error names the node itself."""
         errors = [self.error, *(node.error for node in self.failed)]
         return "\n".join(error for error in errors if error)
+
+    @property
+    def warnings(self) -> list[str]:
+        """What the nodes warned of, each with its node's name."""
+        return [f"{node.name}: {warning}" for node in self.nodes for warning in node.details.get("warnings", ())]
 
     def to_dict(self) -> dict[str, Any]:
         """As plain values, with ``success``."""

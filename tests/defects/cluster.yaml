@@ -381,9 +381,9 @@
   caught_by: configuration / Commands Do Right By Any File
   subtle: true
 - name: Ray's programs look for the token in the directory of a session
-  file: head_manager.py
-  find: "logs.parents[1]"
-  put: "logs.parents[0]"
+  file: on_node/authentication.py
+  find: "{\"variables\": ray_environ(spec[\"temp_dir\"])}"
+  put: "{\"variables\": token_environ(spec[\"temp_dir\"] + \"/session_latest\")}"
   harm: On a cluster with a token no job can be submitted.
   caught_by: field / Another User's Ray Is Left Alone
   subtle: true

@@ -70,7 +70,7 @@
   harm: The error does not say what to end.
   caught_by: command-line / A Dry Run Names A Taken Port
 - name: a path of conda is not looked for
-  file: on_node/environment.py
+  file: on_node/conda.py
   find: "*(\"/opt/conda\", "
   put: "*("
   harm: Conda in its usual place is not found.
@@ -248,9 +248,9 @@
   harm: Behind a firewall on the head the worker joins, and its first task that needs an object of the head hangs.
   caught_by: field / A Firewall That Lets Only Ssh In Is Named
 - name: setup_commands are run by a shell that is no login shell
-  file: on_node/environment.py
-  find: argv = [shell, "-lc", SET_UP
-  put: argv = [shell, "-c", SET_UP
+  file: on_node/login_shell.py
+  find: "[\"bash\", \"-lc\", script"
+  put: "[\"bash\", \"-c\", script"
   harm: '`module load`, for which the key was made, is an unknown command on most clusters of universities.'
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
 - name: a `ray` that pip installed for one user is not found
@@ -302,9 +302,9 @@
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true
 - name: what setup_commands set wins over env
-  file: on_node/start.py
-  find: '{**os.environ, **found.environment.environ, **spec["env"]}'
-  put: '{**os.environ, **spec["env"], **found.environment.environ}'
+  file: on_node/environment.py
+  find: "if spec.get(\"expand_env\") else own"
+  put: "if spec.get(\"expand_env\") else {**own, **found.environ}"
   harm: With setup_commands every variable of `env` that a login shell has too, such as LANG or OMP_NUM_THREADS, is ignored.
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true
@@ -369,18 +369,16 @@
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true
 - name: only the last of the setup_commands has to work
-  file: on_node/environment.py
-  find: '>&2 || {{ echo "$command" >&2; exit 1; }}; done;'
+  file: on_node/login_shell.py
+  find: ">&2 || { echo \"$command\" >&2; exit 1; }; done;"
   put: '>&2; done;'
   harm: '`module load` fails, the next command works, and Ray runs with whatever is there.'
   caught_by: command-line / What Would Not Start Is Said Before
   subtle: true
 - name: a token that a crash left keeps Ray from starting
   file: on_node/authentication.py
-  find: "    remove_token(temp_dir)\n    if token:\n"
-  put: '    if token:
-
-    '
+  find: "    remove_token(temp_dir)\n    if token and"
+  put: "    if token and os.path.lexists(f\"{temp_dir}/{FILE}\"):\n        raise TokenError(\"the token exists\")\n    if token and"
   harm: In a cluster with a token no node that crashed starts again, neither by the supervisor nor by a person.
   caught_by: field / Another User's Ray Is Left Alone
   subtle: true
@@ -502,7 +500,7 @@
   harm: A Ray in the home directory is not found where the configuration says that it is.
   caught_by: deployment / Each Node Is Served As It Is Configured
 - name: the status gives the size of the disk as its free space
-  file: on_node/probe.py
+  file: on_node/conditions.py
   find: "            return space.f_bavail * space.f_frsize"
   put: "            return space.f_blocks * space.f_frsize"
   harm: A monitor that reads the JSON does not see a disk become full.
@@ -554,7 +552,7 @@
   caught_by: scaling / A Stale Session Keeps Nobody Out
   subtle: true
 - name: the free space is that of the system's disk
-  file: on_node/probe.py
+  file: on_node/conditions.py
   find: "range(len(names), 0, -1)"
   put: "range(1, len(names) + 1)"
   harm: The status shows plenty of room while the disk of Ray's directory is full.
@@ -603,8 +601,8 @@
   subtle: true
 - name: the tables of the GCS lie in one place for all clusters
   file: on_node/gcs_storage.py
-  find: "str(Path(temp_dir) / DIRECTORY)}"
-  put: "str(Path(\"/tmp\") / DIRECTORY)}"
+  find: "state_files.place_for(temp_dir, DIRECTORY)}"
+  put: "f\"/tmp/{DIRECTORY}\"}"
   harm: With recovery.keep_workers a stop leaves the tables, and the next start, or another cluster's, goes on with them.
   caught_by: recovery / Workers Outlive A Crash Of The Head Where It Is Asked For
   subtle: true

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
+from sage_cluster.on_node import state_files
+
 # How long an example takes says more about the machine's other work than about the code.
 settings.register_profile("project", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("project")
@@ -15,3 +17,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if is_hypothesis_test(getattr(item, "obj", None)):
             item.add_marker(pytest.mark.no_cover)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _files_of_nodes(tmp_path_factory):
+    """Programs for nodes run on this machine here: they must not touch its user's state, or its Ray's address."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(state_files, "HOME", str(tmp_path_factory.mktemp("state")))
+        patch.setenv("RAY_TMPDIR", str(tmp_path_factory.mktemp("ray")))
+        yield

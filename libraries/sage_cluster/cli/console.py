@@ -55,6 +55,7 @@ def print_result(result: OperationResult, print_nodes: Callable[[OperationResult
     """The table, what failed in full, and the verdict."""
     if result.nodes:
         print_nodes(result)
+    _print_warnings(result.warnings)
     if result.message:
         click.secho(result.message, fg="red")
     click.echo(f"{result.operation}: {'done' if result.success else 'FAILED'} in {result.elapsed:.1f} s")
@@ -68,6 +69,7 @@ def print_plan(result: OperationResult) -> None:
     ]
     if rows:
         print_table(("NODE", "WOULD BE DONE"), rows)
+    _print_warnings(result.warnings)
     if result.message:
         click.secho(result.message, fg="red")
     for node in result.nodes:
@@ -87,6 +89,11 @@ def print_status(status: ClusterStatus) -> None:
     for unknown in status.unknown_nodes:
         click.secho(f"{unknown}: Ray calls it ALIVE, but it is not in the configuration", fg="yellow")
         click.secho("  -> put it there: sage-cluster scale add; or drain it: sage-cluster reconcile", fg="yellow")
+
+
+def _print_warnings(warnings: Sequence[str]) -> None:
+    for warning in warnings:
+        click.secho(f"warning: {warning}", fg="yellow")
 
 
 def _offers(resources: Mapping[str, float]) -> str:
@@ -118,7 +125,8 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor: Mapping[str, Supervisor
 
 
 def print_problems(nodes: Sequence[NodeStatus]) -> None:
-    """The problems of the nodes; one that several share is printed once."""
+    """The warnings and problems of the nodes; a problem that several share is printed once."""
+    _print_warnings([warning for node in nodes for warning in node.warnings])
     affected: dict[str, list[str]] = {}
     for node in nodes:
         if node.problem:

@@ -18,6 +18,7 @@ from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import LAUNCHERS, format_of
 from sage_cluster.config.migration import migrated
 from sage_cluster.config.schema import FORMER_KEYS, Config, is_loopback
+from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.errors import ConfigError, NewerFormatError
 
 VALUE_CHARACTERS = 80
@@ -54,6 +55,8 @@ def check(path: Path, document: Document) -> Config:
         ) from error
     for section, note in notes:
         _warn_once(path, note, f"{path}:{document.line_of((section, 'ray_args'))}: in {section}.ray_args, {note}")
+    for text in unexpanded_variables(config):
+        _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
     return config
 

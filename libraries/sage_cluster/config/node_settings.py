@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Annotated, Any
 
-from pydantic import BaseModel, ConfigDict, model_validator
+from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from sage_cluster.config import values
 
@@ -48,9 +48,9 @@ class NodeSettings(Section):
     python_path: values.OptionalLine = None
     """The Python that has Ray: `ray` lies beside it."""
     ray_command: values.OptionalLine = None
-    """The `ray` program; otherwise the one of `conda_env`, beside `python_path`, or on the PATH."""
+    """The `ray` program, or `uv run ray`; otherwise the one of `conda_env`, beside `python_path`, or on the PATH."""
     setup_commands: values.Commands = ()
-    """Commands for a login shell (bash) before Ray is looked for and run: `["module load python/3.11"]`."""
+    """Commands for a login shell (bash) before Ray is looked for and run; `ulimit`, `umask` and `cd` hold for Ray."""
     num_cpus: values.OptionalCpus = None
     """How many CPUs Ray may use; otherwise all."""
     num_gpus: values.OptionalGpus = None
@@ -64,7 +64,9 @@ class NodeSettings(Section):
     labels: values.Labels = {}
     """Labels by which tasks and actors may choose a node: `{zone: east}`."""
     env: values.Environ = {}
-    """Variables of the environment that Ray is started with. No secrets: a command line shows them to others there."""
+    """Variables of the environment that Ray is started with. They appear in no command line."""
+    expand_env: Annotated[bool | None, Field(strict=True, description="true or false")] = None
+    """Whether `$NAME`, `${NAME}` and `~` in `env` are expanded on the node (`$$` is a `$`); otherwise they are not."""
     ray_args: values.Arguments = ()
     """Further arguments of `ray start`."""
 

@@ -122,7 +122,7 @@ class NodeSession(Generic[Answer]):
         self._stream = pool.stream(node.target, argv, ANSWER)
         self._unsent = ""
         self.bytes_sent = 0
-        self.send({"begin": True})
+        self.send({"begin": True, "env": node.spec["env"]})
 
     def __enter__(self) -> Self:
         return self

@@ -6,6 +6,7 @@ The function's program goes to the node's Python over SSH (`sage_cluster.nodes.p
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -13,18 +14,21 @@ from pathlib import Path
 from typing import TypeVar
 
 from sage_cluster.errors import CommandTimeoutError, NodeError
-from sage_cluster.nodes.answers import WatchStream, answer_of, find_answer, new_nonce, shown
+from sage_cluster.nodes.answers import InputTakenError, WatchStream, answer_of, find_answer, new_nonce, shown
 from sage_cluster.nodes.program import ANSWER, command_line
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.on_node import protocol, ray_view
+from sage_cluster.on_node import private_input, protocol, ray_view
+from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
 from sage_cluster.on_node.start import plan_start, start, start_head
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
+from sage_cluster.ssh.connection import READY_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.text import printable
 from sage_cluster.state.auth_token import read, read_or_make
+from sage_cluster.waiting import Deadline
 
 NONE_YET = "none yet"
 """Sent instead of a token that the first start is going to make."""
@@ -60,7 +64,7 @@ class RayNodes:
     ) -> protocol.Started:
         """Start Ray there within ``timeout`` seconds, unless it runs already; see `protocol.StartSpec`."""
         spec = self._start_spec(node, session, fence, timeout, head_raylet, head_versions, counts_on)
-        return self._call(node, start, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
+        return self._call_with_env(node, start, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
 
     def plan_start(
         self,
@@ -82,7 +86,7 @@ class RayNodes:
         spec = self._start_spec(node, session, fence, timeout, head_raylet, head_versions, counts_on)
         spec |= {"peers": list(peers), "head_host": head_address or spec["head_host"]}
         token = (read(Path(node.auth_token_path)) or NONE_YET) if node.auth_token_path else ""
-        return self._call(node, plan_start, spec, 3 * timeout, token)
+        return self._call_with_env(node, plan_start, spec, 3 * timeout, token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
@@ -93,7 +97,7 @@ class RayNodes:
         """As `start`, for the head, and query Ray and the dashboard; all within ``timeout`` seconds."""
         spec = self._start_spec(node, "", fence, timeout)
         spec |= {"recover": recover, "peers": list(peers)}
-        return self._call(node, start_head, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
+        return self._call_with_env(node, start_head, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.Stopped:
         """Stop Ray there: SIGKILL after ``grace`` seconds. NodeError when a process survives."""
@@ -111,13 +115,7 @@ class RayNodes:
         """The node's own view of itself, optionally with its ``versions``."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
         if not versions:
-            # Without Ray's variables, as a watch: it may run for days too.
-            again: protocol.RepeatedProbeSpec = {
-                **spec,
-                "env": {},
-                "message_frame": REPEATED,
-                "silence": KEPT_SECONDS,
-            }
+            again: protocol.RepeatedProbeSpec = {**spec, "message_frame": REPEATED, "silence": KEPT_SECONDS}
             argv = command_line(node.spec["pythons"], probe_repeatedly, again, "")
             if line := self._pool.ask_again(node.target, argv, REPEATED):
                 answer = line.partition(REPEATED)[2]
@@ -156,6 +154,10 @@ class RayNodes:
         """Tell Ray to give a node no more work; running work has ``timeout`` seconds to end."""
         spec: protocol.DrainSpec = {**head.spec, "address": address, "node_id": node_id, "timeout": timeout}
         self._call(head, ray_view.drain, spec, 2 * head.spec["answer_timeout"])
+
+    def client_environ(self, head: RayNode) -> dict[str, str]:
+        """The variables by which Ray's programs on the head find its token."""
+        return self._call(head, client_environ, head.spec, head.spec["answer_timeout"])["variables"]
 
     def kill_raylet(self, node: RayNode) -> int | None:
         """SIGKILL the raylet there, as a crash would. Its pid, or None when none ran."""
@@ -197,9 +199,8 @@ class RayNodes:
         """Begin to watch the node. It sends heartbeats, and ends when no line is sent to it any more."""
         silence = max(SILENCE_SECONDS, SILENT_HEARTBEATS * node.spec["heartbeat_interval"])
         nonce = new_nonce()
-        # Without Ray's variables: it runs for days, and every user there can read its command line.
         frame = f"{ANSWER}{nonce}"
-        spec: protocol.WatchSpec = {**node.spec, "env": {}, "message_frame": frame, "silence": silence}
+        spec: protocol.WatchSpec = {**node.spec, "message_frame": frame, "silence": silence}
         argv = command_line(node.spec["pythons"], watch, spec, "")
         return WatchStream(self._pool.connection(node.target).stream(argv, ANSWER), nonce, node.name)
 
@@ -228,11 +229,52 @@ class RayNodes:
             "token_authentication": node.auth_token_path is not None,
         }
 
+    def _call_with_env(
+        self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float, stdin: str
+    ) -> Answer:
+        """As `_call`, for a command that needs ``env``: that precedes ``stdin``."""
+        if not spec["env"]:
+            return self._call(node, command, spec, timeout, stdin)
+        private = f"{json.dumps(spec['env'])}\n{stdin}\n"
+        try:
+            return self._call(node, command, spec, timeout, private, {private_input.KEY: ""})
+        except InputTakenError:
+            return self._call_after_prompt(node, command, spec, timeout, private)
+
+    def _call_after_prompt(
+        self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float, private: str
+    ) -> Answer:
+        """Send the input only when the program itself asks for it, after the login script has ended."""
+        nonce, prompt = new_nonce(), f"{ANSWER}{new_nonce()}"
+        argv = command_line(node.spec["pythons"], command, {**spec, private_input.KEY: prompt}, nonce)
+        bounded = ["timeout", "--foreground", "--kill-after=2", f"{timeout + READY_SECONDS:g}", *argv]
+        stream = self._pool.stream(node.target, bounded, prompt)
+        try:
+            stream.send(private)
+            deadline = Deadline(timeout)
+            while not deadline.passed():
+                for line in stream.lines(deadline.left()):
+                    if (answer := find_answer(line, nonce)) is not None:
+                        return answer_of(command, answer, node.name)
+        finally:
+            stream.close()
+        raise CommandTimeoutError(
+            f"'{command.__name__}' did not end within {timeout:g} s",
+            where=node.name,
+            fix="look at the node's load and network, or allow more time (cluster.start_timeout)",
+        )
+
     def _call(
-        self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float, stdin: str = ""
+        self,
+        node: RayNode,
+        command: Callable[[Spec], Answer],
+        spec: Spec,
+        timeout: float,
+        stdin: str = "",
+        more: Mapping[str, str] | None = None,
     ) -> Answer:
         nonce = new_nonce()
-        argv = command_line(node.spec["pythons"], command, spec, nonce)
+        argv = command_line(node.spec["pythons"], command, {**spec, **(more or {})}, nonce)
         log.debug("%s: %s", node.name, command.__name__)
         done = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin)
         answer = find_answer(done.stdout, nonce)

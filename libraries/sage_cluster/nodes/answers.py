@@ -16,6 +16,7 @@ from pydantic import TypeAdapter, ValidationError
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.program import ANSWER
 from sage_cluster.on_node import protocol
+from sage_cluster.on_node.private_input import InputLostError
 from sage_cluster.on_node.start import RayStartFailedError
 from sage_cluster.ssh.connection import SshStream
 from sage_cluster.ssh.text import printable
@@ -23,6 +24,10 @@ from sage_cluster.ssh.text import printable
 SHOWN_CHARACTERS = 200
 Spec = TypeVar("Spec")
 Answer = TypeVar("Answer")
+
+
+class InputTakenError(NodeError):
+    """A login script has read the input of a command, which therefore did nothing."""
 
 
 def new_nonce() -> str:
@@ -50,6 +55,8 @@ def answer_of(command: Callable[[Spec], Answer], text: str, where: str) -> Answe
                 f"see 'sage-cluster logs {where}', then start again; on a busy machine lower cluster.start_concurrency"
             )
             raise RayStartError(answer["problem"], where=where, fix=fix)
+        if answer["kind"] == InputLostError.__name__:
+            raise InputTakenError(answer["problem"], where=where, fix="let it do so in interactive shells only")
         raise NodeError(answer["problem"], where=where)
     return cast(Answer, answer)
 

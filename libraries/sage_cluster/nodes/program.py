@@ -69,8 +69,11 @@ DIFFERS = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 def command_line(
     pythons: Sequence[str], command: Callable[..., object], spec: Mapping[str, object], nonce: str
 ) -> list[str]:
-    """The command that runs a function by the first of the ``pythons`` there. Its answer follows ANSWER and nonce."""
-    specification = json.dumps(spec)
+    """The command that runs a function by the first of the ``pythons`` there. Its answer follows ANSWER and nonce.
+
+    The specification's ``env`` is left out: it may hold secrets.
+    """
+    specification = json.dumps({**spec, "env": {}} if "env" in spec else spec)
     for character, escaped in DIFFERS.items():
         specification = specification.replace(character, escaped)
     return ["sh", "-c", RUN, "sh", program(command.__module__), command.__name__, specification, nonce, *pythons]

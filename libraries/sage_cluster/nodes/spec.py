@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import short_name
-from sage_cluster.on_node.environment import CONDA_PREFIXES
+from sage_cluster.on_node.conda import CONDA_PREFIXES
 from sage_cluster.on_node.protocol import NodeSpec, Role
 from sage_cluster.ssh.target import Target
 
@@ -93,6 +93,7 @@ def _node(
         "resources": dict(settings.resources),
         "labels": dict(settings.labels),
         "env": dict(settings.env),
+        "expand_env": bool(settings.expand_env),
         "ray_args": list(settings.ray_args),
         "bind_host": settings.bind_host or "",
         "cluster": head.host,

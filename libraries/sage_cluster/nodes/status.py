@@ -11,6 +11,7 @@ from sage_cluster.errors import SageError
 from sage_cluster.model import NodeState, NodeStatus
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.on_node.conditions import FILES_MISSING
 from sage_cluster.on_node.protocol import Probe, RayRow
 from sage_cluster.ssh.pool import fan_out
 
@@ -75,7 +76,8 @@ def node_status(node: RayNode, probe: Probe | SageError, rows: RayRows) -> NodeS
         resources=row.get("resources", {}) if row else {},
         load=probe["load"],
         free_bytes=probe["free_bytes"],
-        problem=probe.get("ray_problem", given_up),
+        problem=_files_problem(node, probe) or probe.get("ray_problem", given_up),
+        warnings=tuple(f"{node.name}: {warning}" for warning in probe.get("warnings", ())),
     )
 
 
@@ -105,10 +107,21 @@ def unknown_nodes(rows: Sequence[RayRow], statuses: Sequence[NodeStatus]) -> tup
     return tuple(unknown)
 
 
+def _files_problem(node: RayNode, probe: Probe) -> str:
+    if probe["health"] != FILES_MISSING:
+        return ""
+    return (
+        f"{node.name}: Ray's sockets or logs were deleted from temp_dir, so no new task can run there; "
+        "'sage-cluster start' restarts it"
+    )
+
+
 def _state(role: str, probe: Probe, ray_state: str) -> NodeState:
     if not probe["processes"]:
         return NodeState.STOPPED
     if not probe["raylet"] or (role == "head" and not probe["gcs_running"]):
+        return NodeState.INCOMPLETE
+    if probe["health"] == FILES_MISSING:
         return NodeState.INCOMPLETE
     if probe["health"] == "hung":
         return NodeState.HUNG

@@ -9,13 +9,14 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node import state_files
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.sessions import is_own, write_private
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from sage_cluster.on_node.environment import RayEnvironment
+    from sage_cluster.on_node.protocol import NodeSpec, Variables
 
 FILE = "sage_cluster_auth_token"
 MODE = "RAY_AUTH_MODE"
@@ -61,16 +62,19 @@ def check_running(temp_dir: str, environ: Sequence[str], token: str) -> None:
 
 
 def keep_token(temp_dir: str, token: str) -> None:
-    """Store the token for Ray and the managers, readable by this user alone; remove it when empty."""
+    """Store the token for Ray and the managers, readable by this user alone; remove it when empty.
+
+    A link to it lies in ``temp_dir``, where users' scripts expect it.
+    """
     remove_token(temp_dir)
-    if token:
-        write_private(f"{temp_dir}/{FILE}", token)
+    if token and (path := state_files.write(temp_dir, FILE, token)) != f"{temp_dir}/{FILE}":
+        os.symlink(path, f"{temp_dir}/{FILE}")
 
 
 def kept_token(temp_dir: str) -> str:
     """The token of the Ray that runs here; empty without authentication."""
     try:
-        with open(f"{temp_dir}/{FILE}") as file:
+        with open(state_files.find(temp_dir, FILE)) as file:
             return file.read()
     except OSError:
         return ""
@@ -78,9 +82,7 @@ def kept_token(temp_dir: str) -> str:
 
 def remove_token(temp_dir: str) -> None:
     """Remove the token, if it is this user's: Ray no longer runs here."""
-    path = f"{temp_dir}/{FILE}"
-    if is_own(path):
-        os.unlink(path)
+    state_files.remove(temp_dir, FILE)
 
 
 def ray_environ(temp_dir: str) -> dict[str, str]:
@@ -89,7 +91,16 @@ def ray_environ(temp_dir: str) -> dict[str, str]:
     Without one it has to be turned off: a head would take the token that a `ray.init()` once left in `~/.ray`, and
     no worker could join it.
     """
-    return token_environ(temp_dir) if kept_token(temp_dir) else dict(WITHOUT_TOKEN)
+    if not kept_token(temp_dir):
+        return dict(WITHOUT_TOKEN)
+    return {**token_environ(temp_dir), "RAY_AUTH_TOKEN_PATH": state_files.find(temp_dir, FILE)}
+
+
+def client_environ(spec: NodeSpec) -> Variables:
+    """As `ray_environ`, for a head whose token is configured. Raises TokenError when it has none."""
+    if not kept_token(spec["temp_dir"]):
+        raise TokenError("the head was stopped, and its token removed; start the head")
+    return {"variables": ray_environ(spec["temp_dir"])}
 
 
 def token_environ(temp_dir: str) -> dict[str, str]:

@@ -1,57 +1,55 @@
-"""Finds Ray on this node, in a conda environment, a virtual environment or a plain path, and activates it.
-
-Reference for the layout: https://docs.conda.io/projects/conda/en/stable/user-guide/tasks/manage-environments.html
-"""
+"""Finds Ray on this node, in a conda environment, a virtual environment or a plain path, and activates it."""
 
 from __future__ import annotations
 
-import json
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node import conda
+from sage_cluster.on_node.conda import CONDA_PREFIXES
+from sage_cluster.on_node.login_shell import STATE, EnvironmentNotFoundError, login_environ, shell_state
 
 if TYPE_CHECKING:
-    from typing import IO
-
     from sage_cluster.on_node.protocol import NodeSpec
 
-CONDA_PREFIXES = (
-    *("~/miniconda3", "~/miniforge3", "~/mambaforge", "~/anaconda3", "~/micromamba", "~/.local/share/mamba"),
-    *("/opt/conda", "/opt/miniconda3", "/opt/miniforge3", "/opt/mambaforge", "/opt/anaconda3"),
-    *("/usr/local/miniconda3", "/usr/local/anaconda3"),
-)
-CONDA_SCRIPT = "etc/profile.d/conda.sh"
+__all__ = [
+    "CONDA_PREFIXES",
+    "EnvironmentNotFoundError",
+    "RayEnvironment",
+    "environment_of",
+    "find_environment",
+    "login_environ",
+    "python_of_script",
+    "run",
+]
+
+REFERENCE = re.compile(r"\$\$|\$\{([A-Za-z_]\w*)\}|\$([A-Za-z_]\w*)")
 ACTIVATE = '. "$0" && conda activate "$1" && shift && exec "$@"'
 ACTIVATE_WITHOUT_CONDA = (
     'for script in "$0"/etc/conda/activate.d/*.sh; do [ -r "$script" ] && . "$script"; done; exec "$@"'
 )
 """As `conda activate` does; micromamba and pixi environments have no conda."""
-BEGIN = "sage-cluster-environment:"
-SET_UP = f'for command do eval "$command" >&2 || {{ echo "$command" >&2; exit 1; }}; done; echo; echo {BEGIN}; env -0'
-SET_UP_SECONDS = 60.0
 USERS_BIN = "~/.local/bin"
 """Where `pip install --user`, `uv tool` and `pipx` put programs."""
 
 
-class EnvironmentNotFoundError(CannotError):
-    """Ray's environment is not on this node; the message has the places searched."""
-
-
 class RayEnvironment:
-    """How to run Ray here: ``ray`` and ``python`` are paths, ``activate`` precedes a command."""
+    """How to run Ray here: ``ray`` and ``python`` are paths, ``activate`` precedes a command.
+
+    ``shell_state`` precedes that for Ray itself: the limits, umask and directory after the ``setup_commands``.
+    """
 
     def __init__(self, ray: str, python: str, activate: tuple[str, ...], environ: dict[str, str]) -> None:
         self.ray = ray
         self.python = python
         self.activate = activate
-        self.environ = environ
+        self.shell_state = shell_state(environ)
+        self.environ = {name: value for name, value in environ.items() if name != STATE}
 
 
 def run(argv: Sequence[str], environ: Mapping[str, str], seconds: float) -> subprocess.CompletedProcess[str]:
@@ -70,8 +68,11 @@ def run(argv: Sequence[str], environ: Mapping[str, str], seconds: float) -> subp
 
 
 def environment_of(spec: NodeSpec) -> RayEnvironment:
-    """As `find_environment`, by a node's specification."""
-    return find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], tuple(spec["setup_commands"]))
+    """As `find_environment`, by a node's specification, and with its ``env``."""
+    found = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], tuple(spec["setup_commands"]))
+    own = spec.get("env", {})
+    found.environ |= _expanded(own, {**os.environ, **found.environ}) if spec.get("expand_env") else own
+    return found
 
 
 def find_environment(
@@ -81,13 +82,20 @@ def find_environment(
 
     ``setup_commands`` are run first, by a login shell, and what they change of the environment holds for all that
     follows. A conda environment is activated when one is named; an explicit ``ray_command`` still determines which Ray
-    is run. Where nothing is named, the PATH is searched, then that of a login shell. Raises EnvironmentNotFoundError.
+    is run, and may have a launcher such as ``uv run``. Where nothing is named, the PATH is searched, then that of a
+    login shell. Raises EnvironmentNotFoundError.
     """
-    environ = login_environ(setup_commands) if setup_commands else {}
+    launcher, ray_command = _split_launcher(ray_command)
+    environ = login_environ(setup_commands, launcher) if setup_commands or launcher else {}
     path = environ.get("PATH") or os.environ.get("PATH", os.defpath)
     if conda_env:
         return _conda(ray_command, conda_env, environ, path)
     python = _executable(python_path, path) if python_path else None
+    if launcher and not shutil.which(ray_command, path=path):
+        raise EnvironmentNotFoundError(
+            f"'{launcher}' finds no '{ray_command}'; go to its project in setup_commands (cd DIRECTORY), and install "
+            "Ray there first (uv sync); or let ray_command name the project's .venv/bin/ray"
+        )
     if ray_command:
         ray = _executable(ray_command, path)
     elif python:
@@ -107,48 +115,6 @@ def find_environment(
     return _in_directory(ray, python or _python_of(ray, path), environ, path)
 
 
-@cache
-def login_environ(commands: tuple[str, ...]) -> dict[str, str]:
-    """The environment of a login shell after these commands, such as ``module load python``.
-
-    Raises EnvironmentNotFoundError when a command fails; without commands a shell that fails has no environment.
-    """
-    shell = "bash" if commands else os.environ.get("SHELL") or "sh"
-    argv = [shell, "-lc", SET_UP if commands else f"echo; echo {BEGIN}; env -0"]
-    # Not through pipes: their end would come with that of a program which a login script leaves running.
-    with _scratch_file() as output, _scratch_file() as errors:
-        try:
-            done = subprocess.run(
-                [*argv, "setup", *commands] if commands else argv,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=errors,
-                timeout=SET_UP_SECONDS,
-                check=False,
-            )
-            errors.seek(0)
-            problem = errors.read().decode(errors="replace").strip()[-2000:] if done.returncode else ""
-        except (OSError, subprocess.TimeoutExpired) as error:
-            problem = str(error)
-        output.seek(0)
-        text = output.read().decode(errors="surrogateescape")
-    if problem or done.returncode:
-        if not commands:
-            return {}
-        raise EnvironmentNotFoundError(f"a command of setup_commands failed: {problem}")
-    entries = text.rpartition(f"\n{BEGIN}\n")[2].split("\0")
-    return dict(entry.split("=", 1) for entry in entries if "=" in entry)
-
-
-def _scratch_file() -> IO[bytes]:
-    """In memory, as the disk may be full; on a disk where this Python cannot, such as conda's."""
-    if hasattr(os, "memfd_create"):
-        return open(os.memfd_create("output"), "w+b")
-    import tempfile
-
-    return tempfile.TemporaryFile()
-
-
 def python_of_script(program: str, path: str | None) -> str:
     """The Python in the first line of a program; nothing when it names another interpreter or none."""
     with Path(program).open("rb") as file:
@@ -160,47 +126,34 @@ def python_of_script(program: str, path: str | None) -> str:
 
 
 def _conda(ray_command: str, name: str, environ: Mapping[str, str], path: str) -> RayEnvironment:
-    home = _conda_home(name)
+    home, script = conda.locate(name, environ)
     ray = str(_executable(ray_command or str(home / "bin/ray"), path))
     environ = {**environ, "CONDA_PREFIX": str(home)}
-    for root in (home, home.parent.parent, *_conda_roots()):
-        if (script := root / CONDA_SCRIPT).is_file():
-            return RayEnvironment(
-                ray, str(home / "bin/python"), ("bash", "-c", ACTIVATE, str(script), str(home)), environ
-            )
-    environ |= {"CONDA_DEFAULT_ENV": name, "PATH": f"{home}/bin:{path}", **_conda_variables(home)}
+    if script:
+        return RayEnvironment(ray, str(home / "bin/python"), ("bash", "-c", ACTIVATE, str(script), str(home)), environ)
+    environ |= {"CONDA_DEFAULT_ENV": name, "PATH": f"{home}/bin:{path}", **conda.variables_of(home)}
     return RayEnvironment(ray, str(home / "bin/python"), ("bash", "-c", ACTIVATE_WITHOUT_CONDA, str(home)), environ)
 
 
-def _conda_home(name: str) -> Path:
-    """The directory of an environment: of an installation, the user's own, or one that conda has registered."""
-    roots = [] if "/" in name else _conda_roots()
-    places = [root if name == "base" else root / "envs" / name for root in roots]
-    places += [Path(name).expanduser()] if "/" in name else [Path(f"~/.conda/envs/{name}").expanduser()]
-    with suppress(OSError, UnicodeError):
-        registered = Path("~/.conda/environments.txt").expanduser().read_text(encoding="utf-8").splitlines()
-        places += [Path(line) for line in registered if Path(line).name == name]
-    for place in places:
-        if (place / "bin").is_dir():
-            return place.absolute()
-    known = sorted({found.name for root in roots for found in (root / "envs").glob("*")})
-    there = f"there are: {', '.join(known)}" if known else f"looked for {', '.join(map(str, places))}"
-    raise EnvironmentNotFoundError(f"conda environment '{name}' is not on this node ({there})")
+def _split_launcher(ray_command: str) -> tuple[str, str]:
+    """``uv run ray`` as the launcher and the program; a program alone, even one with a space, has no launcher."""
+    launcher, _, program = ray_command.strip().rpartition(" ")
+    is_launched = launcher and Path(program).name == "ray" and not Path(ray_command).expanduser().exists()
+    return (launcher, program) if is_launched else ("", ray_command)
 
 
-def _conda_roots() -> list[Path]:
-    """Where conda, mamba and micromamba are, or would be."""
-    active = [Path(os.environ["CONDA_EXE"]).parent.parent] if os.environ.get("CONDA_EXE") else []
-    prefixes = (os.environ.get("MAMBA_ROOT_PREFIX"), *CONDA_PREFIXES)
-    return [*active, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
+def _expanded(variables: Mapping[str, str], known: Mapping[str, str]) -> dict[str, str]:
+    """With ``$NAME``, ``${NAME}`` and ``~`` replaced as by a shell; ``$$`` is a dollar sign."""
+    found: dict[str, str] = {}
 
+    def value_of(reference: re.Match[str]) -> str:
+        name = reference[1] or reference[2]
+        return found.get(name, known.get(name, "")) if name else "$"
 
-def _conda_variables(home: Path) -> dict[str, str]:
-    """What `conda env config vars set` has set."""
-    with suppress(OSError, ValueError, AttributeError):
-        state = json.loads((home / "conda-meta/state").read_text(encoding="utf-8"))
-        return {str(name): str(value) for name, value in state.get("env_vars", {}).items()}
-    return {}
+    for name, value in variables.items():
+        with_home = ":".join(os.path.expanduser(part) for part in value.split(":"))
+        found[name] = REFERENCE.sub(value_of, with_home)
+    return found
 
 
 def _beside(python: Path, path: str) -> Path:

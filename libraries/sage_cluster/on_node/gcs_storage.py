@@ -6,11 +6,12 @@ Ray keeps the session's name beside the tables, so that a head which finds them 
 from __future__ import annotations
 
 import shutil
+from collections.abc import Mapping
 from pathlib import Path
 
+from sage_cluster.on_node import state_files
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.sessions import is_own
 from sage_cluster.on_node.versions import unknown_option
 
 DIRECTORY = "sage_cluster_gcs_storage"
@@ -23,10 +24,11 @@ class StorageNotSupportedError(CannotError):
 
 def remove_storage(temp_dir: str) -> bool:
     """Remove the tables of this user's GCS. Whether there were any."""
-    directory = Path(temp_dir) / DIRECTORY
-    if not is_own(directory) or not directory.is_dir():
+    directory = state_files.find(temp_dir, DIRECTORY)
+    if not directory or not Path(directory).is_dir():
         return False
     shutil.rmtree(directory)
+    state_files.remove(temp_dir, DIRECTORY)
     return True
 
 
@@ -37,4 +39,10 @@ def storage_environ(temp_dir: str, environment: RayEnvironment) -> dict[str, str
             f"recovery.keep_workers needs Ray's RocksDB storage of the GCS ({OPTION}), which {lacking}; "
             f"install a Ray for Linux that has it ({environment.python}), or set recovery.keep_workers to false"
         )
-    return {"RAY_gcs_storage": "rocksdb", f"RAY_{OPTION}": str(Path(temp_dir) / DIRECTORY)}
+    return {"RAY_gcs_storage": "rocksdb", f"RAY_{OPTION}": state_files.place_for(temp_dir, DIRECTORY)}
+
+
+def make_room_for_storage(environ: Mapping[str, str]) -> None:
+    """Make the private directory above the tables that `storage_environ` has named, if any."""
+    if path := environ.get(f"RAY_{OPTION}"):
+        Path(path).parent.mkdir(mode=0o700, parents=True, exist_ok=True)

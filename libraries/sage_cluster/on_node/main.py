@@ -9,6 +9,7 @@ import re
 import sys
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node import private_input
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.former_directory import with_directory_in_use
 
@@ -21,6 +22,8 @@ def answer(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - t
     """Run one command. A CannotError becomes ``{"problem": text, "kind": name}``; any other error is raised."""
     spec = {**spec, "temp_dir": spec["temp_dir"].replace("{user}", _user())}
     try:
+        if private_input.KEY in spec:
+            spec["env"] = private_input.receive_env(spec[private_input.KEY])
         return command(with_directory_in_use(spec))
     except CannotError as error:
         return {"problem": str(error), "kind": type(error).__name__}

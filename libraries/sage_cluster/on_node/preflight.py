@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.authentication import check_environment, check_running
-from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script
+from sage_cluster.on_node.conditions import has_lost_files
+from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.former_directory import is_node
 from sage_cluster.on_node.gcs_storage import storage_environ
@@ -27,6 +28,10 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec, Versions
 
 FREE_BYTES = 100_000_000
+OF_DASHBOARD = ("aiohttp", "aiohttp_cors", "grpc", "opencensus", "prometheus_client", "pydantic")
+"""Modules that come with ``ray[default]``."""
+FIND_MISSING = "import sys; from importlib.util import find_spec; print(*(m for m in sys.argv[1:] if not find_spec(m)))"
+QUERY_SECONDS = 30.0
 OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
 
 
@@ -66,7 +71,9 @@ def look(spec: StartSpec, token: str) -> Found:
     if any(letter.isspace() for letter in place):
         raise StartError(f"Ray cannot start its own processes from '{place}', since the path has a space; move it")
     versions = check_versions(spec, environment)
-    check_environment(environment, {**os.environ, **spec["env"]}, token)
+    check_environment(environment, {**os.environ, **environment.environ}, token)
+    if spec["role"] == "head" and spec["dashboard"]:
+        _check_dashboard_packages(environment)
     keep = storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
     return Found(None, running, environment, keep, versions)
 
@@ -192,6 +199,8 @@ def _healthy_raylet(spec: StartSpec, running: list[Process]) -> Process | None:
     if spec["fence"] or "raylet" not in roles or (spec["role"] == "head" and "gcs" not in roles):
         return None
     raylet = next(p for p in running if p.role == "raylet")
+    if has_lost_files(raylet):
+        return None
     return raylet if not spec["session"] or raylet.session == spec["session"] else None
 
 
@@ -263,8 +272,25 @@ def _towards_head(spec: StartSpec) -> str:
         raise StartError(f"there is no route from this node to the head {spec['head_host']}: {error}") from error
 
 
+def _check_dashboard_packages(environment: RayEnvironment) -> None:
+    missing = _missing_modules(environment, "ray", *OF_DASHBOARD)
+    if missing and "ray" not in missing:  # a wrapper may run another Python than the one that was asked
+        raise StartError(
+            f"the Ray of {environment.python} was installed without its dashboard: {', '.join(missing)} cannot be "
+            "imported; install 'ray[default]', or set head.dashboard to false"
+        )
+
+
 def _has_client(environment: RayEnvironment) -> bool:
     """Whether this Ray runs a server for its client, as it does where gRPC is installed."""
+    return not _missing_modules(environment, "grpc")
+
+
+def _missing_modules(environment: RayEnvironment, *modules: str) -> list[str]:
+    """Those that Ray's Python lacks; all of them when it does not answer."""
     python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
-    program = "import importlib.util, sys; sys.exit(not importlib.util.find_spec('grpc'))"
-    return subprocess.run([python, "-c", program], capture_output=True, check=False).returncode == 0
+    with suppress(OSError, subprocess.TimeoutExpired):
+        done = run([python, "-c", FIND_MISSING, *modules], environment.environ, QUERY_SECONDS)
+        if not done.returncode:
+            return [module for module in modules if module in done.stdout.split()]
+    return list(modules)

@@ -11,6 +11,7 @@ import signal
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node.conditions import FILES_MISSING, disk_space, has_lost_files, warnings_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.main import answer, send
@@ -41,7 +42,8 @@ def probe(spec: ProbeSpec) -> Probe:
         "health": "hung" if gcs and gcs.state == "T" else raylet_health(temp_dir, raylet),
         "ports": sorted(listening_ports([p.pid for p in processes], sockets=sockets)),
         "load": os.getloadavg()[0],
-        "free_bytes": _free_bytes(temp_dir),
+        "free_bytes": disk_space(temp_dir)[0],
+        "warnings": warnings_of(spec, raylet) if raylet else [],
     }
 
 
@@ -85,6 +87,10 @@ def raylet_health(temp_dir: str, raylet: Process | None) -> str:
         return "none"
     if raylet.state == "T":
         return "hung"
+    return FILES_MISSING if has_lost_files(raylet) else _ask_agent(temp_dir, raylet)
+
+
+def _ask_agent(temp_dir: str, raylet: Process) -> str:
     try:
         with open(f"{temp_dir}/{raylet.session}/dashboard_agent_listen_port_{raylet.node_id}") as file:
             port = int(file.read())
@@ -97,13 +103,3 @@ def raylet_health(temp_dir: str, raylet: Process | None) -> str:
     except OSError:
         return "unknown"
     return "ok"
-
-
-def _free_bytes(temp_dir: str) -> int:
-    """Of the disk on which ``temp_dir`` is, or would be."""
-    names = temp_dir.split("/")
-    for end in range(len(names), 0, -1):
-        with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-            space = os.statvfs("/".join(names[:end]) or "/")
-            return space.f_bavail * space.f_frsize
-    return 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 from contextlib import suppress
@@ -94,15 +95,43 @@ def is_alive(process: ProcessStat) -> bool:
 
 
 def send(process: ProcessStat, *signals: signal.Signals) -> None:
-    """Send signals to this process, never to one that reuses its pid. Missing permission is ignored."""
+    """Send signals to this process, not to one that reuses its pid. Missing permission is ignored."""
     with suppress(ProcessLookupError, PermissionError):
-        descriptor = open_process(process.pid)
+        handle = ProcessHandle(process.pid)
         try:
             if is_alive(process):
                 for number in signals:
-                    send_to_open(descriptor, number)
+                    handle.send(number)
         finally:
-            os.close(descriptor)
+            handle.close()
+
+
+class ProcessHandle:
+    """A process by its pidfd, which becomes readable at its end. Raises OSError when there is no such process.
+
+    ``descriptor`` is None before Linux 5.3, and where a seccomp filter refuses the call. Then signals go by pid, and
+    whoever waits for the end has to poll.
+    """
+
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+        self.descriptor: int | None = None
+        try:
+            self.descriptor = open_process(pid)
+        except OSError as error:
+            if error.errno not in (errno.ENOSYS, errno.EPERM):
+                raise
+
+    def send(self, number: signal.Signals) -> None:
+        """Raises OSError."""
+        if self.descriptor is None:
+            os.kill(self._pid, number)
+        else:
+            send_to_open(self.descriptor, number)
+
+    def close(self) -> None:
+        if self.descriptor is not None:
+            os.close(self.descriptor)
 
 
 def open_process(pid: int) -> int:

@@ -30,6 +30,7 @@ class NodeSpec(TypedDict):
 
     ``cluster`` is the head as configured, which tells this cluster from another one of the same user.
     ``former_temp_dir`` takes the place of ``temp_dir`` while a session of the node lies there.
+    ``env`` is empty in a command line: see `sage_cluster.on_node.private_input`.
     """
 
     role: Role
@@ -50,6 +51,7 @@ class NodeSpec(TypedDict):
     resources: dict[str, float]
     labels: dict[str, str]
     env: dict[str, str]
+    expand_env: bool
     ray_args: list[str]
     bind_host: str
     cluster: str
@@ -228,6 +230,7 @@ class Started(RayletIdentity):
     cleared: Many[str]
     raylet_pid: int
     command: Many[str]
+    warnings: NotRequired[Many[str]]
 
 
 class StartPlan(TypedDict):
@@ -241,6 +244,7 @@ class StartPlan(TypedDict):
     ends: Many[str]
     command: Many[str]
     versions: NotRequired[Versions]
+    warnings: NotRequired[Many[str]]
 
 
 class HeadStarted(Started):
@@ -273,10 +277,11 @@ class OptionalProbe(TypedDict, total=False):
     nodes: Many[RayRow]
     ray_problem: str
     versions: Versions
+    warnings: Many[str]
 
 
 class Probe(OptionalProbe):
-    """A node's view of itself. ``health`` is "ok", "hung", "unknown" or "none"."""
+    """A node's view of itself. ``health`` is "ok", "hung", "files missing", "unknown" or "none"."""
 
     processes: Many[ProcessRow]
     raylet: RunningRaylet | None
@@ -285,6 +290,12 @@ class Probe(OptionalProbe):
     ports: Many[int]
     load: float
     free_bytes: int
+
+
+class Variables(TypedDict):
+    """Environment variables."""
+
+    variables: Few[str]
 
 
 class Killed(TypedDict):
@@ -409,11 +420,12 @@ class Manifest(TypedDict):
 class DeployOrder(TypedDict, total=False):
     """The controller's messages in a deployment, in this order.
 
-    To ``begin``; the ``manifest``; of each missing file the digest (``blob``) and whether its bytes are
-    ``deflated``, then these as ``data`` in Base64, as often as it takes, and their ``end``; to ``switch``.
+    To ``begin``, with Ray's ``env``; the ``manifest``; of each missing file the digest (``blob``) and whether it is
+    ``deflated``, then its bytes as ``data`` in Base64, as often as it takes, and the ``end``; to ``switch``.
     """
 
     begin: bool
+    env: dict[str, str]
     manifest: Manifest
     blob: str
     deflated: bool

@@ -217,6 +217,13 @@ def _query_state_api(spec: NodeSpec, address: str) -> list[RayRow]:
     ]
 
 
+def _environ_of_ray(temp_dir: str) -> dict[str, str]:
+    """The variables with which Ray runs here, such as those for TLS; without those that mark a process as Ray's."""
+    server = next((process for process in session_processes(temp_dir) if process.role in ("raylet", "gcs")), None)
+    entries = (entry.partition("=") for entry in (server.environ if server else ()))
+    return {name: value for name, _, value in entries if name and not name.startswith("SAGE_CLUSTER_")}
+
+
 def _ray_python(spec: NodeSpec, seconds: float, program: str, *arguments: str) -> str:
     import subprocess
 
@@ -224,7 +231,7 @@ def _ray_python(spec: NodeSpec, seconds: float, program: str, *arguments: str) -
 
     environment = environment_of(spec)
     try:
-        environ = {**environment.environ, **ray_environ(spec["temp_dir"])}
+        environ = {**environment.environ, **_environ_of_ray(spec["temp_dir"]), **ray_environ(spec["temp_dir"])}
         done = run([environment.python, "-c", program, *arguments], environ, seconds)
     except subprocess.TimeoutExpired as error:
         raise RayDoesNotAnswerError(f"no answer within {error.timeout:.0f} s") from error

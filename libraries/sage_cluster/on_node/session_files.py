@@ -9,6 +9,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from sage_cluster.on_node import state_files
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, is_own
 
 SESSION_NAME = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
@@ -51,11 +52,12 @@ def remove_sessions(temp_dir: str, log_dir: str, keep: int) -> list[str]:
         _remove(directory)
         if not directory.exists():
             removed.append(directory.name)
-    for name in ("session_latest", "ray_current_cluster", "prom_metrics_service_discovery.json", DASHBOARD_COMMAND):
+    for name in ("session_latest", "ray_current_cluster", "prom_metrics_service_discovery.json"):
         leftover = Path(temp_dir) / name
         if is_own(leftover) and (leftover.is_symlink() or leftover.is_file()):
             with suppress(OSError):
                 leftover.unlink()
+    state_files.remove(temp_dir, DASHBOARD_COMMAND)
     if log_dir:
         _keep_logs(temp_dir, Path(log_dir).expanduser(), keep)
     return removed

@@ -23,7 +23,7 @@ COOKIE = "SAGE_CLUSTER_TEMP_DIR"
 HEAD = "SAGE_CLUSTER_HEAD"
 """The variable that names the head, as configured, for which Ray was started: another one is another cluster's."""
 DASHBOARD_COMMAND = "sage_cluster_dashboard.json"
-"""The file in ``temp_dir`` that says how Ray runs the dashboard there."""
+"""The state file that says how Ray runs the dashboard."""
 SESSION_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-name")
 OTHER = "other"
 AGENTS = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
@@ -64,6 +64,8 @@ class Process(ProcessStat):
         self.node_id = options.get("--node-id", "")
         self.address = options.get("--node-ip-address", "")
         self.gcs_address = options.get("--gcs-address", "")
+        self.options = options
+        """Its arguments of the form ``--name=value``, with hyphens for the underscores of a name."""
 
     @property
     def is_beside_gcs(self) -> bool:

@@ -15,14 +15,16 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import agent_ports, preflight
+from sage_cluster.on_node import agent_ports, default_address, preflight
 from sage_cluster.on_node.authentication import keep_token, ray_environ, receive_token, remove_token
+from sage_cluster.on_node.conditions import warnings_of
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.gcs_storage import remove_storage
+from sage_cluster.on_node.gcs_storage import make_room_for_storage, remove_storage
+from sage_cluster.on_node.logind import logout_warnings
 from sage_cluster.on_node.node_lock import alone, has_neighbours
 from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner, with_port
-from sage_cluster.on_node.processes import is_alive, open_process
+from sage_cluster.on_node.processes import ProcessHandle, is_alive
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
 from sage_cluster.on_node.session_files import remove_sessions, session_logs
@@ -71,7 +73,8 @@ def start_head(spec: StartSpec) -> HeadStarted:
 
     # `ray start` waits for it, but where the GCS kept its tables the former one's address is enough for it (2.60).
     dashboard = wait_until(partial(query_dashboard, spec, address), deadline, is_over) if spec["dashboard"] else None
-    return {**started, "nodes": nodes, "dashboard": dashboard}
+    warnings = [*started.get("warnings", ()), *default_address.announce(with_port(address, spec["head_port"]))]
+    return {**started, "warnings": warnings, "nodes": nodes, "dashboard": dashboard}
 
 
 @alone
@@ -90,7 +93,7 @@ def _start(spec: StartSpec) -> Started:
     found = preflight.look(spec, token)
     if found.raylet:
         pid, identity = found.raylet.pid, identity_of(found.raylet)
-        return {"already_running": True, "cleared": [], "command": [], "raylet_pid": pid, **identity}
+        return {"already_running": True, "cleared": [], "command": [], "raylet_pid": pid, "warnings": [], **identity}
     preflight.make_directory(temp_dir)
     cleared = named(found.running)
     if found.running:
@@ -105,6 +108,7 @@ def _start(spec: StartSpec) -> Started:
     address = preflight.address_here(spec)
     command = _command(spec, found, address)
     keep_token(temp_dir, token)
+    make_room_for_storage(found.keep)
     # One elsewhere is on the machine that had this node's name before, and has not ended.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
     with ThreadPoolExecutor(max_workers=1) as executor:
@@ -115,7 +119,14 @@ def _start(spec: StartSpec) -> Started:
     for process in session_processes(temp_dir):
         if process.role == "raylet":
             pid, identity = process.pid, identity_of(process)
-            return {"already_running": False, "cleared": cleared, "command": command, "raylet_pid": pid, **identity}
+            return {
+                "already_running": False,
+                "cleared": cleared,
+                "command": command,
+                "raylet_pid": pid,
+                "warnings": [*warnings_of(spec, process), *logout_warnings()],
+                **identity,
+            }
     causes, tails = _causes(temp_dir), _log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
@@ -146,6 +157,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
         "ends": ends,
         "command": command,
         "versions": found.versions,
+        "warnings": [*warnings_of(spec, None), *logout_warnings()],
     }
 
 
@@ -211,8 +223,8 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec) -> None:
         if has_port_files:
             agent_ports.announce_listen_port(temp_dir, raylet, command)
 
-    argv = [*found.environment.activate, *command]
-    environ = RETRIES | {**os.environ, **found.environment.environ, **spec["env"]}
+    argv = [*found.environment.shell_state, *found.environment.activate, *command]
+    environ = RETRIES | {**os.environ, **found.environment.environ}
     environ |= {**found.keep, **as_environ(found.versions)}
     environ |= {
         COOKIE: spec["temp_dir"],
@@ -266,9 +278,9 @@ def _await_end(
     began = time.monotonic()
     seen: dict[str, Process] = {}
     missing_since: dict[str, float] = {}
-    end = open_process(process.pid)  # Popen.wait() with a timeout looks only every 50 ms
+    handle = ProcessHandle(process.pid)
     try:
-        while not select.select([end], [], [], LOOK_SECONDS)[0]:
+        while not _ends_soon(process, handle):
             now = time.monotonic()
             places = session_logs(temp_dir)  # not those of other users, whose servers have nothing to do with this
             begun = {role for role, log in SERVERS.items() if any((place / log).exists() for place in places)}
@@ -285,9 +297,15 @@ def _await_end(
             if now - began >= timeout:
                 return _given_up(process, now - began)
     finally:
-        os.close(end)
+        handle.close()
     status = process.wait()
     return f"ended with status {status}" if status else ""
+
+
+def _ends_soon(process: subprocess.Popen[bytes], handle: ProcessHandle) -> bool:
+    if handle.descriptor is not None:  # Popen.wait() with a timeout looks only every 50 ms
+        return bool(select.select([handle.descriptor], [], [], LOOK_SECONDS)[0])
+    return wait_until(lambda: process.poll() is not None, time.monotonic() + LOOK_SECONDS)
 
 
 def _given_up(process: subprocess.Popen[bytes], seconds: float, why: str = "") -> str:

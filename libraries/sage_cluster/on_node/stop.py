@@ -7,6 +7,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node import default_address
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
@@ -56,6 +57,8 @@ def stop(spec: StopSpec) -> Stopped:
     if not remaining:
         remove_storage(temp_dir)
         remove_token(temp_dir)
+        if spec.get("role") == "head" and "head_port" in spec:
+            default_address.withdraw(spec["head_port"])
     refuse_foreign(foreign, temp_dir)
     return {
         "was_running": bool(before),

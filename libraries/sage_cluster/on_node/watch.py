@@ -1,8 +1,8 @@
 """The node's side of the supervisor: sends heartbeats, and reports the end of Ray's processes at once.
 
-A process's end is an event (pidfd, see pidfd_open(2)), not a poll. A cut towards the node stops its heartbeats too, as
-TCP sends nothing new while the last one is not acknowledged. When the controller's pings stop, it is gone or cut off,
-and the watch ends: TCP alone would notice that only after hours.
+A process's end is an event (pidfd, see pidfd_open(2)), not a poll, where the kernel has that. A cut towards the node
+stops its heartbeats too, as TCP sends nothing new while the last one is not acknowledged. When the controller's pings
+stop, it is gone or cut off, and the watch ends: TCP alone would notice that only after hours.
 """
 
 from __future__ import annotations
@@ -18,13 +18,14 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node import state_files
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import with_directory_in_use
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.probe import raylet_health
-from sage_cluster.on_node.processes import is_alive, open_process, read_process
+from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, query_ray
-from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, Process, is_own, session_processes, write_private
+from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, Process, session_processes
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Heartbeat, RayRow, WatchMessage, WatchSpec
@@ -46,12 +47,9 @@ class Watch:
         self._spec = spec
         self._poll = select.poll()
         self._known: dict[int, Process] = {}
+        """By pidfd or, without one, by the negative pid."""
         self._health = "none"
         self._nodes: list[RayRow] | None = None
-
-    @property
-    def _dashboard_file(self) -> str:
-        return f"{self._spec['temp_dir']}/{DASHBOARD_COMMAND}"
 
     def run(self) -> None:
         """Watch; ends when the controller is gone."""
@@ -76,6 +74,8 @@ class Watch:
                         self._respawn_dashboard()
                 else:
                     self._ended(descriptor)
+            for key in [key for key, process in self._known.items() if key < 0 and not is_alive(process)]:
+                self._ended(key)
             if time.monotonic() - looked >= LOOK_SECONDS:
                 self._look()
                 looked = time.monotonic()
@@ -96,38 +96,39 @@ class Watch:
         for process in session_processes(self._spec["temp_dir"]):
             if process.role in WATCHED and process.pid not in pids:
                 try:
-                    descriptor = open_process(process.pid)
+                    handle = ProcessHandle(process.pid)
                 except OSError as error:
                     if error.errno not in NO_PROCESS:
                         raise
                     continue
                 if not is_alive(process):
-                    os.close(descriptor)
+                    handle.close()
                     continue
-                self._known[descriptor] = process
-                self._poll.register(descriptor, select.POLLIN)
+                self._known[-process.pid if handle.descriptor is None else handle.descriptor] = process
+                if handle.descriptor is not None:
+                    self._poll.register(handle.descriptor, select.POLLIN)
                 if process.role == "dashboard":
                     self._keep_command(process)
 
     def _ended(self, descriptor: int) -> None:
         process = self._known.pop(descriptor)
-        self._poll.unregister(descriptor)
-        os.close(descriptor)
+        if descriptor >= 0:
+            self._poll.unregister(descriptor)
+            os.close(descriptor)
         self._send({"ended": process.role, "pid": process.pid})
 
     def _keep_command(self, dashboard: Process) -> None:
         """Note how Ray runs the dashboard, for this user alone: it may end while nobody watches."""
         environ = dict(variable.split("=", 1) for variable in dashboard.environ if "=" in variable)
         with suppress(OSError):  # a disk without room for this has none for a dashboard
-            if is_own(self._dashboard_file):
-                os.unlink(self._dashboard_file)
-            write_private(self._dashboard_file, json.dumps([dashboard.argv, environ]))
+            state_files.write(self._spec["temp_dir"], DASHBOARD_COMMAND, json.dumps([dashboard.argv, environ]))
 
     def _respawn_dashboard(self) -> None:
         """Run the dashboard again as Ray ran it: same command, same environment, its output where Ray sent it."""
-        if is_own(self._dashboard_file) and all(process.role != "dashboard" for process in self._known.values()):
+        path = state_files.find(self._spec["temp_dir"], DASHBOARD_COMMAND)
+        if path and all(process.role != "dashboard" for process in self._known.values()):
             try:
-                with open(self._dashboard_file) as file:
+                with open(path) as file:
                     argv, environ = json.load(file)
             except ValueError:  # written in part, on a disk that was full
                 return

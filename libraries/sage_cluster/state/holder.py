@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NotRequired, TypedDict, cast
 
 from sage_cli.formats import FORMAT_VERSION, KEY
-from sage_cluster.on_node.processes import open_process, owner, read_process, send_to_open
+from sage_cluster.on_node.processes import ProcessHandle, owner, read_process
 
 MAX_PID = 1 << 22
 
@@ -105,14 +105,14 @@ def start_of(pid: int) -> int:
 def send_signal(holder: Holder, number: signal.Signals, owners: set[int]) -> None:
     """Signal exactly this process, if it runs. Raises PermissionError unless one of the ``owners`` (uid) has it."""
     with suppress(ProcessLookupError):
-        handle = open_process(holder["pid"])  # from here on the pid cannot mean another process
+        handle = ProcessHandle(holder["pid"])  # from here on the pid cannot mean another process
         try:
             if is_alive(holder):
                 if owner(holder["pid"]) not in {*owners, -1}:  # -1: it has ended just now
                     raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
-                send_to_open(handle, number)
+                handle.send(number)
         finally:
-            os.close(handle)
+            handle.close()
 
 
 def now() -> str:

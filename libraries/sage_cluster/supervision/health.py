@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import TypedDict, final
 
 from sage_cluster.config.schema import RecoveryConfig
+from sage_cluster.on_node.conditions import FILES_MISSING
 from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessEnded
 
 BUSY_FACTOR = 5
@@ -128,6 +129,12 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
         return Verdict(Health.LOST, "its GCS ended", Repair.START)
     if "raylet" not in heartbeat["running"]:
         return Verdict(Health.LOST, "its raylet ended", Repair.START)
+    if heartbeat["health"] == FILES_MISSING:
+        what = "its sockets or logs were deleted from temp_dir"
+        # A raylet that is ending removes its sockets itself.
+        if record.unwell_since is None or now - record.unwell_since < STEADY_SECONDS:
+            return Verdict(Health.SUSPECT, what)
+        return Verdict(Health.LOST, what, Repair.FENCE)
     rejoining = now < record.rejoin_by
     hung = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
     if hung or heartbeat["health"] == "hung":

@@ -53,7 +53,7 @@ STATES = {
     NodeState.CUT_OFF: "It does not answer, though Ray calls it ALIVE.",
     NodeState.UNREGISTERED: "Its raylet runs, but Ray does not call it ALIVE.",
     NodeState.HUNG: "Its raylet, or the head's GCS, exists but does not answer.",
-    NodeState.INCOMPLETE: "Processes of the cluster are left, but no raylet, or no GCS on the head.",
+    NodeState.INCOMPLETE: "Processes are left, but the raylet, its sockets or the head's GCS are gone.",
 }
 SUPERVISED = {
     Health.RUNNING: "All is well.",

@@ -50,7 +50,7 @@ def all_is_well(kept: ClusterManager) -> None:
 
 
 def storage(lab: Lab) -> str:
-    return lab.run("head", ["sh", "-c", "ls -d /tmp/ray/*gcs_storage 2> /dev/null"]).stdout
+    return lab.run("head", ["sh", "-c", "ls -d /home/sage/.sage/state/*/*gcs_storage 2> /dev/null"]).stdout
 
 
 def raylet_pid(node: NodeStatus) -> int:
@@ -138,7 +138,7 @@ def test_a_start_by_a_person_after_a_crash_begins_with_empty_tables(lab: Lab, ke
 def test_tables_that_the_gcs_cannot_read_cost_the_workers_not_the_head(lab: Lab, kept: ClusterManager) -> None:
     before = kept.status_cluster()
     since = time.monotonic()
-    spoil = "for f in $(find /tmp/ray/*gcs_storage -name CURRENT); do echo spoilt > $f; done"
+    spoil = "for f in $(find /home/sage/.sage/state/*/*gcs_storage -name CURRENT); do echo spoilt > $f; done"
     assert lab.run("head", ["sh", "-c", spoil]).returncode == 0
     kill(lab, before.head)
     wait_for(lambda: states(kept)["head"] != "running", True, 5)

@@ -22,6 +22,7 @@ from sage_cluster.on_node import logs, protocol, ray_view
 from sage_cluster.on_node import probe as on_probe
 from sage_cluster.on_node import start as on_start
 from sage_cluster.on_node import stop as on_stop
+from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.main import answer, run
 from sage_cluster.on_node.watch import watch
@@ -43,6 +44,7 @@ COMMANDS = [
     ray_view.drain,
     ray_view.await_raylet_end,
     logs.read_log,
+    client_environ,
     watch,
     deploy,
     rollback,

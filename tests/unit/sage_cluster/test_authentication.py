@@ -12,11 +12,9 @@ from pathlib import Path
 import pytest
 
 from sage_cluster import ConfigManager, HeadManager
-from sage_cluster.errors import ConfigError, NodeError
-from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.on_node.authentication import FILE, TokenError, ray_environ
+from sage_cluster.errors import ConfigError
+from sage_cluster.on_node.authentication import FILE, TokenError, client_environ, keep_token, ray_environ
 from sage_cluster.on_node.preflight import StartError
-from sage_cluster.on_node.protocol import LogText
 from sage_cluster.on_node.ray_view import dashboard, ray_view
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.start import RayStartFailedError, start
@@ -56,7 +54,7 @@ def test_ray_runs_with_the_token_that_came_and_with_no_other(
     assert environ_of(temp_dir) == {
         "RAY_AUTH_MODE": "token",
         "RAY_AUTH_TOKEN": "",
-        "RAY_AUTH_TOKEN_PATH": str(file),
+        "RAY_AUTH_TOKEN_PATH": str(file.readlink()),
     }
     send_token(monkeypatch, TOKEN)
     assert start(spec)["already_running"]
@@ -161,20 +159,15 @@ def test_a_file_that_is_no_secret_is_refused_and_kept(tmp_path: Path, text: str,
     assert path.read_text().splitlines() == text.splitlines()
 
 
-def test_a_driver_on_the_head_finds_the_token_in_the_directory_that_the_node_made(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The configuration's temp_dir may say {user} and {name}, and only the node knows who logs in there."""
-    path = "/tmp/ray_me_h/session_1/logs/gcs_server.out"
-    log: LogText = {"path": path, "latest": path, "text": "", "size": 0, "files": []}
-    monkeypatch.setattr(RayNodes, "read_log", lambda *_: log)
-    config = tmp_path / "config.yaml"
-    config.write_text(f"head: {{host: h}}\ncluster: {{auth_token_path: {tmp_path}/token}}\n")
-    head = HeadManager(ConfigManager(config))
-    assert head.client_environ()["RAY_AUTH_TOKEN_PATH"] == f"/tmp/ray_me_h/{FILE}"
-    log["path"] = "/home/me/.sage/logs/h/session_1/gcs_server.out"
-    with pytest.raises(NodeError, match="the head was stopped"):
-        head.client_environ()
+def test_a_driver_on_the_head_finds_the_token_after_temp_dir_was_emptied(tmp_path):
+    keep_token(str(tmp_path), TOKEN)
+    (tmp_path / FILE).unlink()
+    path = client_environ({"temp_dir": str(tmp_path)})["variables"]["RAY_AUTH_TOKEN_PATH"]
+    assert Path(path).read_text() == TOKEN
+    keep_token(str(tmp_path), "")
+    assert not Path(path).parent.exists()
+    with pytest.raises(TokenError, match="the head was stopped"):
+        client_environ({"temp_dir": str(tmp_path)})
 
 
 def test_programs_of_a_cluster_without_a_token_know_it(tmp_path: Path) -> None:

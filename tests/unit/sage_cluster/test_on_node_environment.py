@@ -8,9 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.on_node import environment
-from sage_cluster.on_node.environment import EnvironmentNotFoundError, find_environment, login_environ
+from sage_cluster.on_node import conda as conda_module
+from sage_cluster.on_node import login_shell
+from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of, find_environment, login_environ
 from tests.support.programs import make_program
+from tests.support.ray_program import head_spec
 
 # A stand-in for conda's own script: activating a name exports what conda would.
 CONDA_SH = """
@@ -43,7 +45,7 @@ def conda(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def no_conda(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("CONDA_EXE", raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr(environment, "CONDA_PREFIXES", ("~/miniconda3", f"{tmp_path}/opt/conda"))
+    monkeypatch.setattr(conda_module, "CONDA_PREFIXES", ("~/miniconda3", f"{tmp_path}/opt/conda"))
 
 
 def test_an_explicit_command_wins_over_the_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -221,7 +223,7 @@ def test_a_program_that_a_login_script_leaves_running_is_not_waited_for(
 ) -> None:
     if not in_memory:
         monkeypatch.delattr(os, "memfd_create", raising=False)  # as in conda's Pythons
-    monkeypatch.setattr(environment, "SET_UP_SECONDS", 20.0)
+    monkeypatch.setattr(login_shell, "SET_UP_SECONDS", 20.0)
     ray = make_program(home / "apps/bin/ray")
     (home / ".bash_profile").write_text(f"sleep 25 &\nexport PATH={ray.parent}:$PATH\n")
     assert find_environment("", "", "", ("true",)).ray == str(ray)
@@ -237,3 +239,48 @@ def test_setup_commands_make_the_environment(home: Path) -> None:
     assert found.environ["MORE"] == "a\nb c"
     with pytest.raises(EnvironmentNotFoundError, match=r"a command of setup_commands failed: [^$]*modul load ray"):
         find_environment("", "", "", ("modul load ray",))
+
+
+def state_of_ray(found):
+    argv = [*found.shell_state, *found.activate, "bash", "-c", "ulimit -Sn; ulimit -Hn; umask; pwd"]
+    return subprocess.run(argv, capture_output=True, text=True, check=True, cwd="/").stdout.split("\n")[:-1]
+
+
+def test_limits_umask_and_directory_of_setup_commands_hold_for_ray(home):
+    ray = make_program(home / "my work/bin/ray")
+    found = find_environment(str(ray), "", "", ("ulimit -n 432", "ulimit -Sn 321", "umask 007", "cd ~/'my work'"))
+    assert state_of_ray(found) == ["321", "432", "0007", f"{home}/my work"]
+    assert login_shell.STATE not in found.environ
+
+
+def test_ray_is_found_through_a_launcher(home):
+    ray = make_program(home / "project/.venv/bin/ray")
+    make_program(home / "uv", '#!/bin/sh\nshift; PATH=$PWD/.venv/bin:$PATH FROM_LAUNCHER=$UV_NO_SYNC exec "$@"\n')
+    found = find_environment("~/uv run ray", "", "", ("cd ~/project",))
+    assert (found.ray, found.environ["FROM_LAUNCHER"]) == (str(ray), "1")
+    with pytest.raises(EnvironmentNotFoundError, match="'absent run' of ray_command, failed"):
+        find_environment("absent run ray", "", "")
+
+
+@pytest.mark.parametrize("commands", [(". ~/admin/etc/profile.d/conda.sh",), ()], ids=["setup_commands", "login shell"])
+def test_an_administrators_conda_in_an_unusual_place_is_found(no_conda, home, commands):
+    ray = make_program(home / "admin/envs/ml/bin/ray")
+    script = make_program(home / "admin/etc/profile.d/conda.sh", f"export CONDA_EXE={home}/admin/bin/conda\n")
+    (home / ".profile").write_text("" if commands else f". {script}\n")
+    found = find_environment("", "", "ml", commands)
+    assert (found.ray, found.activate[-2]) == (str(ray), str(script))
+
+
+@pytest.mark.parametrize(
+    ("expand", "expected"),
+    [
+        (True, ["/lib:HOME/a:/known/b", "/lib:HOME/a:/known/b$x", "a~"]),
+        (False, ["/lib:~/a:${KNOWN}/b", "$A$$x$UNSET", "a~"]),
+    ],
+)
+def test_env_is_expanded_only_when_asked(home, monkeypatch, expand, expected):
+    monkeypatch.setenv("KNOWN", "/known")
+    env = {"A": "/lib:~/a:${KNOWN}/b", "B": "$A$$x$UNSET", "C": "a~"}
+    spec = head_spec(home, str(make_program(home / "bin/ray")), env=env, expand_env=expand)
+    found = environment_of(spec).environ
+    assert [found[name].replace(str(home), "HOME") for name in env] == expected

@@ -17,6 +17,7 @@ from sage_cluster.on_node.gcs_storage import (
 )
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.start import start
+from sage_cluster.on_node.state_files import directory_of
 from sage_cluster.on_node.stop import force_stop, stop
 from tests.support.programs import make_program
 from tests.support.ray_program import fake_ray, head_spec
@@ -39,7 +40,7 @@ def ray_that_says(tmp_path: Path, answer: str) -> str:
 def test_the_ray_of_this_project_can_keep_the_tables() -> None:
     assert storage_environ("/tmp/ray", RayEnvironment("ray", sys.executable, (), {})) == {
         "RAY_gcs_storage": "rocksdb",
-        "RAY_gcs_storage_path": f"/tmp/ray/{DIRECTORY}",
+        "RAY_gcs_storage_path": f"{directory_of('/tmp/ray')}/{DIRECTORY}",
     }
 
 

@@ -25,6 +25,7 @@ def start(temp_dir: Path, port: int, timeout: float, monkeypatch: pytest.MonkeyP
     spec: Any = {
         "temp_dir": str(temp_dir),
         "name": "head",
+        "head_port": 1,
         "timeout": timeout,
         "answer_timeout": 3.0,
         "dashboard": True,

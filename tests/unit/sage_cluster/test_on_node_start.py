@@ -117,6 +117,7 @@ def test_a_head_starts_and_answers_with_its_raylets_identity(tmp_path: Path, tem
         "gcs_address": "",
         "ports": [],
         "raylet_pid": raylet.pid,
+        "warnings": [],
     }
     assert (temp_dir / SESSION / "logs/arguments").read_text().splitlines() == answer["command"][1:]
     assert f"{COOKIE}={temp_dir}" in raylet.environ

@@ -90,8 +90,9 @@ def with_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec],
         channel = Channel(spec["message_frame"])
         try:
             with channel.heartbeats():
-                channel.receive()  # a controller that timed out has left, and may have begun another session
-                return command(spec, channel)
+                begin = channel.receive()  # a controller that timed out has left, and may have begun another session
+                with_env: Any = {**spec, "env": begin.get("env", {})}
+                return command(with_env, channel)
         except OSError as error:
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 problem = f"the disk is full ({error.filename or error.strerror}); make room"

@@ -77,10 +77,10 @@ def _environment(spec: NodeSpec, store: Store) -> RayEnvironment:
     A user may have the current release on the PYTHONPATH. It is left out: what it has is to be in the next one too.
     """
     environment = environment_of(spec)
-    environ = {**os.environ, **environment.environ, **spec["env"]}
+    environ = {**os.environ, **environment.environ}
     releases = store.releases.resolve()
     places = [one for one in environ.get("PYTHONPATH", "").split(":") if releases not in Path(one).resolve().parents]
-    environment.environ = {**environment.environ, **spec["env"], "PYTHONPATH": ":".join(filter(None, places))}
+    environment.environ = {**environment.environ, "PYTHONPATH": ":".join(filter(None, places))}
     return environment
 
 

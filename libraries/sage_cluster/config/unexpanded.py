@@ -1,0 +1,27 @@
+"""Finds values of ``env`` that look as if their author expected a shell to expand them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from sage_cluster.config.schema import Config
+
+FOR_A_SHELL = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
+
+
+def unexpanded_variables(config: Config) -> Iterator[str]:
+    """A warning for each such variable of a node that does not say ``expand_env``. Values are not shown."""
+    nodes = [config.head, *map(config.worker_settings, config.workers)]
+    names = (
+        name
+        for node in nodes
+        if node.expand_env is None
+        for name, value in node.env.items()
+        if FOR_A_SHELL.search(value)
+    )
+    for name in dict.fromkeys(names):
+        yield (
+            f"{name} in env has '$' or '~', and reaches Ray as it is written; "
+            "set expand_env to true beside it to expand these on the node, or to false to keep them"
+        )

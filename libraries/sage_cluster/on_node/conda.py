@@ -1,0 +1,96 @@
+"""Where a conda environment lies on this node, and what its activation needs.
+
+Reference for the layout: https://docs.conda.io/projects/conda/en/stable/user-guide/tasks/manage-environments.html
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from sage_cluster.on_node.login_shell import EnvironmentNotFoundError, login_environ
+
+CONDA_PREFIXES = (
+    *("~/miniconda3", "~/miniforge3", "~/mambaforge", "~/anaconda3", "~/micromamba", "~/.local/share/mamba"),
+    *("/opt/conda", "/opt/miniconda3", "/opt/miniforge3", "/opt/mambaforge", "/opt/anaconda3"),
+    *("/usr/local/miniconda3", "/usr/local/anaconda3"),
+)
+CONDA_SCRIPT = "etc/profile.d/conda.sh"
+QUERY_SECONDS = 30.0
+
+
+def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
+    """The directory of an environment, and conda's script that activates it, if there is a conda.
+
+    The usual places come first, since they cost no process. Then a login shell's conda counts, and last conda itself
+    is asked. Raises EnvironmentNotFoundError.
+    """
+    looked: dict[Path, None] = {}
+    roots: list[Path] = []
+    for roots, places in _searches(name, {**os.environ, **environ}):
+        for place in places:
+            looked[place] = None
+            if (place / "bin").is_dir():
+                home = place.absolute()
+                scripts = (root / CONDA_SCRIPT for root in (home, home.parent.parent, *roots))
+                return home, next((script for script in scripts if script.is_file()), None)
+    known = sorted({found.name for root in roots for found in (root / "envs").glob("*")})
+    there = f"there are: {', '.join(known)}" if known else f"looked for {', '.join(map(str, looked))}"
+    raise EnvironmentNotFoundError(f"conda environment '{name}' is not on this node ({there})")
+
+
+def variables_of(home: Path) -> dict[str, str]:
+    """What `conda env config vars set` has set."""
+    with suppress(OSError, ValueError, AttributeError):
+        state = json.loads((home / "conda-meta/state").read_text(encoding="utf-8"))
+        return {str(name): str(value) for name, value in state.get("env_vars", {}).items()}
+    return {}
+
+
+def _searches(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path], list[Path]]]:
+    """The installations, and the places where the environment may be, by ever more expensive means."""
+    if "/" in name:
+        yield _roots(environ), [Path(name).expanduser()]
+        return
+    yield _roots(environ), _places(name, environ)
+    environ = {**login_environ(()), **environ, "PATH": f"{environ.get('PATH', '')}:{login_environ(()).get('PATH', '')}"}
+    yield _roots(environ), _places(name, environ)
+    yield _roots(environ), [Path(directory, name) for directory in _configured_directories(environ)]
+
+
+def _roots(environ: Mapping[str, str]) -> list[Path]:
+    """Where conda, mamba and micromamba are, or would be."""
+    active = [Path(conda).resolve().parent.parent] if (conda := _conda_program(environ)) else []
+    prefixes = (environ.get("MAMBA_ROOT_PREFIX"), *CONDA_PREFIXES)
+    return [*active, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
+
+
+def _places(name: str, environ: Mapping[str, str]) -> list[Path]:
+    """In a directory that a variable names, of an installation, the user's own, or as conda has registered it."""
+    named = [place for key in ("CONDA_ENVS_PATH", "CONDA_ENVS_DIRS") for place in environ.get(key, "").split(":")]
+    places = [Path(place, name).expanduser() for place in named if place]
+    places += [root if name == "base" else root / "envs" / name for root in _roots(environ)]
+    places.append(Path(f"~/.conda/envs/{name}").expanduser())
+    with suppress(OSError, UnicodeError):
+        registered = Path("~/.conda/environments.txt").expanduser().read_text(encoding="utf-8").splitlines()
+        places += [Path(line) for line in registered if Path(line).name == name]
+    return places
+
+
+def _conda_program(environ: Mapping[str, str]) -> str | None:
+    return environ.get("CONDA_EXE") or shutil.which("conda", path=environ.get("PATH"))
+
+
+def _configured_directories(environ: Mapping[str, str]) -> list[str]:
+    """The ``envs_dirs`` of conda's configuration files."""
+    if conda := _conda_program(environ):
+        with suppress(OSError, ValueError, KeyError, TypeError, subprocess.SubprocessError):
+            argv = [conda, "config", "--show", "envs_dirs", "--json"]
+            output = subprocess.check_output(argv, env=environ, stdin=subprocess.DEVNULL, timeout=QUERY_SECONDS)
+            return [str(directory) for directory in json.loads(output)["envs_dirs"]]
+    return []

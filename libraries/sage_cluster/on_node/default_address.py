@@ -1,0 +1,67 @@
+"""The file by which `ray.init()` and `ray status` find a cluster without an address, as `ray start --head` leaves it.
+
+Ray reads it only from its default directory, and writes it only into the ``temp_dir`` that it was given.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from sage_cluster.on_node.ports import can_connect
+from sage_cluster.on_node.sessions import is_own
+
+CONNECT_SECONDS = 1.0
+
+
+def address_file() -> Path:
+    return Path(os.environ.get("RAY_TMPDIR") or os.environ.get("TMPDIR") or "/tmp", "ray", "ray_current_cluster")  # noqa: S108 - Ray's choice
+
+
+def announce(address: str) -> list[str]:
+    """Name this GCS in the file, unless that names another one that runs. Returns a warning when it does not."""
+    path, named = address_file(), _named_address()
+    advice = f"ray.init() here needs RAY_ADDRESS={address}"
+    if named == address:
+        return []
+    if _is_listening(named):
+        return [f"{advice}: without it, it joins the other cluster at {named}"]
+    try:
+        if not path.parent.exists():
+            path.parent.mkdir(parents=True)
+            path.parent.chmod(0o777)  # as Ray makes it, since every user's Ray needs it
+        descriptor, draft = tempfile.mkstemp(dir=path.parent)
+        try:
+            with os.fdopen(descriptor, "w") as file:
+                file.write(address)
+            Path(draft).chmod(0o666 if path.parent.stat().st_mode & 0o002 else 0o644)  # their Ray overwrites it
+            Path(draft).replace(path)
+        finally:
+            Path(draft).unlink(missing_ok=True)
+    except OSError as error:
+        return [f"{advice}: {path} cannot be written ({error.strerror})"]
+    return []
+
+
+def withdraw(port: int) -> None:
+    """Remove this user's file if it names a GCS at this port that has ended: `ray.init()` would wait for it."""
+    named = _named_address()
+    if is_own(address_file()) and named.endswith(f":{port}") and not _is_listening(named):
+        with suppress(OSError):
+            address_file().unlink()
+
+
+def _named_address() -> str:
+    with suppress(OSError, ValueError):
+        if address_file().is_file():  # not a pipe, which anybody could have put there
+            return address_file().read_text()[:300].strip()
+    return ""
+
+
+def _is_listening(address: str) -> bool:
+    host, _, port = address.rpartition(":")
+    with suppress(ValueError, OverflowError):
+        return bool(host) and not can_connect(host.strip("[]"), int(port), CONNECT_SECONDS)
+    return False

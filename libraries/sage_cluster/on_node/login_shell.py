@@ -1,0 +1,97 @@
+"""What a login shell has after the ``setup_commands``: variables, limits, umask and working directory."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from functools import cache
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.errors import CannotError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from typing import IO
+
+BEGIN = "sage-cluster-environment:"
+STATE = "SAGE_CLUSTER_SHELL_STATE"
+"""A variable with the output of umask, and of ulimit for the hard and then the soft limits."""
+PRINT = f"echo; echo {BEGIN}; env -0"
+SET_UP = (
+    'for command do eval "$command" >&2 || { echo "$command" >&2; exit 1; }; done; '
+    f'export {STATE}="$(umask; ulimit -aH; ulimit -aS)"; '
+)
+SET_UP_SECONDS = 60.0
+LIMIT = re.compile(r"-([A-Za-oq-z])\) +(\d+|unlimited)$", re.MULTILINE)
+"""A line of `ulimit -a`, but not that of the pipe size, which cannot be set."""
+
+
+class EnvironmentNotFoundError(CannotError):
+    """Ray's environment is not on this node; the message has the places searched."""
+
+
+@cache
+def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, str]:
+    """The environment of a login shell after these commands, such as ``module load python``.
+
+    With a ``launcher`` such as ``uv run`` it is the environment that this gives to a program.
+    Raises EnvironmentNotFoundError when a command fails; without commands a shell that fails has no environment.
+    """
+    is_configured = bool(commands or launcher)
+    # A status or a dry run must not let uv change the environment of a Ray that runs.
+    script = SET_UP + (f"UV_NO_SYNC=1 {launcher} sh -c '{PRINT}'" if launcher else PRINT)
+    argv = (
+        ["bash", "-lc", script, "setup", *commands]
+        if is_configured
+        else [os.environ.get("SHELL") or "sh", "-lc", PRINT]
+    )
+    # Not through pipes: their end would come with that of a program which a login script leaves running.
+    with _scratch_file() as output, _scratch_file() as errors:
+        try:
+            done = subprocess.run(
+                argv,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=errors,
+                timeout=SET_UP_SECONDS,
+                check=False,
+            )
+            errors.seek(0)
+            problem = errors.read().decode(errors="replace").strip()[-2000:] if done.returncode else ""
+        except (OSError, subprocess.TimeoutExpired) as error:
+            problem = str(error)
+        output.seek(0)
+        text = output.read().decode(errors="surrogateescape")
+    if problem or done.returncode:
+        if not is_configured:
+            return {}
+        what = (
+            f"a command of setup_commands, or '{launcher}' of ray_command,"
+            if launcher
+            else "a command of setup_commands"
+        )
+        raise EnvironmentNotFoundError(f"{what} failed: {problem}")
+    entries = text.rpartition(f"\n{BEGIN}\n")[2].split("\0")
+    return dict(entry.split("=", 1) for entry in entries if "=" in entry)
+
+
+def shell_state(environ: Mapping[str, str]) -> tuple[str, ...]:
+    """What precedes a command to give it the limits, umask and directory of the shell that had this environment."""
+    if STATE not in environ:
+        return ()
+    limits: dict[str, list[str]] = {}
+    for flag, value in LIMIT.findall(environ[STATE]):
+        limits.setdefault(flag, []).append(value)
+    steps = [f"ulimit -{flag} {values[0]}; ulimit -S{flag} {values[-1]}" for flag, values in limits.items()]
+    steps.append(f"umask {environ[STATE].split()[0]}")
+    return "bash", "-c", "; ".join([*steps, 'cd "$0" && exec "$@"']), environ.get("PWD", ".")
+
+
+def _scratch_file() -> IO[bytes]:
+    """In memory, as the disk may be full; on a disk where this Python cannot, such as conda's."""
+    if hasattr(os, "memfd_create"):
+        return open(os.memfd_create("output"), "w+b")
+    import tempfile
+
+    return tempfile.TemporaryFile()

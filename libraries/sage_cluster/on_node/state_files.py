@@ -1,0 +1,57 @@
+"""The files that a running or recovering cluster needs from us on this node, out of the reach of temp cleaners.
+
+They lie below ``~/.sage/state``, in a directory for this machine and ``temp_dir``, since a home may be shared. They lie
+in ``temp_dir`` itself where the home cannot be written, and for clusters that an earlier release has started.
+"""
+
+from __future__ import annotations
+
+import os
+import zlib
+from contextlib import suppress
+
+from sage_cluster.on_node.sessions import is_own, write_private
+
+HOME = "~/.sage/state"
+
+
+def directory_of(temp_dir: str) -> str:
+    return os.path.expanduser(f"{HOME}/{os.uname().nodename}-{zlib.crc32(os.fsencode(temp_dir.rstrip('/'))):08x}")
+
+
+def find(temp_dir: str, name: str) -> str:
+    """The path of this user's file or directory of that name; empty without one."""
+    paths = (f"{place}/{name}" for place in (temp_dir, directory_of(temp_dir)))
+    return next((path for path in paths if is_own(path) and not os.path.islink(path)), "")
+
+
+def write(temp_dir: str, name: str, text: str) -> str:
+    """Replace a file that only this user can read, and return its path. Raises OSError when no place takes it."""
+    remove(temp_dir, name)
+    try:
+        os.makedirs(directory_of(temp_dir), mode=0o700, exist_ok=True)
+        write_private(path := f"{directory_of(temp_dir)}/{name}", text)
+    except OSError:
+        remove(temp_dir, name)
+        write_private(path := f"{temp_dir}/{name}", text)
+    return path
+
+
+def place_for(temp_dir: str, name: str) -> str:
+    """The path of a directory of that name: where it is, or else where `write` would put a file. Nothing is made."""
+    if path := find(temp_dir, name):
+        return path
+    existing = directory_of(temp_dir)
+    while not os.path.exists(existing):
+        existing = os.path.dirname(existing) or "/"
+    return f"{directory_of(temp_dir) if os.access(existing, os.W_OK | os.X_OK) else temp_dir}/{name}"
+
+
+def remove(temp_dir: str, name: str) -> None:
+    """Remove this user's file or link of that name from both places, and the directory if that leaves it empty."""
+    for place in (temp_dir, directory_of(temp_dir)):
+        if is_own(f"{place}/{name}"):
+            with suppress(OSError):  # as on a disk that has become read-only
+                os.unlink(f"{place}/{name}")
+    with suppress(OSError):
+        os.rmdir(directory_of(temp_dir))
