@@ -147,7 +147,7 @@ Another Cluster Runs On
     ...    ports ahead of time: on a slow node the raylet would abort without them.
     [Arguments]    ${node}    ${user}
     ${ray}=    The Configured    remote.ray_command
-    ${start}=    Catenate    cd / && runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
+    ${start}=    Catenate    set -e; cd /; runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
     ...    ${ray} start --head --port=6600 --node-name=${node}
     ...    --include-dashboard=false --include-log-monitor=false --no-monitor
     ...    --dashboard-agent-grpc-port=6601 --metrics-export-port=6602 --runtime-env-agent-port=6603
@@ -155,8 +155,8 @@ Another Cluster Runs On
     ...    until id=$(ps -C raylet -o args= -ww | grep /tmp/another/ | grep -o ' --node_id=[0-9a-f]*');
     ...    do kill -0 $start || break; sleep 0.5; done;
     ...    file=/tmp/another/session_latest/dashboard_agent_listen_port_\${id#*=};
-    ...    [ -e $file ] || { printf 52365 > $file.draft && chown ${user} $file.draft && mv -n $file.draft $file; };
-    ...    wait $start
+    ...    [ -e $file ] || { printf 52365 > $file.draft; chown ${user} $file.draft;
+    ...    mv -n $file.draft $file || test -e $file; }; wait $start
     Run On Node    ${node}    ${start}    timeout=1 minute
 
 Bystanders Run On
@@ -164,13 +164,13 @@ Bystanders Run On
     [Arguments]    ${node}
     Another Cluster Runs On    ${node}    sage
     ${directory}=    The Configured    worker.temp_dir
-    ${begin}=    Catenate    cd /tmp && pid=$(pgrep --newest raylet) && echo $pid another cluster > bystanders &&
-    ...    { setsid tail -F '${directory}/session_latest/logs/raylet.out' </dev/null >/dev/null 2>&1 &
+    ${begin}=    Catenate    set -e; cd /tmp; pid=$(pgrep --newest raylet); echo $pid another cluster > bystanders;
+    ...    setsid tail -F '${directory}/session_latest/logs/raylet.out' </dev/null >/dev/null 2>&1 &
     ...    echo $! a reader of its log >> bystanders;
     ...    setsid bash -c 'exec -a "vim ray/dashboard/dashboard.py" sleep 9000' </dev/null >/dev/null 2>&1 &
     ...    echo $! an editor of its source >> bystanders;
     ...    ln -sf $(command -v sleep) '(sd-pam)'; setsid './(sd-pam)' 9000 </dev/null >/dev/null 2>&1 &
-    ...    echo $! a process with a bracket in its name >> bystanders; }
+    ...    echo $! a process with a bracket in its name >> bystanders
     Run On Node    ${node}    ${begin}    user=sage
 
 Bystanders Should Live On
@@ -184,9 +184,9 @@ Bystanders Are Gone From
     [Documentation]    With all that they left.
     [Arguments]    ${node}
     ${ray}=    The Configured    remote.ray_command
-    ${end}=    Catenate    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1); ${ray} stop --force;
-    ...    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'
-    Run On Node    ${node}    ${end}    user=sage
+    Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
+    Run On Node    ${node}    ${ray} stop --force    user=sage
+    Run On Node    ${node}    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'    user=sage
 
 The Address That The Head Has For
     [Documentation]    The address to which a node's name resolves on the head.

@@ -151,24 +151,25 @@ A Log Is Followed As It Grows
     VAR    ${log}=    '${directory}/session_latest/logs/followed.log'
     Given Run On Node    head    printf 'begun \\377\\nlast\\n' > ${log}    user=sage
     And Command Should End With    0    logs head head --log followed.log --lines 1    head \ last\nhead \ last
-    And Run On Node    head    for i in $(seq 200); do echo $i; pidof -q tail || sleep .02; done >>${log} 2>/dev/null &
+    And Run On Node    head
+    ...    set -e; for i in $(seq 200); do echo $i; pidof -q tail || sleep .02; done >>${log} 2>/dev/null &
     When Begin Operation    head    logs    --log    followed.log    --follow    --lines    1000
     Then Operation Should Say    begun
     ${numbers}=    Evaluate    "\\n".join(map(str, range(1, 201)))
     And Operation Should Say    ${numbers}    within=20 s
-    When Run On Node    head    { printf 'in two '; sleep 1.2; echo pieces; } >> ${log}
+    When Run On Node    head    { printf 'in two ' && sleep 1.2 && echo pieces; } >> ${log}
     Then Operation Should Say    in two pieces    within=5 s
-    When Run On Node    head    mv ${log} ${log}.1; echo in a new file > ${log}    user=sage
+    When Run On Node    head    mv ${log} ${log}.1 && echo in a new file > ${log}    user=sage
     Then Operation Should Say    in a new file    within=20 s
     [Teardown]    Interrupt The Operation
 
 The Log Of A Worker Is Its Own
     ${directory}=    The Configured    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
-    Given Run On Node    worker-2    { echo of the second; seq 20; } > ${log}    user=sage
+    Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
     And Command Should End With    0    logs worker-2 --log own.log    of the second
     When Begin Operation    logs    worker-2    --log    own.log    --follow    --grep    o    --lines    9
-    And Run On Node    worker-2    for i in 1 2 3 4; do sleep 0.4; echo and more; done >> ${log}
+    And Run On Node    worker-2    for i in 1 2 3 4; do sleep 0.4 && echo and more || exit; done >> ${log}
     Then Operation Should Say    of the second\nand more    within=5 s
     [Teardown]    Interrupt The Operation
 
@@ -272,15 +273,15 @@ Logs Of Earlier Sessions Are Kept
     ${session}=    The Session
     ${place}=    The Configured    head.log_dir
     VAR    ${logs}=    '/home/sage/${place}[2:]/head'
-    Given Run On Node    head    rm -r ${logs}; mkdir -p ${logs}/${session}    user=sage
-    And Run On Node    head    cd ${logs}; seq -f session_20%g-01_0_0_0 20 26 | xargs mkdir    user=sage
+    Given Run On Node    head    rm -rf ${logs} && mkdir -p ${logs}/${session}    user=sage
+    And Run On Node    head    cd ${logs} && seq -f session_20%g-01_0_0_0 20 26 | xargs mkdir    user=sage
     And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
     And Configure    cluster.stop_timeout    2
     And Stopping Takes Long On    head
     When Stop The Head
     Then The Operation Should Succeed    within=15 s
     And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
-    And Run On Node    head    cd ${logs}; ls -d session_2020*
+    And Run On Node    head    cd ${logs} && ls -d session_2020*
     [Teardown]    Restore The Configuration
 
 A Cluster That Does Not Run Says So
@@ -299,7 +300,8 @@ What Is Configured Reaches Ray
     ...    found where `pip install --user` puts it, even if no login script has it in PATH.
     [Setup]    The Cluster Is Stopped
     ${ray}=    The Configured    head.ray_command
-    Given Run On Node    head    cd; touch .bash_profile; mkdir -p .local/bin; ln -s ${ray} .local/bin/ray    user=sage
+    Given Run On Node    head
+    ...    cd && touch .bash_profile && mkdir -p .local/bin && ln -s ${ray} .local/bin/ray    user=sage
     And Configure    head.ray_command    null
     And Configure    head.python_path    null
     And Configure    remote.ray_command    null
@@ -353,7 +355,7 @@ A Dry Run Names A Taken Port
     When Configure    head.dashboard_port    6701
     And Configure    head.ray_client_server_port    ${port}
     Then Command Should End With    1    start --dry-run    port ${port} (head.ray_client_server_port) is taken by
-    VAR    ${server}=    cd /; setsid python3 -m http.server --bind head 6701 </dev/null >/dev/null 2>&1 &
+    VAR    ${server}=    set -e; cd /; setsid python3 -m http.server --bind head 6701 </dev/null >/dev/null 2>&1 &
     When Run On Node    head    ${server} echo $! > /tmp/server.pid    user=sage
     Then Wait Until Keyword Succeeds    5 s    0.5 s
     ...    Command Should End With    1    start --dry-run    port 6701    is taken by process    http.server
@@ -375,7 +377,8 @@ Nothing Runs And A Directory Is Another User's
 
 Remove The Link And Restore The Configuration
     [Documentation]    The link to `ray` and the login script are gone from the head, the configuration is as it was.
-    Run On Node    head    cd; rm .bash_profile .local/bin/ray; rmdir -p .local/bin || true    user=sage
+    Run On Node    head    cd && rm .bash_profile .local/bin/ray    user=sage
+    Run On Node    head    cd && rmdir -p --ignore-fail-on-non-empty .local/bin    user=sage
     Restore The Configuration
 
 End The Server And The Story

@@ -240,7 +240,7 @@ Every Operation Waits When It Is Told To
 
 A Person At A Terminal Is Asked First
     [Documentation]    With --yes the command runs without asking.
-    [Setup]    Run Process    rm -f '${LOCKED KEY}'; ssh-keygen -q -t ed25519 -N word -f '${LOCKED KEY}'    shell=True
+    [Setup]    Run Process    rm -f '${LOCKED KEY}' && ssh-keygen -q -t ed25519 -N word -f '${LOCKED KEY}'    shell=True
     [Template]    Terminal Should Ask
     # FILE    COMMAND    QUESTION
     head: {host: a}    stop    Stop the cluster, and end its jobs?

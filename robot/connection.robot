@@ -124,8 +124,8 @@ A Node Is Known By One Of Its Keys
     [Documentation]    Its SSH server has two, and only the less common one is in the known hosts: the client asks for
     ...    that one, as `ssh` does. A former key beside it does no harm; where that is the only one, the advice names
     ...    the port as well. The known hosts file was configured a moment ago.
-    Given Run On Node    worker-1    rm -f /run/new-key*; ssh-keygen -q -t ed25519 -N '' -f /run/new-key
-    And Run On Node    worker-1    for n in 2 3; do ssh-keygen -q -t ecdsa -N '' -f /run/new-key-$n; done
+    Given Run On Node    worker-1    rm -f /run/new-key* && ssh-keygen -q -t ed25519 -N '' -f /run/new-key
+    And Run On Node    worker-1    for n in 2 3; do ssh-keygen -q -t ecdsa -N '' -f /run/new-key-$n || exit; done
     ${known}=    Run On Node    worker-1    sed 's/^/[worker-1]:2223 /' /run/new-key-?.pub
     And Evaluate    pathlib.Path($output_dir, "one_key").write_text($known)
     And Configure    ssh.known_hosts    ${OUTPUT DIR}/one_key

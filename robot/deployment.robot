@@ -334,8 +334,8 @@ Python Has Ray And Nothing Else On
     [Documentation]    Another Python on this worker has the usual Ray, without the packages that came with it.
     [Arguments]    ${worker}
     ${python}=    The Configured    remote.python_path
-    ${make}=    Catenate    ${python} -m venv --without-pip ~/.sage/deploy/other;
-    ...    cd ~/.sage/deploy/other/lib/python3*/site-packages;
+    ${make}=    Catenate    ${python} -m venv --without-pip ~/.sage/deploy/other &&
+    ...    cd ~/.sage/deploy/other/lib/python3*/site-packages &&
     ...    ln -s "$(${python} -c 'import sysconfig; print(sysconfig.get_path("purelib"))')"/ray* .
     Run On Node    ${worker}    ${make}    user=sage
     Configure    remote.python_path    ~/.sage/deploy/other/bin/python

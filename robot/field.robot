@@ -21,7 +21,7 @@ Login Scripts Do No Harm
     Given Login Script Is    head    printf 'mail for you'
     And Login Script Is    worker-1    cat > /dev/null
     And Login Script Is    worker-2    sleep 3; PATH=~/old:$PATH
-    And Run On Node    worker-2    mkdir -p ~/old; cp /bin/false ~/old/python3    user=sage
+    And Run On Node    worker-2    mkdir -p ~/old && cp /bin/false ~/old/python3    user=sage
     And Run On Node    worker-1    echo 'raise SystemExit("not yours")' > ~/tty.py    user=sage
     And Configure    worker.setup_commands    ["export MODULE=loaded"]
     And Execute Remote Command Should Be    worker-1    true    yes
@@ -74,7 +74,7 @@ A Worker With Another Python Is Refused
     [Documentation]    Ray joins only nodes with the same Python version. Here a script reports 3.0.0 for the worker.
     ${python}=    The Configured    remote.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    ${python} "$@" | sed 1s/.*/3.0.0/
-    ${write}=    Catenate    cd; echo '${program}' > python-old; echo '\#!/home/sage/python-old' > ray-old;
+    ${write}=    Catenate    cd && echo '${program}' > python-old && echo '\#!/home/sage/python-old' > ray-old &&
     ...    chmod +x python-old ray-old
     Given Run On Node    worker-1    ${write}    user=sage
     And Configure    ssh.workers.0.ray_command    /home/sage/ray-old
@@ -87,7 +87,7 @@ A Ray That Cannot Keep Workers Is Refused
     ${python}=    The Configured    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
     ...    case "$*" in *gcs_storage_path) echo 2.40.0 False; exit;; esac    exec ${python} "$@"
-    Given Run On Node    head    cd; echo '${program}' > python-old; chmod +x python-old    user=sage
+    Given Run On Node    head    cd && echo '${program}' > python-old && chmod +x python-old    user=sage
     And Configure    head.python_path    /home/sage/python-old
     And Configure    recovery.keep_workers    true
     Then Command Should End With    1    start --dry-run    recovery.keep_workers needs    Ray 2.40.0 has not
@@ -242,7 +242,7 @@ Two Workers May Share A Machine
 Login Script Is
     [Documentation]    Every login to this node as the cluster's user runs this first.
     [Arguments]    ${node}    ${script}
-    Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept; cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
+    Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
 Another Person's Commands Are Held Up On
     [Documentation]    That person's configuration names a Python that waits until a file is removed.
@@ -250,7 +250,7 @@ Another Person's Commands Are Held Up On
     VAR    ${python}=    /home/sage/slow-python
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    touch ~/held-up
     ...    while [ -e ~/held-up ]; do sleep 0.1; done    exec python3 "$@"
-    Run On Node    ${node}    echo '${program}' > ${python}; chmod +x ${python}    user=sage
+    Run On Node    ${node}    echo '${program}' > ${python} && chmod +x ${python}    user=sage
     ${head}=    The Configured    head
     ${ssh}=    The Configured    ssh
     ${directory}=    The Configured    worker.temp_dir
@@ -262,7 +262,8 @@ No Login Script Is On
     [Documentation]    The login scripts of these nodes are as they were, and so is the configuration.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
-        Run On Node    ${node}    mv ~/.bashrc.kept ~/.bashrc; rm -rf ~/tty.py ~/old    user=sage
+        Run On Node    ${node}    mv ~/.bashrc.kept ~/.bashrc    user=sage
+        Run On Node    ${node}    rm -rf ~/tty.py ~/old    user=sage
     END
     Restore The Configuration
 
@@ -366,15 +367,15 @@ Ray Only Says What It Was Given On
     ${ray}=    The Configured    head.ray_command
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    [ "$1" = start ] || exec ${ray} "$@"
     ...    seq 20; echo "PATH=$PATH BY=$BY LOADED=$LOADED"; sleep 60
-    ${write}=    Catenate    cd; echo '${program}' > says; chmod +x says;
-    ...    echo 'load() { export "$1"; }' > .bash_profile; echo 'raise SystemExit("not yours")' > email.py
+    ${write}=    Catenate    cd && echo '${program}' > says && chmod +x says &&
+    ...    echo 'load() { export "$1"; }' > .bash_profile && echo 'raise SystemExit("not yours")' > email.py
     Run On Node    ${node}    ${write}    user=sage
     Configure    head.ray_command    /home/sage/says
 
 Ray Is Itself Again On
     [Documentation]    Nothing is left of that program, and the configuration is as it was.
     [Arguments]    ${node}
-    Run On Node    ${node}    cd; rm -f says .bash_profile email.py    user=sage
+    Run On Node    ${node}    cd && rm -f says .bash_profile email.py    user=sage
     End The Story
 
 Another User Runs Ray On
@@ -387,14 +388,15 @@ Another Cluster Is Gone From
     [Documentation]    Its files are gone too, and the configuration is as it was.
     [Arguments]    ${node}
     ${ray}=    The Configured    remote.ray_command
-    Run On Node    ${node}    ${ray} stop --force; rm -rf /tmp/another    user=sage
+    Run On Node    ${node}    ${ray} stop --force    user=sage
+    Run On Node    ${node}    rm -rf /tmp/another    user=sage
     Restore The Configuration
 
 Another User Is Gone From
     [Documentation]    That user's Ray and files are gone too, and the cluster has no token any more.
     [Arguments]    ${node}
     ${ray}=    The Configured    remote.ray_command
-    ${end}=    Catenate    runuser -u neighbour -- ${ray} stop --force;
-    ...    userdel --remove neighbour; rm -rf /tmp/another
-    Run On Node    ${node}    ${end}
+    Run On Node    ${node}    runuser -u neighbour -- ${ray} stop --force
+    Run On Node    ${node}    userdel --remove neighbour
+    Run On Node    ${node}    rm -rf /tmp/another
     Restore The Configuration

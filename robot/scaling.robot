@@ -292,7 +292,7 @@ The First Start Of Ray Fails On
     ${ray}=    The Configured    remote.ray_command
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    ${ray} "$@" || exit
     ...    if [ "$1" = start ] && rm ~/first-start; then exit 1; fi
-    Run On Node    ${node}    cd; touch first-start; echo '${program}' > once; chmod +x once    user=sage
+    Run On Node    ${node}    cd && touch first-start && echo '${program}' > once && chmod +x once    user=sage
     Configure    remote.ray_command    /home/sage/once
 
 The Stale Session Has A Link To Shared Data On

@@ -3,15 +3,28 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 
 from robocop.linter.rules import Rule, RuleSeverity, VisitorChecker
 from robot.api import Token
 from robot.conf.languages import Languages
 from robot.libdocpkg import LibraryDocumentation
-from robot.parsing.model.blocks import File, SettingSection, TestCase
-from robot.parsing.model.statements import Comment, KeywordCall, Setup, Teardown, Template, TemplateArguments
+from robot.parsing.model.blocks import Block, File, SettingSection, TestCase
+from robot.parsing.model.statements import (
+    Comment,
+    KeywordCall,
+    Setup,
+    Statement,
+    Teardown,
+    Template,
+    TemplateArguments,
+    Var,
+    Variable,
+)
+from robot.utils import unescape
 
 from SageLibrary.tags import LEFT_BROKEN
 
@@ -33,6 +46,17 @@ WORDS_FOR = {
     r"\b(reboot|poweroff|shutdown|halt)\b": "Cut The Power",
     r"\bfallocate\b": "Inject Fault    disk full",
 }
+RUN_ON_NODE = {"runonnode", "在节点上执行"}
+NOT_COMMANDS = re.compile(
+    r"""<<-?\s*['"]?(\w+)['"]?.*?\n\t*\1$ | \\. | '[^']*' | "(?:\\.|[^"\\])*" """, re.VERBOSE | re.DOTALL | re.MULTILINE
+)
+"""Here-documents, escaped characters and quoted text, in which a semicolon or a newline separates nothing."""
+SEPARATOR = re.compile(r";(?!;)(?<!;;)|\n")
+CLOSES = re.compile(r"(do|done|then|elif|else|fi|esac)\b|[})]")
+CONTINUES = re.compile(r"(&|\||[{(]|;;|(^|\s)(do|then|else|in))$")
+HANDLED = re.compile(r"\|\|\s*(true|:|break|continue|exit( \d+)?)$")
+ERREXIT = re.compile(r"set -[a-z]*e")
+ESCAPES_ERREXIT = re.compile(r"^!|&&")
 
 
 class StepsOutOfOrderRule(Rule):
@@ -73,6 +97,76 @@ class FaultWithoutTeardownRule(Rule):
     message = "'{test}' says '{word}', but no teardown heals it: add '[Teardown]    Heal Every Fault' or the like"
     severity = RuleSeverity.WARNING
     added_in_version = "9.0.0"
+
+
+class IgnoredFailureRule(Rule):
+    """A shell reports only the status of its last command, so `Run On Node` passes with `a; b` when `a` fails."""
+
+    name = "ignored-command-failure"
+    rule_id = "LAB05"
+    message = "A failure of '{command}' is ignored: join the commands with '&&', or add '|| true' if it may fail"
+    severity = RuleSeverity.WARNING
+    added_in_version = "9.0.0"
+
+
+class NodeScriptChecker(VisitorChecker):
+    """Checks the scripts of `Run On Node` in tests, keywords and settings, also those built in a variable."""
+
+    ignored_command_failure: IgnoredFailureRule
+
+    def __init__(self) -> None:
+        self._variables: dict[str, str] = {}
+        self._is_template = False
+        super().__init__()
+
+    def visit_File(self, node: File) -> None:  # noqa: N802 - robocop calls it by this name
+        """A suite or a resource file."""
+        self._variables, self._is_template = {}, False
+        self.generic_visit(node)
+
+    def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
+        """A test or a keyword: its variables and its template are local."""
+        outer = dict(self._variables), self._is_template
+        self.generic_visit(node)
+        self._variables, self._is_template = outer
+
+    visit_Keyword = visit_TestCase  # noqa: N815 - robocop calls it by this name
+
+    def visit_Statement(self, node: Statement) -> None:  # noqa: N802 - robocop calls it by this name
+        """Any line. `Run On Node` may be the argument of another keyword, such as `Wait Until Keyword Succeeds`."""
+        if node.type == Token.DOCUMENTATION:
+            return
+        cells = node.get_tokens(Token.KEYWORD, Token.NAME, Token.ARGUMENT)
+        calls = [number for number, cell in enumerate(cells) if _parts(cell.value)[2] in RUN_ON_NODE]
+        if node.type in {Token.TEMPLATE, Token.TEST_TEMPLATE}:
+            self._is_template = bool(calls)
+        elif isinstance(node, TemplateArguments) and self._is_template:
+            self._check(cells)
+        for number in calls:
+            self._check(cells[number + 1 :])
+        self._note_variable(node)
+
+    def _check(self, arguments: Sequence[Token]) -> None:
+        named = [one for one in arguments if one.value.startswith(("command=", "命令="))]
+        for script in named or arguments[1:2]:
+            text = script.value.partition("=")[2] if named else script.value
+            for command in _ignored_commands(unescape(self._expanded(text))):
+                self.ignored_command_failure.report(command=command, node=script)
+
+    def _note_variable(self, node: Statement) -> None:
+        values = [self._expanded(value) for value in node.get_values(Token.ARGUMENT)]
+        if isinstance(node, Var | Variable):
+            name, separator = node.name, node.separator
+        elif isinstance(node, KeywordCall) and node.assign and _plain(node.keyword) in {"catenate", "setvariable"}:
+            name, separator = node.assign[0], None
+        else:
+            return
+        if values and values[0].startswith("SEPARATOR="):
+            separator = values.pop(0).partition("=")[2]
+        self._variables[_plain(name.rstrip("= "))] = (" " if separator is None else separator).join(values)
+
+    def _expanded(self, text: str) -> str:
+        return re.sub(r"(?<!\\)\$\{[^{}]+}", lambda found: self._variables.get(_plain(found[0]), found[0]), text)
 
 
 class SuiteStyleChecker(VisitorChecker):
@@ -146,6 +240,20 @@ class SuiteStyleChecker(VisitorChecker):
             if _parts(name)[2] in _leaving_something_broken():
                 self.fault_without_teardown.report(test=node.name, word=name, node=node.header)
                 return
+
+
+def _ignored_commands(script: str) -> Iterator[str]:
+    """The commands of a shell script whose failure does not fail it, as another command follows unconditionally."""
+    masked = NOT_COMMANDS.sub(lambda found: "_" * len(found[0]), script)
+    ends = [found.start() for found in SEPARATOR.finditer(masked)]
+    spans = zip([0, *(end + 1 for end in ends)], [*ends, len(masked)], strict=True)
+    commands = [(masked[begin:end].strip(), script[begin:end].strip()) for begin, end in spans]
+    errexit = False
+    for (command, written), (following, _) in pairwise(one for one in commands if one[0]):
+        errexit |= bool(ERREXIT.match(command))
+        is_checked = errexit and not ESCAPES_ERREXIT.search(command)
+        if not (is_checked or CLOSES.match(following) or CONTINUES.search(command) or HANDLED.search(command)):
+            yield " ".join(written.split())
 
 
 @cache

@@ -23,12 +23,34 @@ WRONG = {
     "LAB03 The table of 'A Test'": "    [Template]    Unplug\n    head\n    worker-1",
     "LAB04 'A Test' says 'Given Inject Fault'": "    Given Inject Fault    frozen    head\n    Then Stop Workers",
     "LAB04 'A Test' says '拔掉网线'": "    拔掉网线    worker-1\n    Stop Workers",
+    "LAB05 A failure of 'cd /a'": "    Given Run On Node    head    cd /a; ls\n    Then Stop Workers",
+    "LAB05 A failure of 'cd /b'": "    在节点上执行    head    命令=cd /b\\nls\n    Stop Workers",
+    "LAB05 A failure of 'cd /c'": "    Wait Until Keyword Succeeds    2x    1 s    Run On Node    head    cd /c; ls",
+    "LAB05 A failure of 'cd /d'": "    Stop Workers\n    [Teardown]    Run On Node    head    cd /d; ls",
+    "LAB05 A failure of 'cd /e'": "    ${a}=    Catenate    cd /e;\n    ...    ls\n    Run On Node    head    ${a}",
+    "LAB05 A failure of 'cd /f'": "    VAR    ${a}=    cd /f;\n    Run On Node    head    ${a} ls",
+    "LAB05 A failure of 'cd /g'": "    [Template]    Run On Node\n    head    cd /g; ls",
+    "LAB05 A failure of 'cd /h'": "    Mine\n\n\n*** Keywords ***\nMine\n    Run On Node    head    cd /h; ls",
+    "LAB05 A failure of 'cd /i && ls'": "    Run On Node    head    set -e; cd /i && ls; id",
+    "LAB05 A failure of 'do cd /j'": "    Run On Node    head    for n in 1 2; do cd /j; ls; done",
     "KW01 Sleep keyword": "    Sleep    5 s\n    Stop Workers",
 }
 RIGHT = [
     "    Given Start Workers\n    And Stop The Head\n    When Stop Workers\n    Then The Operation Should Succeed\n"
     "    When Start Workers\n    Then The Operation Should Succeed",
     "    Run On Node    head    cat /etc/hostname\n    Stop Workers",
+    *(
+        f"    Run On Node    head    {script}\n    Stop Workers"
+        for script in (
+            "cd /a && ls",
+            "set -eu; cd /a; ls",
+            "rm /a || true; ls",
+            "echo 'a; b' \"c; d\" && find . -exec ls {} \\\\;",
+            "until ls; do id || exit; done && if ls; then id; else { ls; }; fi",
+            "case $a in b) ls;; *) id;; esac",
+            "cat > a <<'END'\\nb; c\\nd\\nEND",
+        )
+    ),
     "    [Template]    Unplug\n    # NODE\n    head\n    worker-1",
     "    [Template]    Unplug\n    head",
     "    Given Inject Fault    frozen    head\n    Then Stop Workers\n    [Teardown]    Heal Every Fault",
