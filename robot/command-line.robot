@@ -150,10 +150,10 @@ A Log Is Followed As It Grows
     ${directory}=    The Configured    head.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/followed.log'
     Given Run On Node    head    printf 'begun \\377\\nlast\\n' > ${log}    user=sage
-    And Command Should End With    0    logs head head --log followed.log --lines 1    head \ last\nhead \ last
-    And Run On Node    head
+    Then Command Should End With    0    logs head head --log followed.log --lines 1    head \ last\nhead \ last
+    When Run On Node    head
     ...    set -e; for i in $(seq 200); do echo $i; pidof -q tail || sleep .02; done >>${log} 2>/dev/null &
-    When Begin Operation    head    logs    --log    followed.log    --follow    --lines    1000
+    And Begin Operation    head    logs    --log    followed.log    --follow    --lines    1000
     Then Operation Should Say    begun
     ${numbers}=    Evaluate    "\\n".join(map(str, range(1, 201)))
     And Operation Should Say    ${numbers}    within=20 s
@@ -167,7 +167,7 @@ The Log Of A Worker Is Its Own
     ${directory}=    The Configured    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
     Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
-    And Command Should End With    0    logs worker-2 --log own.log    of the second
+    Then Command Should End With    0    logs worker-2 --log own.log    of the second
     When Begin Operation    logs    worker-2    --log    own.log    --follow    --grep    o    --lines    9
     And Run On Node    worker-2    for i in 1 2 3 4; do sleep 0.4 && echo and more || exit; done >> ${log}
     Then Operation Should Say    of the second\nand more    within=5 s
@@ -189,6 +189,15 @@ An Interrupted Operation Says How Far It Came
     When Interrupt The Operation
     Then Operation Should Say    interrupted. worker-2:
     And Node Should Be    worker-2    stopped    within=1 minute
+
+A Slow Stop Ends At Its Own Timeout
+    [Documentation]    The stop takes longer than cluster.answer_timeout, and ends soon after cluster.stop_timeout.
+    Given Configure    cluster.stop_timeout    10
+    And Configure    cluster.answer_timeout    4
+    And Stopping Takes Long On    worker-1
+    When Stop Workers    worker-1
+    Then The Operation Should Succeed    within=18 s
+    [Teardown]    Restore The Configuration
 
 Status Names A Missing Worker
     [Setup]    Only The Second Worker Runs
@@ -237,10 +246,10 @@ A Head That Does Not Start Again Is Not Given Up
     Given Configure    head.dashboard    false
     And Configure    head.log_dir    /proc/nowhere
     And Configure    cluster.stop_timeout    60
-    And Restart The Head
-    And The Operation Should Succeed    within=45 s
-    And Configure    head.ray_args    ["--no-such-option"]
     When Restart The Head
+    Then The Operation Should Succeed    within=45 s
+    When Configure    head.ray_args    ["--no-such-option"]
+    And Restart The Head
     Then The Operation Should Fail    head    no-such-option
     When Restart The Cluster
     Then The Operation Should Fail    head    no-such-option
@@ -253,12 +262,12 @@ Workers That Could Not Start Again Are Not Restarted
     Given Begin Operation    status    --watch
     And Operation Should Say    "state": "running"
     And Stopping Takes Long On    head
-    And Command Should Touch Only    head stop --force    head    worker-1    worker-2
-    And The Operation Should Succeed    within=10 s
+    When Command Should Touch Only    head stop --force    head    worker-1    worker-2
+    Then The Operation Should Succeed    within=10 s
     And Operation Should Say    "state": "stopped"
     And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
     ${before}=    The Raylet Of    worker-1
-    Then Command Should End With    1    worker restart worker-1    the head does not run
+    And Command Should End With    1    worker restart worker-1    the head does not run
     And Raylet Should Be The One Before    worker-1    ${before}
     When Stopping Takes Long On    worker-2
     And Command Should Touch Only    worker stop --force worker-2    worker-2    worker-1
@@ -275,10 +284,10 @@ Logs Of Earlier Sessions Are Kept
     VAR    ${logs}=    '/home/sage/${place}[2:]/head'
     Given Run On Node    head    rm -rf ${logs} && mkdir -p ${logs}/${session}    user=sage
     And Run On Node    head    cd ${logs} && seq -f session_20%g-01_0_0_0 20 26 | xargs mkdir    user=sage
-    And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
-    And Configure    cluster.stop_timeout    2
+    Then Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
+    When Configure    cluster.stop_timeout    2
     And Stopping Takes Long On    head
-    When Stop The Head
+    And Stop The Head
     Then The Operation Should Succeed    within=15 s
     And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
     And Run On Node    head    cd ${logs} && ls -d session_2020*
@@ -387,11 +396,10 @@ End The Server And The Story
     End The Story
 
 Only The Second Worker Runs
-    [Documentation]    The head runs as well. Stopping the first worker took longer than cluster.answer_timeout.
-    The Cluster Is Running
-    Configure    cluster.stop_timeout    10
-    Configure    cluster.answer_timeout    4
-    Stopping Takes Long On    worker-1
+    [Documentation]    The head runs as well.
+    Start The Head
+    The Operation Should Succeed
+    Start Workers    worker-2
+    The Operation Should Succeed
     Stop Workers    worker-1
-    Restore The Configuration
-    The Operation Should Succeed    within=18 s
+    The Operation Should Succeed

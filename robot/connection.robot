@@ -151,9 +151,9 @@ A Person Logs In As The Managers Do
     Given Evaluate    subprocess.run(["ln", "-sf", $key, $output_dir + "/a key"], check=True)
     And Configure    worker.key_path    ${OUTPUT DIR}/a key
     And Configure    ssh.key_path    /nowhere
-    And Execute Remote Command Should Be    worker-1    true    yes
-    And Begin Operation    ssh    worker-1    hostname; whoami
-    And Operation Should Say    worker-1\nsage
+    Then Execute Remote Command Should Be    worker-1    true    yes
+    When Begin Operation    ssh    worker-1    hostname; whoami
+    Then Operation Should Say    worker-1\nsage
     When Inject Fault    frozen    worker-1
     And Begin Operation    ssh    worker-1    true
     Then Operation Should End    within=20 s
@@ -166,15 +166,15 @@ A New Key Goes To The Port Where The Node Listens
     And Evaluate    pathlib.Path($output_dir, "first_contact").write_text("")
     And Configure    ssh.known_hosts    ${OUTPUT DIR}/first_contact
     And Configure    ssh.host_keys    accept-new
-    And Execute Remote Command Should Be    worker-1    env | grep 'SSH_CONNECTION=.* 2222$'    yes    port=2222
+    Then Execute Remote Command Should Be    worker-1    env | grep 'SSH_CONNECTION=.* 2222$'    yes    port=2222
     And Connecting Should Fail    unknown host key    worker-1    known_hosts=${OUTPUT DIR}/first_contact
-    And Configure    ssh.workers    [{host: worker-1, port: 2222}]
+    When Configure    ssh.workers    [{host: worker-1, port: 2222}]
     And Begin Operation    ssh    worker-1    sh    -c    echo $SSH_CONNECTION
-    And Operation Should Say    \ 2222
-    And Configure    ssh.workers.0.user    nobody
+    Then Operation Should Say    \ 2222
+    When Configure    ssh.workers.0.user    nobody
     And Make Key    ${WRONG KEY}
     And Configure    ssh.workers.0.key_path    ${WRONG KEY}
-    When Begin Operation    setup-ssh
+    And Begin Operation    setup-ssh
     Then Operation Should Say    -p 2222
     And Operation Should Say    nobody@worker-1
     And Operation Should Say    ${WRONG KEY}.pub

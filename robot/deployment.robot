@@ -36,7 +36,11 @@ A Second Deployment Sends Nothing
     [Tags]    smoke
     ${key}=    The Configured    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
-    And The Greeting Is Deployed    Hello
+    And The Project Is A Copy Of    greeting
+    And The Greeting Is Changed    Hello
+    When Deploy The Project
+    Then The Operation Should Succeed
+    And Every Node Should Greet    Hello
     When Deploy The Project
     Then The Operation Should Succeed
     And Deployment Should Have Sent
@@ -245,9 +249,9 @@ Of Two Deployments At Once One Is Refused
     Given The Greeting Is Deployed    Hello
     And Put Random Files Into The Project    30
     And Run On Node    worker-2    chmod a-w ~/.sage/deploy/blobs    user=sage
-    And Deploy The Project    worker-2
+    When Deploy The Project    worker-2
     And Run On Node    worker-2    chmod u+w ~/.sage/deploy/blobs    user=sage
-    And The Operation Should Fail    worker-2    Permission denied
+    Then The Operation Should Fail    worker-2    Permission denied
     When Begin Operation    deploy
     And Operation Should Say    worker-1: sending
     And Unplug    worker-1
@@ -266,7 +270,7 @@ A New Worker Gets The Project Before It Joins
     And Stop Workers    worker-2
     And Configure    ssh.workers.1.sage_home    /proc/nowhere
     And Configure    worker.env    {PYTHONPATH: /an/old/copy}
-    And Command Should End With    0    scale add new-worker --dry-run    deploy /
+    Then Command Should End With    0    scale add new-worker --dry-run    deploy /
     When Scale The Cluster    add    new-worker    worker-2    no-such-node    no-such-node:2222
     Then The Operation Should Fail    /proc/nowhere    no-such-node: the name    [no-such-node]:2222: the name
     And The Active Workers Should Be    worker-1    new-worker

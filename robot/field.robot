@@ -24,7 +24,7 @@ Login Scripts Do No Harm
     And Run On Node    worker-2    mkdir -p ~/old && cp /bin/false ~/old/python3    user=sage
     And Run On Node    worker-1    echo 'raise SystemExit("not yours")' > ~/tty.py    user=sage
     And Configure    worker.setup_commands    ["export MODULE=loaded"]
-    And Execute Remote Command Should Be    worker-1    true    yes
+    Then Execute Remote Command Should Be    worker-1    true    yes
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Raylet Should Have In Its Environment    worker-2    MODULE    loaded
@@ -222,7 +222,8 @@ Two Workers May Share A Machine
     And Configure    ssh.workers    [{host: worker-1}]
     And Configure    head.dashboard    false
     And Configure    head.dashboard_port    999
-    And The Cluster Is Started
+    When The Cluster Is Started
+    Then The Operation Should Succeed
     When Scale The Cluster    add    second\=sage@worker-1
     Then The Operation Should Succeed
     And Command Should End With    0    worker list    worker-1    second

@@ -30,8 +30,8 @@ A Worker That Fails Again Soon Is Left To A Person
     Given Configure    recovery.backoff    600
     And Configure    recovery.backoff_limit    600
     And Start Workers    worker-1
-    And Simulate Failure    worker-1
-    And Worker Should Be Back Without Help    worker-1    within=30 s
+    When Simulate Failure    worker-1
+    Then Worker Should Be Back Without Help    worker-1    within=30 s
     And Everything Should Run    within=30 s
     When Simulate Failure    worker-1
     Then Node Should Be Supervised As    worker-1    lost    within=5 s
@@ -90,8 +90,8 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
 
 A Cut Shorter Than Ray's Patience Restarts Nothing
     ${before}=    The Raylet Of    worker-1
-    Given Inject Fault    isolated    worker-1
-    And Node Should Be Supervised As    worker-1    lost    within=6 s
+    When Inject Fault    isolated    worker-1
+    Then Node Should Be Supervised As    worker-1    lost    within=6 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
@@ -101,8 +101,8 @@ A Cut Longer Than Ray's Patience Ends In A Restart
     [Documentation]    Ray calls the worker DEAD after about a minute; its raylet exits when it learns of that.
     [Tags]    slow
     ${before}=    The Raylet Of    worker-1
-    Given Inject Fault    isolated    worker-1
-    And Node Should Be    worker-1    cut off    within=10 s
+    When Inject Fault    isolated    worker-1
+    Then Node Should Be    worker-1    cut off    within=10 s
     And Node Should Stay    worker-1    cut off    10 s
     And Node Should Be Supervised As    worker-1    lost    within=1 s
     And Node Should Be    worker-1    unreachable    within=90 s
@@ -140,8 +140,8 @@ A Crash Loop Ends In Quarantine And A Person Lifts It
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
     Given Repairs Are Given Up After    2
-    And Simulate Failure    worker-2
-    And Worker Should Be Back Without Help    worker-2    within=30 s
+    When Simulate Failure    worker-2
+    Then Worker Should Be Back Without Help    worker-2    within=30 s
     And Everything Should Run    within=5 s
     When Inject Fault    raylet crash loop    worker-2
     Then Node Should Be Supervised As    worker-2    recovering    within=10 s
@@ -211,9 +211,9 @@ A Supervisor Knows The Passphrase That Was Typed
 A Second Supervisor Is Refused
     [Documentation]    The first one starts with the cluster, or with its head alone.
     Given End The Supervisor
-    And Command Should End With    0    head start
+    When Command Should End With    0    head start
     ${before}=    The Supervisor
-    When Begin Operation    supervise
+    And Begin Operation    supervise
     Then Operation Should End
     And The Operation Should Fail    process ${before} supervises this cluster already
     When Configure    recovery.enabled    false

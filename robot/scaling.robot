@@ -105,8 +105,8 @@ A Worker Without Power Is Removed When Ray Has Given It Up
     [Documentation]    Before that its raylet may still run behind a network cut, and a removal could not stop it.
     [Tags]    destructive    slow
     Given Inject Fault    power cut    worker-2
-    And Scale The Cluster    remove    worker-2
-    And The Operation Should Fail    worker-2    does not answer
+    When Scale The Cluster    remove    worker-2
+    Then The Operation Should Fail    worker-2    does not answer
     And The Configured Workers Should Be    @{WORKERS}
     When Node Should Be    worker-2    unreachable    within=2 minutes
     And Scale The Cluster    remove    worker-2

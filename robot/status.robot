@@ -37,11 +37,11 @@ A Dead Dashboard Keeps No Worker Out
     Given Stop Workers    worker-1
     And Configure    recovery.enabled    true
     And Set Environment Variable    PYTHONHOME    /before
-    And Command Should End With    1    head start    the supervisor did not start    /before/lib
-    And Remove Environment Variable    PYTHONHOME
+    Then Command Should End With    1    head start    the supervisor did not start    /before/lib
+    When Remove Environment Variable    PYTHONHOME
     And Inject Fault    dashboard killed    the head
     And Set Environment Variable    PYTHONHOME    /nowhere
-    When The Cluster Is Started
+    And The Cluster Is Started
     Then The Operation Should Fail    the dashboard at    the supervisor did not start    /nowhere/lib
     And Node Should Be    worker-1    running
     [Teardown]    Stop What Was Started
@@ -50,7 +50,7 @@ What Hangs Is Started Anew Or Ends
     [Documentation]    A start does not take a hung raylet for running, and a stop does not wait for it.
     [Setup]    The Cluster Is Running
     Given Inject Fault    raylet stopped    worker-1
-    And All Other Workers Should Be Active    worker-1
+    Then All Other Workers Should Be Active    worker-1
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Node Should Be    worker-1    running

@@ -49,13 +49,13 @@
   find: "supervisor = self.supervision.begin() if supervised else None"
   put: "supervised = False\n        supervisor = None"
   harm: A dead worker stays dead.
-  caught_by: recovery / A Failed Worker Is Back Without Help
+  caught_by: field / Login Scripts Do No Harm
 - name: the head counts as unwanted
   file: head_manager.py
   find: "        self._context.membership.want([head.name])"
   put: "        pass"
   harm: A head that dies stays dead.
-  caught_by: recovery / The Cluster Forms Anew When Its Head Dies
+  caught_by: lifecycle / Cluster Starts From Nothing
 - name: a stopped head stays wanted
   file: head_manager.py
   find: "        self._context.membership.unwant([head.name])"

@@ -309,7 +309,7 @@
   find: "entries[:-KEPT_ENTRIES]"
   put: "entries[KEPT_ENTRIES:]"
   harm: From some day on no changed project can be deployed any more.
-  caught_by: deployment / A Changed File Is Sent And Nothing Else
+  caught_by: deployment / A Second Deployment Sends Nothing
   subtle: true
 - name: nobody is told that Ray uses a new release only after a restart
   file: cli/deploy.py

@@ -43,7 +43,7 @@
   find: "                \"--include-dashboard=true\","
   put: "                \"--include-dashboard=false\","
   harm: Jobs cannot be looked at.
-  caught_by: lifecycle / Dashboard Answers
+  caught_by: lifecycle / Cluster Starts From Nothing
 - name: a stop leaves its files
   file: on_node/stop.py
   find: "removed = [] if remaining else remove_sessions("
