@@ -18,12 +18,11 @@ from pathlib import Path
 
 import click
 import yaml
-from robot.api import ExecutionResult
 
 import sage_cluster
 from sage_cli.data import checkout, shipped
 from sage_lab import sweep
-from sage_results.recording.verdict import Outcome, outcome_of
+from sage_test.running.defect_verdict import DefectVerdict, judge_run
 
 ROOT = shipped()
 DEFECTS = ROOT / "tests/defects"
@@ -63,10 +62,10 @@ class Defect:
 
 @dataclass(frozen=True)
 class Trial:
-    """What became of a defect: ``caught``, ``survived``, ``timed out`` or ``blamed on the lab``, with the reason."""
+    """The result of one run with a defect, and the message that explains it."""
 
     defect: str
-    verdict: str
+    verdict: DefectVerdict
     seconds: float
     message: str = ""
 
@@ -99,6 +98,7 @@ def run(defect: Defect, lab: str, results: Path, *, whole_suite: bool = False) -
         environ.pop("ROBOT_OPTIONS", None)
         argv = [sys.executable, "-m", "robot", "--outputdir", str(results), "--console", "none", *selection]
         results.mkdir(parents=True, exist_ok=True)
+        (results / "output.xml").unlink(missing_ok=True)  # of an earlier run
         try:
             with (results / "robot.txt").open("wb") as output:
                 command = [*argv, str(ROOT / f"robot/{suite}.robot")]
@@ -106,17 +106,11 @@ def run(defect: Defect, lab: str, results: Path, *, whole_suite: bool = False) -
                     command, cwd=ROOT, env=environ, stdout=output, stderr=output, timeout=SECONDS, check=False
                 )
         except subprocess.TimeoutExpired:
-            return Trial(defect.name, "timed out", SECONDS, f"robot had not ended after {SECONDS} s, see {results}")
+            message = f"robot had not ended after {SECONDS} s, see {results}"
+            return Trial(defect.name, DefectVerdict.TIMED_OUT, SECONDS, message)
         finally:
             sweep(lab)
-    ended = ExecutionResult(results / "output.xml").suite.all_tests
-    outcomes = {outcome_of(one.status, one.message): one.message for one in ended}
-    verdict = "survived"
-    if Outcome.FAILED in outcomes:
-        verdict = "caught"
-    elif outcomes.keys() & {Outcome.INFRA, Outcome.INCONCLUSIVE}:
-        verdict = "blamed on the lab"
-    message = next((text for outcome, text in outcomes.items() if outcome is not Outcome.PASSED), "")
+    verdict, message = judge_run(results / "output.xml")
     return Trial(defect.name, verdict, round(time.monotonic() - began, 1), message)
 
 
@@ -135,7 +129,7 @@ def try_all(defects: dict[int, Defect], lanes: int, directory: Path) -> list[Tri
 
     try:
         for whole_suite in (False, True):
-            numbers = [number for number in defects if not whole_suite or trials[number].verdict == "survived"]
+            numbers = [n for n in defects if not whole_suite or trials[n].verdict is DefectVerdict.SURVIVED]
             with ThreadPoolExecutor(max_workers=lanes) as pool:
                 list(pool.map(put_to_trial, numbers, repeat(whole_suite)))
     finally:

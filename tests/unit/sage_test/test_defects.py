@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -83,6 +84,12 @@ def test_a_defect_that_hangs_its_suite_does_not_lose_the_others(
     trials = try_all({1: DEFECTS[0], 2: DEFECTS[1]}, 1, tmp_path)
     assert [trial.verdict for trial in trials] == ["timed out"] * 2
     assert (tmp_path / "trials.json").exists()
+
+
+def test_the_results_of_an_earlier_run_do_not_count(tmp_path: Path) -> None:
+    defect = next(one for one in DEFECTS if one.name == "port 0 is a port")
+    assert try_all({1: defect}, 1, tmp_path)[0].verdict == "caught"
+    assert try_all({1: replace(defect, caught_by="configuration / No Such Test")}, 1, tmp_path)[0].verdict == "not run"
 
 
 @pytest.mark.parametrize("words", [["9999"], ["1", "9999"], ["--suite", "lifecyle"]], ids=" ".join)
