@@ -89,15 +89,28 @@ Bad Links
     delayed    all workers    4 s
 
 Repairs While SSH Is Broken
-    [Documentation]    A worker's raylet dies while SSH to it is broken: it is started again once SSH works.
+    [Documentation]    A worker's raylet dies while SSH to it is broken: a repair fails with the fault's error and
+    ...    starts nothing, and a later one succeeds once SSH works.
     [Template]    Dead Raylet Should Be Repaired After
-    # FAULT OF SSH
-    key refused
-    host key changed
-    banner silent
-    connections reset
-    slow login
-    too many sessions
+    # FAULT OF SSH    ERROR OF THE REPAIR
+    key refused    is not accepted
+    host key changed    it shows host key
+    banner silent    no SSH banner
+    connections reset    Connection reset
+    too many sessions    the SSH handshake failed
+
+A Slow Login Only Delays A Repair
+    [Documentation]    The fault delays each login by 5 s, and lasts until the worker is back.
+    ${timeout}=    The Configured    ssh.connect_timeout
+    Given Configure    ssh.connect_timeout    ${{ $timeout + 5 }}
+    And Everything Runs
+    And Inject Fault    slow login    worker-1
+    ${before}=    The Raylet Of    worker-1
+    When Inject Fault    raylet killed    worker-1
+    Then Supervisor Should Record    worker-1    repaired    within=60 s
+    And Everything Should Run    within=30 s
+    And Raylet Should Have Changed From    worker-1    ${before}
+    [Teardown]    End The Story
 
 Lost Logins
     [Documentation]    Reported, not repaired: Ray on the node is healthy.
@@ -142,9 +155,12 @@ No False Alarm At Full Load
 *** Keywords ***
 Dead Raylet Should Be Repaired After
     [Documentation]    The supervisor learns of the death over its open connection, and repairs over a new one.
-    [Arguments]    ${fault}
+    [Arguments]    ${fault}    ${error}
+    Everything Runs
     Inject Fault    ${fault}    worker-1
     Inject Fault    raylet killed    worker-1
+    Supervisor Should Record    worker-1    repair failed    ${error}    within=30 s
+    Node Should Run Ray Processes    worker-1
     Heal Every Fault
     Everything Should Run    within=60 s
     [Teardown]    Heal Every Fault

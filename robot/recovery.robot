@@ -43,15 +43,16 @@ A Worker That Fails Again Soon Is Left To A Person
 
 A Job Gives The Right Answer Though A Worker Dies
     [Documentation]    Tasks with retries are spread over all workers; one of them loses its raylet half-way.
+    ...    The job answers only after a task was retried.
     [Tags]    smoke
-    Given Job Begins    sum_with_retries.py
+    Given Job Begins    sum_with_retries.py    1
     When Inject Fault    raylet killed    one worker
     Then Job Should Answer    333283335000
 
 A Job Gives The Right Answer Though Two Of Three Workers Die At Once
     Given Scale The Cluster    add    new-worker
     And The Operation Should Succeed
-    And Job Begins    sum_with_retries.py
+    And Job Begins    sum_with_retries.py    2
     When Inject Fault    raylet killed    two workers
     Then Job Should Answer    333283335000
     And Everything Should Run
@@ -86,7 +87,8 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
     And Raylet Should Be The One Before    worker-1    ${before}
     When Run On Node    head    find /tmp/ray -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
     And Inject Fault    gcs killed    the head
-    Then Everything Should Run    within=2 minutes
+    Then Supervisor Should Record    head    storage given up    within=2 minutes
+    And Everything Should Run    within=2 minutes
 
 A Cut Shorter Than Ray's Patience Restarts Nothing
     ${before}=    The Raylet Of    worker-1
@@ -131,8 +133,10 @@ A Busy Node Is No Hung Node
 
 A Flapping Worker Is Left To Its Work
     ${before}=    The Raylet Of    worker-2
-    When Link Flaps    worker-2    times=4    down=3 s    up=1 s
-    Then Everything Should Run    within=30 s
+    ${silence}=    The Configured    recovery.suspect_after
+    When Link Flaps    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
+    Then Supervisor Should Record    worker-2    observed
+    And Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
     And Raylet Should Be The One Before    worker-2    ${before}
 
@@ -223,7 +227,8 @@ What A Person Stopped Stays Stopped
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Inject Fault    gcs killed    the head
-    Then Node Should Be    worker-2    running    within=2 minutes
+    Then Supervisor Should Record    head    repaired    within=2 minutes
+    And Node Should Be    worker-2    running    within=2 minutes
     And Node Should Stay    worker-1    stopped    3 s
 
 A Person Goes Before A Repair

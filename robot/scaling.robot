@@ -160,6 +160,7 @@ A Stale Session Keeps Nobody Out
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}    ${SPARE}
+    And Run On Node    ${SPARE}    test ! -e ~/first-start    user=sage
     And Run On Node    ${SPARE}    test $(stat -c %a ~/shared) = 755 && rmdir ~/shared    user=sage
     [Teardown]    End The Story And Remove Worker    ${SPARE}
 

@@ -83,6 +83,7 @@ Supervisor Should Report: [监督进程应报告, 监督进程对节点状态给
 Note The Moment: [记下此刻, 从现在起统计修复次数，供“不应有任何修复”和“修复次数至多为”使用。]
 Nothing Should Have Been Repaired: [不应有任何修复, 自“记下此刻”以来，监督进程没有决定任何修复。]
 Repairs Should Have Been At Most: [修复次数至多为, 自“记下此刻”以来，监督进程决定的修复至多这么多次。]
+Supervisor Should Record: [监督进程应记录, 自“记下此刻”以来，日志里有这个节点的这种事件，或在限时内出现；其错误或理由包含这段文字。]
 Link Flaps: [链路抖动, 节点的集群链路断开又接通，重复这么多次；最后是接通的。]
 Node Should Stay Without Ray: [节点应一直没有Ray, 从进程表看，节点上没有 raylet，在这段时间内也没有新的 raylet。]
 Write Into The Configuration: [写入配置, 像编辑器那样把一个工作节点写进配置文件，不启动任何东西。]

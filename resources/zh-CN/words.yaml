@@ -21,6 +21,7 @@ arguments:
   during: 期间操作
   environment: 环境变量
   expect: 应含
+  event: 事件
   expected: 期望
   field: 字段
   force: 强制

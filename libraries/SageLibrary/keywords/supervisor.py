@@ -7,7 +7,7 @@ import time
 from datetime import timedelta
 
 import psutil
-from robot.api import logger
+from robot.api import SkipExecution, logger
 from robot.api.deco import keyword
 
 from sage_cluster.supervision.health import Health
@@ -89,6 +89,26 @@ class SupervisorKeywords(Component):
         logger.info(f"repairs: {repairs}")
         if len(repairs) > count:
             raise AssertionError(f"the repairs were {as_text(repairs)}, should be {count} at most")
+
+    @keyword
+    def supervisor_should_record(self, node: NodeName, event: str, text: str = "", within: timedelta = NOTICED) -> None:
+        """Since `Note The Moment` the journal has this event for a node, or gets it in time.
+
+        ``text``: a part of the event's error or reason. The test is skipped where there is no supervisor.
+
+        | Supervisor Should Record | worker-1 | repair failed | host key | within=30 s |
+        """
+        if not self.context.is_supervised:
+            raise SkipExecution("there is no supervisor, so nobody reports")
+
+        def details() -> list[str]:
+            events = [one for one in self.events(event, since=self._moment) if one.get("node") == node]
+            return [one.get("error") or one.get("reason") or event for one in events]
+
+        def has_text(seen: list[str]) -> bool:
+            return any(text in one for one in seen)
+
+        wait_until(f"the events '{event}' of {node}", details, has_text, within, text or "at least one")
 
     @keyword
     def everything_should_run(self, within: timedelta = HEALTHY) -> None:
