@@ -190,15 +190,6 @@ An Interrupted Operation Says How Far It Came
     Then Operation Should Say    interrupted. worker-2:
     And Node Should Be    worker-2    stopped    within=1 minute
 
-A Slow Stop Ends At Its Own Timeout
-    [Documentation]    The stop takes longer than cluster.answer_timeout, and ends soon after cluster.stop_timeout.
-    Given Configure    cluster.stop_timeout    10
-    And Configure    cluster.answer_timeout    4
-    And Stopping Takes Long On    worker-1
-    When Stop Workers    worker-1
-    Then The Operation Should Succeed    within=18 s
-    [Teardown]    Restore The Configuration
-
 Status Names A Missing Worker
     [Setup]    Only The Second Worker Runs
     [Template]    Command Should End With

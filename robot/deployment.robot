@@ -36,12 +36,8 @@ A Second Deployment Sends Nothing
     [Tags]    smoke
     ${key}=    The Configured    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
-    And The Project Is A Copy Of    greeting
-    And The Greeting Is Changed    Hello
-    When Deploy The Project
-    Then The Operation Should Succeed
-    And Every Node Should Greet    Hello
-    When Deploy The Project
+    When The Greeting Is Deployed    Hello
+    And Deploy The Project
     Then The Operation Should Succeed
     And Deployment Should Have Sent
     And Plan The Deployment

@@ -60,6 +60,16 @@ What Hangs Is Started Anew Or Ends
     Then The Operation Should Succeed    within=30 s
     [Teardown]    End The Story
 
+A Slow Stop Ends At Its Own Timeout
+    [Documentation]    The stop takes longer than cluster.answer_timeout, and ends soon after cluster.stop_timeout.
+    [Setup]    The Cluster Is Running
+    Given Configure    cluster.stop_timeout    10
+    And Configure    cluster.answer_timeout    4
+    And Stopping Takes Long On    worker-1
+    When Stop Workers    worker-1
+    Then The Operation Should Succeed    within=18 s
+    [Teardown]    Restore The Configuration
+
 
 *** Keywords ***
 Stop What Was Started

@@ -162,7 +162,7 @@
   find: "spec, grace + 2 * node.spec[\"answer_timeout\"])"
   put: "spec, 2 * node.spec[\"answer_timeout\"])"
   harm: A node with much to write ends well, but the stop is reported as failed, and its rest is not cleared away.
-  caught_by: command-line / A Slow Stop Ends At Its Own Timeout
+  caught_by: status / A Slow Stop Ends At Its Own Timeout
   subtle: true
 - name: a file in the user's home can replace a module of Python in every command on a node
   file: nodes/program.py
@@ -303,7 +303,7 @@
   find: "grace = 0.0 if force else self._context.config.load().cluster.stop_timeout"
   put: "grace = 0.0 if force else 20.0"
   harm: Ray is killed while it still writes its state, though cluster.stop_timeout allows a minute.
-  caught_by: command-line / A Slow Stop Ends At Its Own Timeout
+  caught_by: status / A Slow Stop Ends At Its Own Timeout
   subtle: true
 - name: workers are told the head's name, not its address
   file: nodes/agent.py
