@@ -62,6 +62,22 @@ Another Client Knows The Nodes As Well
     And Connecting Should Fail    changed host key    worker-1
     [Teardown]    Heal Every Fault
 
+First Contact Is Refused By Default
+    [Documentation]    The configuration does not set ssh.host_keys. The key that the node shows is not recorded.
+    Given Evaluate    pathlib.Path($output_dir, "nobody_known").write_text("")
+    And Configure    ssh.known_hosts    ${OUTPUT DIR}/nobody_known
+    Then Command Should End With    1    logs worker-1    host key
+    And Should Be True    os.path.getsize($output_dir + "/nobody_known") == 0
+    [Teardown]    Restore The Configuration
+
+A Key That Others Can Read Is Refused
+    [Documentation]    It is refused for its mode before the node sees it, as by `ssh`.
+    Given Make Key    ${WRONG KEY}
+    And Evaluate    os.chmod($wrong_key, 0o640)
+    And Configure    worker.key_path    ${WRONG KEY}
+    Then Command Should End With    1    logs worker-1    others can read it    chmod 600
+    [Teardown]    Restore The Configuration
+
 First Contact Is Kept Where It Is Allowed
     New Host Key Should Be Accepted And Kept    worker-1    ${OUTPUT DIR}/accepted_known_hosts
 

@@ -97,12 +97,14 @@ A Ray That Cannot Keep Workers Is Refused
 A Cluster That Could Not Start Again Runs On
     [Documentation]    The configuration has a mistake: a restart reports it, and stops nothing.
     [Setup]    The Cluster Is Running
+    ${before}=    The Raylet Of    worker-1
     Given Configure    head.ray_command    /nowhere/ray
     When Restart The Cluster
     Then The Operation Should Fail    /nowhere/ray    nothing was stopped
     When Restart The Head
     Then The Operation Should Fail    /nowhere/ray    nothing was stopped
     And Everything Should Run
+    And Raylet Should Be The One Before    worker-1    ${before}
     [Teardown]    Restore The Configuration
 
 The Head's Own Name May Lead To Itself
@@ -191,6 +193,20 @@ Another User's Ray Is Left Alone
     And Run On Node    worker-1    pgrep -u neighbour raylet
     And Run On Node    worker-1    ! find /tmp/ray -name '*token' | grep .
     [Teardown]    Another User Is Gone From    worker-1
+
+Clients Without Access Are Refused
+    [Documentation]    The GCS and the dashboard refuse a client without the token. By default the dashboard cannot be
+    ...    reached from another machine at all.
+    Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
+    And Command Should End With    0    config unset head.dashboard_host
+    When The Cluster Is Started
+    Then The Operation Should Succeed
+    And Ray Itself Should Know Nodes    @{NODES}
+    And The Gcs Should Refuse A Client Without The Token
+    And The Dashboard Should Answer
+    And The Dashboard Should Refuse    head    127.0.0.1    HTTP Error 401
+    And The Dashboard Should Refuse    worker-1    head    Connection refused
+    [Teardown]    Run Keywords    The Cluster Is Stopped    AND    Restore The Configuration
 
 Another Cluster In The Same Directory Is Left Alone
     [Documentation]    Two clusters of one user share a machine.
@@ -338,6 +354,22 @@ Ray Is Itself Again On
     [Arguments]    ${node}
     Run On Node    ${node}    cd && rm -f says .bash_profile email.py    user=sage
     End The Story
+
+The Gcs Should Refuse A Client Without The Token
+    [Documentation]    The client is a driver on a worker.
+    ${python}=    The Configured    remote.python_path
+    ${port}=    The Configured    head.head_port
+    VAR    ${program}=    from ray._raylet import GcsClient; GcsClient(address="head:${port}").get_all_node_info()
+    Run Keyword And Expect Error    *uthentication*
+    ...    Run On Node    worker-1    RAY_AUTH_MODE=disabled ${python} -c '${program}'    user=sage    timeout=1 minute
+
+The Dashboard Should Refuse
+    [Documentation]    A request for its jobs, sent from this node to this host without a token, fails with this error.
+    [Arguments]    ${node}    ${host}    ${error}
+    ${python}=    The Configured    remote.python_path
+    ${port}=    The Configured    head.dashboard_port
+    VAR    ${program}=    import urllib.request; urllib.request.urlopen("http://${host}:${port}/api/jobs/")
+    Run Keyword And Expect Error    *${error}*    Run On Node    ${node}    ${python} -c '${program}'    user=sage
 
 Another User Runs Ray On
     [Documentation]    Another user, who has nothing to do with the cluster.

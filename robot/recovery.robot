@@ -79,12 +79,14 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
     [Documentation]    Ray keeps its tables on the head's disk (alpha in Ray), and the workers wait for the new head. If
     ...    that one cannot read the tables, it starts without them.
     Given Configure    recovery.keep_workers    true
-    And Restart The Cluster
+    When Restart The Cluster
+    Then The Operation Should Succeed
     And Everything Should Run
     ${before}=    The Raylet Of    worker-1
     When Inject Fault    gcs killed    the head
     Then Everything Should Run    within=90 s
     And Raylet Should Be The One Before    worker-1    ${before}
+    And A Task Should Run On Nodes    @{NODES}
     When Run On Node    head    find /tmp/ray -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
     And Inject Fault    gcs killed    the head
     Then Supervisor Should Record    head    storage given up    within=2 minutes
@@ -175,14 +177,17 @@ A Lost Login Is Reported And Nothing Is Restarted
 
 The Cluster Outlives Its Supervisor
     [Documentation]    An operator starts a worker that died meanwhile. That also starts the supervisor again, which
-    ...    repairs the next one.
+    ...    repairs the next one. Ray learns of the death from the start, not from its own timeout.
     ${before}=    The Supervisor
+    ${id}=    Run On Node    worker-2    ps -C raylet -o args= -ww | grep -oP ' --node_id=\\K\\w+'
     When Kill The Supervisor
     Then A Task Should Run On Nodes    @{NODES}
     When Inject Fault    raylet killed    worker-2
     And Begin Operation    worker    start    worker-2
     And Operation Should End
-    Then Operation Should Say    the end of the former raylet was reported to Ray
+    Then The Operation Should Succeed
+    And Operation Should Say    the end of the former raylet was reported to Ray
+    And Command Should End With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
     And Everything Should Run    within=30 s
     And Supervisor Should Have Changed From    ${before}
     When Simulate Failure    worker-1

@@ -66,6 +66,26 @@ Work Without An End Keeps No Worker
     Then The Operation Should Succeed    within=25 s
     And Node Should Be Clean    ${SPARE}
 
+A Rolling Restart Lets A Busy Worker End Its Work
+    [Documentation]    The task may not be retried: a retry would hide that its worker was stopped without a drain.
+    ${before}=    The Raylet Of    worker-1
+    Given Job Begins    work_on_node.py    worker-1    15
+    When Command Should End With    0    worker restart --rolling worker-1
+    Then Job Should Answer    worker-1
+    And Raylet Should Have Changed From    worker-1    ${before}
+
+A New Worker Offers Tasks What Is Configured
+    [Documentation]    Only the new worker has the GPUs, the resource and the label that the task needs.
+    Given Configure    worker.num_gpus    2
+    And Configure    worker.resources    {fast_disk: 3}
+    And Configure    worker.labels    {zone: east, disk: fast}
+    And Configure    worker.env    {TEAM: blue}
+    When Scale The Cluster    add    ${SPARE}
+    Then The Operation Should Succeed
+    When Job Begins    task_with_demands.py
+    Then Job Should Answer    ${SPARE}, 2 GPUs, team blue
+    [Teardown]    End The Story And Remove Worker    ${SPARE}
+
 Three Join At Once
     Given Scale The Cluster    remove    @{WORKERS}
     And The Operation Should Succeed

@@ -62,12 +62,14 @@ What Hangs Is Started Anew Or Ends
 
 A Slow Stop Ends At Its Own Timeout
     [Documentation]    The stop takes longer than cluster.answer_timeout, and ends soon after cluster.stop_timeout.
+    ...    Only what ignores SIGTERM is killed: the raylet's own log shows that it shut down in order.
     [Setup]    The Cluster Is Running
     Given Configure    cluster.stop_timeout    10
     And Configure    cluster.answer_timeout    4
     And Stopping Takes Long On    worker-1
     When Stop Workers    worker-1
     Then The Operation Should Succeed    within=18 s
+    And Command Should End With    0    logs worker-1 --grep SIGTERM    received SIGTERM
     [Teardown]    Restore The Configuration
 
 

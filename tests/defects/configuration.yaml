@@ -357,3 +357,10 @@
   harm: The one machine of a SkyPilot pool with another user cannot be logged in to, and no comment says why.
   caught_by: configuration / What Counts In A File Is Shown
   subtle: true
+- name: unknown host keys are accepted by default
+  file: config/schema.py
+  find: "accept-new\")] = \"strict\""
+  put: "accept-new\")] = \"accept-new\""
+  harm: Whoever answers first at a node's address is trusted from then on.
+  caught_by: connection / First Contact Is Refused By Default
+  subtle: true

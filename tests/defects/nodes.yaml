@@ -437,3 +437,10 @@
   harm: The dry run says that a worker with another Ray would start, and the start then refuses it.
   caught_by: field / A Worker With Another Python Is Refused
   subtle: true
+- name: a rolling restart only says that it drains
+  file: nodes/rolling_restart.py
+  find: "stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row[\"node_id\"])"
+  put: "stop = partial(self._steps._nodes.stop, grace=self._context.config.load().cluster.stop_timeout)"
+  harm: Running tasks are lost in a rolling restart, unless they may be retried.
+  caught_by: scaling / A Rolling Restart Lets A Busy Worker End Its Work
+  subtle: true

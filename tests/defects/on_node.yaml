@@ -613,3 +613,38 @@
   harm: recovery.keep_workers is set, nothing says that this Ray cannot do it, and a dead head ends all work.
   caught_by: field / A Ray That Cannot Keep Workers Is Refused
   subtle: true
+- name: the token is distributed but not required
+  file: on_node/start.py
+  find: "        **ray_environ(spec[\"temp_dir\"]),\n"
+  put: "        **ray_environ(spec[\"temp_dir\"]),\n        \"RAY_AUTH_MODE\": \"disabled\",\n"
+  harm: Anyone who reaches the cluster can run code on it, though a token is configured.
+  caught_by: field / Clients Without Access Are Refused
+  subtle: true
+- name: the dashboard listens on every address
+  file: on_node/start.py
+  find: "f\"--dashboard-host={spec['dashboard_host']}\","
+  put: "\"--dashboard-host=0.0.0.0\","
+  harm: Other machines can submit jobs to a dashboard that was meant for the head alone.
+  caught_by: field / Clients Without Access Are Refused
+  subtle: true
+- name: labels are in the plan but not in the start
+  file: on_node/start.py
+  find: "argv = [*found.environment.activate, *command]"
+  put: "argv = [*found.environment.activate, *(word for word in command if not word.startswith(\"--labels\"))]"
+  harm: Tasks that select a label wait forever, though a dry run shows it.
+  caught_by: scaling / A New Worker Offers Tasks What Is Configured
+  subtle: true
+- name: the end of a raylet is only said to be reported
+  file: on_node/ray_view.py
+  find: "        _unregister(spec, node_ids)\n"
+  put: "        _unregister(spec, [])\n"
+  harm: The actors of a dead worker are restarted only after Ray's own timeout.
+  caught_by: recovery / The Cluster Outlives Its Supervisor
+  subtle: true
+- name: a stop kills the raylet and does not report it
+  file: on_node/stop.py
+  find: "process.role == \"raylet\" and _gcs_is_gone(process)"
+  put: "process.role == \"raylet\" and not _gcs_is_gone(process)"
+  harm: A stopped worker does not unregister, and Ray sends it work until its own timeout.
+  caught_by: status / A Slow Stop Ends At Its Own Timeout
+  subtle: true

@@ -327,3 +327,10 @@
   harm: For a reinstalled node at another port than 22 the advised command removes nothing, or the key of another node.
   caught_by: connection / A Node Is Known By One Of Its Keys
   subtle: true
+- name: a private key that the group can read is used
+  file: ssh/identities.py
+  find: "stat.S_IMODE(file.st_mode) & OTHERS and"
+  put: "stat.S_IMODE(file.st_mode) & stat.S_IRWXO and"
+  harm: Nobody is told that other users can log in to all nodes.
+  caught_by: connection / A Key That Others Can Read Is Refused
+  subtle: true

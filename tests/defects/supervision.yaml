@@ -302,3 +302,10 @@
   harm: After the supervisor was killed, the status goes on to show its last view of each node, such as running.
   caught_by: recovery / The Supervisor's Own Trouble Is No Node's
   subtle: true
+- name: repairs do not check host keys
+  file: context.py
+  find: "replace(self, pool=_pool(self.config))"
+  put: "replace(self, pool=SshPool(lambda: self.config.load().ssh.model_copy(update={\"known_hosts\": \"/dev/null\", \"host_keys\": \"accept-new\"})))"
+  harm: A repair sends the cluster's token to any machine that answers at the node's address.
+  caught_by: failure / Repairs While SSH Is Broken
+  subtle: true
