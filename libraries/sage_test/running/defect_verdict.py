@@ -6,10 +6,10 @@ from enum import StrEnum
 from pathlib import Path
 
 from robot.api import ExecutionResult
-from robot.conf.languages import Languages
-from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
-from robot.result import Keyword, Message, TestCase, TestSuite, Var
-from robot.result.model import StatusMixin
+from robot.conf.languages import Languages  # type: ignore[import-untyped]  # Robot has no type hints
+from robot.errors import DataError  # type: ignore[import-untyped]
+from robot.result import Keyword, Message, TestCase, TestSuite, Var  # type: ignore[import-untyped]
+from robot.result.model import StatusMixin  # type: ignore[import-untyped]
 
 from sage_results.recording.verdict import Outcome, outcome_of
 
@@ -30,6 +30,7 @@ class DefectVerdict(StrEnum):
     SURVIVED = "survived"
     NOT_RUN = "not run"
     TIMED_OUT = "timed out"
+    CONTROL_FAILED = "control failed"
 
 
 def judge_run(output: Path) -> tuple[DefectVerdict, str]:

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from itertools import repeat
 from pathlib import Path
 
@@ -117,13 +117,23 @@ def run(defect: Defect, lab: str, results: Path, *, whole_suite: bool = False) -
 def try_all(defects: dict[int, Defect], lanes: int, directory: Path) -> list[Trial]:
     """Run all of them by their numbers, ``lanes`` at once, then the whole suites of those that survived.
 
+    A failure counts only if the same tests pass without the defect; that control runs once for each selection.
     Each result is printed when it is known; trials.json in ``directory`` has them all, also after an interrupt.
     """
     trials: dict[int, Trial] = {}
+    controls: dict[str, Trial] = {}
 
     def put_to_trial(number: int, whole_suite: bool) -> None:
         results = directory.absolute() / f"{number:03}{'-whole-suite' if whole_suite else ''}"
-        trial = run(defects[number], f"defect-{os.getpid()}-{number}", results, whole_suite=whole_suite)
+        defect, lab = defects[number], f"defect-{os.getpid()}-{number}"
+        trial = run(defect, lab, results, whole_suite=whole_suite)
+        if trial.verdict is DefectVerdict.CAUGHT:
+            selection = defect.caught_by.partition(" / ")[0] if whole_suite else defect.caught_by
+            if selection not in controls:
+                harmless = replace(defect, put=defect.find)
+                controls[selection] = run(harmless, lab, Path(f"{results}-control"), whole_suite=whole_suite)
+            if controls[selection].verdict is not DefectVerdict.SURVIVED:
+                trial = replace(trial, verdict=DefectVerdict.CONTROL_FAILED, message=controls[selection].message)
         trials[number] = trial
         click.echo(f"{number:4}  {trial.verdict:17}  {trial.seconds:6.1f} s  {trial.defect}")
 

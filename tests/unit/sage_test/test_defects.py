@@ -92,6 +92,16 @@ def test_the_results_of_an_earlier_run_do_not_count(tmp_path: Path) -> None:
     assert try_all({1: replace(defect, caught_by="configuration / No Such Test")}, 1, tmp_path)[0].verdict == "not run"
 
 
+def test_a_test_that_fails_without_the_defect_catches_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "robot").mkdir()
+    (tmp_path / "robot/broken.robot").write_text("*** Test Cases ***\nAlways\n    Then Fail    in any case\n")
+    monkeypatch.setattr(defects, "ROOT", tmp_path)
+    chosen = {number: replace(DEFECTS[number], caught_by="broken / Always") for number in (1, 2)}
+    trials = try_all(chosen, 1, tmp_path)
+    assert [(trial.verdict, trial.message) for trial in trials] == [("control failed", "in any case")] * 2
+    assert [path.name for path in tmp_path.glob("*-control")] == ["001-control"]
+
+
 @pytest.mark.parametrize("words", [["9999"], ["1", "9999"], ["--suite", "lifecyle"]], ids=" ".join)
 def test_a_defect_that_is_not_there_is_not_called_caught(words: list[str], tmp_path: Path) -> None:
     result = CliRunner().invoke(main, ["defects", *words, "--outputdir", str(tmp_path)])

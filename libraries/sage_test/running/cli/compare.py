@@ -126,9 +126,10 @@ def investigate(directory: Path, times: int) -> None:
 def defects(numbers: tuple[int, ...], suite: str | None, lanes: int, only_list: bool, outputdir: Path) -> None:
     """Put defects into a copy of the managers, one at a time: each must make its test fail.
 
-    A defect is caught only when one of the test's own checks fails; a failed setup, Given step or teardown does not
-    count. One that survives its test is tried on the whole suite. Each runs on a lab of its own. The exit status is 1
-    when one was not caught. The verdicts are in trials.json, and each one's log in the directory of its number.
+    A defect is caught only when one of the test's own checks fails, and the test passes without the defect; a failed
+    setup, Given step or teardown does not count. One that survives its test is tried on the whole suite. Each runs on
+    a lab of its own. The exit status is 1 when one was not caught. The verdicts are in trials.json, and each one's log
+    in the directory of its number.
 
     \b
     Examples:
