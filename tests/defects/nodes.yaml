@@ -183,7 +183,7 @@
   find: "if row[\"node_name\"] == node.name and row[\"state\"] == \"ALIVE\""
   put: "if row[\"state\"] == \"ALIVE\""
   harm: Each start of a worker ends the head's raylet and all other workers, with their work.
-  caught_by: lifecycle / Status Tells The Truth
+  caught_by: field / Two Workers May Share A Machine
 - name: a worker's bind_host is not passed on to its node
   file: nodes/spec.py
   find: "        \"bind_host\": settings.bind_host or \"\","
