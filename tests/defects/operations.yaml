@@ -79,7 +79,7 @@
   find: "                self._held = None\n                self._write(descriptor, b\"\")"
   put: "                self._held = None"
   harm: Every status warns that the last operation did not end, and says to start again.
-  caught_by: recovery / What A Person Stopped Stays Stopped
+  caught_by: field / Login Scripts Do No Harm
 - name: a configuration behind a link is another cluster
   file: state/paths.py
   find: "os.path.realpath(config_path)"
