@@ -74,10 +74,16 @@ Everything Is Killed
 
 Workers Use Conda Environment
     [Documentation]    Workers that start from now on use the Ray of this conda environment, and nothing else.
+    ...    Where the nodes have the lab's stand-in for conda, the test's message says so.
     [Arguments]    ${name}
     Configure    remote.conda_env    ${name}
     Configure    remote.ray_command    null
     Configure    remote.python_path    null
+    ${stand_in}=    Run On Node    head    grep -s stand-in /opt/conda/etc/profile.d/conda.sh || true
+    ${test}=    Get Variable Value    $TEST_NAME
+    IF    $stand_in and $test
+        Set Test Message    With a shell stand-in for conda; real conda is tested nightly.
+    END
 
 Workers Are Stopped And Worker Is Unplugged
     [Documentation]    The head runs, no worker does, and one worker cannot be reached.

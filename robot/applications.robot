@@ -114,8 +114,13 @@ Submit The Data Job
     [Documentation]    Several files, an argument and a requirements file. With Ray's default keepalive, a task that
     ...    a power cut has hit is run again only after five minutes.
     [Arguments]    ${options}=${EMPTY}
-    Submit Job    python etl.py --rows 2400 ${options}    working_dir=etl    requirements=requirements.txt
-    ...    expect=2400 rows, 2400 distinct    results=squares.csv    environment=RAY_grpc_client_keepalive_time_ms=60000
+    Submit Job
+    ...    python etl.py --rows 2400 ${options}
+    ...    working_dir=etl
+    ...    requirements=requirements.txt
+    ...    expect=2400 rows, 2400 distinct
+    ...    results=squares.csv
+    ...    environment=RAY_grpc_client_keepalive_time_ms=60000
 
 Submit The Training Job
     [Documentation]    An epoch that was trained twice would have two checkpoints.

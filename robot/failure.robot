@@ -42,6 +42,13 @@ More Processes
     raylet terminated    all workers    0 s    noticed=2 s    repaired=60 s
     dashboard killed    the head    0 s    noticed=1 s    repaired=45 s
 
+Deleted Files
+    [Documentation]    Ray's processes run on, but no new task can start without their sockets.
+    [Template]    Fault Should Be Repaired
+    # FAULT    TARGET    LASTING    NOTICED    REPAIRED
+    temp dir emptied    one worker    0 s    noticed=4 s    repaired=60 s
+    temp dir emptied    the head    0 s    noticed=4 s    repaired=90 s
+
 Nodes
     [Documentation]    What ran on them is gone: it is started again when they are back.
     [Template]    Fault Should Be Repaired
