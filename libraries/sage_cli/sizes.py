@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from decimal import Decimal
 
+from sage_cli.characters import half_width
+
 UNITS = {
     "b": 1,
     **{f"{prefix}b": 1000**power for power, prefix in enumerate("kmgt", start=1)},
@@ -15,7 +17,7 @@ EXPECTED = "bytes, or a size such as 512 MiB, 1.5 GiB or 2 GB"
 
 def parse_size(text: str | int) -> int:
     """The bytes of ``1.5 GiB``, ``2 GB`` or a whole number. Raises ValueError for anything else."""
-    found = re.fullmatch(r"([0-9]+)|([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)", str(text).strip().lower())
+    found = re.fullmatch(r"([0-9]+)|([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)", half_width(str(text)).strip().lower())
     if found and found[1]:
         return int(found[1])
     if found and found[3] in UNITS:

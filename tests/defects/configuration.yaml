@@ -278,8 +278,8 @@
   subtle: true
 - name: a number as a variable's value is refused
   file: config/values.py
-  find: "    return str(value) if isinstance(value, int | float) and not isinstance(value, bool) else value\n"
-  put: "    return value\n"
+  find: "Annotated[Text, _ANYTHING_AS_TEXT]"
+  put: "Text"
   harm: "A file with `OMP_NUM_THREADS: 4`, which worked for years, cannot be used."
   caught_by: configuration / What Counts In A File Is Shown
   subtle: true

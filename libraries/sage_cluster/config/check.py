@@ -22,6 +22,7 @@ from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.errors import ConfigError, NewerFormatError
 
 VALUE_CHARACTERS = 80
+BOOLEANS = frozenset({"true", "false", "yes", "no", "on", "off"})
 NAME = "[key]"
 """In pydantic's errors: the key of a mapping is wrong, not its value."""
 
@@ -92,14 +93,24 @@ def shown(value: object) -> str:
 def _problem(path: Path, document: Document, key: tuple[Any, ...], item: Mapping[str, Any]) -> str:
     reason = item.get("ctx", {}).get("error")
     field = _field_description(key)
-    expected = str(reason) if reason else (field or item["msg"])
+    expected = str(reason) if reason else (field or item["msg"].removeprefix("Input should be "))
     key = key[:-1] if key[-1:] == (NAME,) else key
     place = f"{path}:{document.line_of(key)}"
     if not key:
         return f"{place}: expected {expected}"
     if item["type"] == "missing":
         return f"{place}: {dotted(key)} is missing in {shown(item['input'])}, expected {expected}"
-    return f"{place}: {dotted(key)} is {shown(item['input'])}, expected {expected}"
+    return f"{place}: {dotted(key)} is {shown(item['input'])}, expected {expected}{_about_quotes(item)}"
+
+
+def _about_quotes(item: Mapping[str, Any]) -> str:
+    """Advice where quotes, or their absence, gave a value the wrong type."""
+    value = item["input"]
+    if item["type"] == "string_type":
+        return "; put it in quotes to make it text"
+    if item["type"] == "bool_type" and str(value).lower() in BOOLEANS:
+        return "; write it without quotes"
+    return ""
 
 
 def _field_description(key: KeyPath) -> str:

@@ -13,7 +13,7 @@ head:
   log_dir: ~/.sage/logs
   # conda_env: sage           # or python_path, or ray_command: where the head finds Ray
   # num_cpus: 4               # otherwise all
-  # object_store_memory: 2000000000   # bytes
+  # object_store_memory: 2 GB
   # ray_args: []              # further arguments for "ray start"
 
 worker:

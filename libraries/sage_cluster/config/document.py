@@ -13,6 +13,8 @@ import yaml
 from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
+from sage_cli.yaml_typos import find_typo
+from sage_cluster.config.typed import Scalar, as_typed
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 from sage_cluster.state.writing import cannot
 
@@ -27,6 +29,7 @@ _PLAIN_TAGS = frozenset(
     _TAG + name for name in ("str", "int", "float", "bool", "null", "seq", "map", "merge", "timestamp")
 )
 _MERGE = f"{_TAG}merge"
+_CORRECT = "correct the file at that line"
 
 KeyPath = tuple[str | int, ...]
 
@@ -95,20 +98,30 @@ def parse(path: Path, text: str) -> Document:
     if not isinstance(root, MappingNode):
         what = f"is a {_shown_tag(root)} at the top level"
         raise _refusal(where, what, root.start_mark.line + 1, expected="sections such as 'head:'")
-    return Document(text, data, root, dict(_lines(root)))
+    return Document(text, as_typed(data), root, dict(_lines(root)))
 
 
 def parse_value(key: str, text: str) -> Any:  # noqa: ANN401 - any value that YAML can hold
     """Read one value, given for ``key``, as YAML: plain data only. Raises ConfigError with key and line."""
     try:
-        return _read(key, text)[1]
+        root, data = _read(key, text)
     except ConfigError as error:
-        error.fix = "give a plain value, in quotes where it is a text"
+        if error.fix == _CORRECT:
+            error.fix = "give a plain value, in quotes where it is a text"
         raise
+    if isinstance(root, ScalarNode) and root.style is None and text[root.end_mark.index :].lstrip().startswith("#"):
+        raise ConfigError(
+            "the value has ' #', which begins a comment in YAML",
+            where=f"{key}:1",
+            fix="put it in YAML's quotes inside the shell's: \"'a #b'\"",
+        )
+    return as_typed(data, key)
 
 
 def _read(where: str, text: str) -> tuple[Node | None, Any]:
-    """The node graph of a text and its data; None for both when it is empty."""
+    """The node graph of a text and its data, with a `Scalar` for each number; None for both when it is empty."""
+    if typo := find_typo(text, _Loader):
+        raise ConfigError(typo.what, where=f"{where}:{typo.line}", fix=typo.fix)
     try:
         root = _compose(text)
         if root is None:
@@ -163,12 +176,17 @@ class _Loader(yaml.SafeLoader):
             raise self._more_than(f"{MAX_DEPTH} levels")
         super().fetch_flow_collection_start(TokenClass)
 
+    def construct_object(self, node: Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value that YAML can hold
+        value = super().construct_object(node, deep)
+        is_converted = isinstance(node, ScalarNode) and not isinstance(value, str | None)
+        return Scalar(node.value, value) if is_converted else value
+
     def _more_than(self, limit: str) -> yaml.MarkedYAMLError:
         return yaml.MarkedYAMLError(problem=f"more than {limit}", problem_mark=self.get_mark())
 
 
 def _refusal(where: str, what: str, line: int, *, expected: str = "one YAML mapping of plain values") -> ConfigError:
-    return ConfigError(f"{what}; expected {expected}", where=f"{where}:{line}", fix="correct the file at that line")
+    return ConfigError(f"{what}; expected {expected}", where=f"{where}:{line}", fix=_CORRECT)
 
 
 def _expanded(where: str, node: Node, known: dict[int, tuple[int, int]], open_nodes: set[int]) -> tuple[int, int]:

@@ -16,6 +16,7 @@ from typing import Any
 import yaml
 from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode, SequenceNode
 
+from sage_cli.yaml_typos import needs_quotes
 from sage_cluster.errors import ConfigError
 
 _MERGE = "tag:yaml.org,2002:merge"
@@ -90,9 +91,8 @@ class _Editor:
             self._replace(node, new, colon, in_flow=in_flow)
 
     def _change_mapping(self, node: MappingNode, old: dict[Any, Any], new: dict[Any, Any], colon: int | None) -> None:
-        keys = yaml.SafeLoader("")
         # What "<<" brings in is written elsewhere; the key itself stays.
-        named = [(None if key.tag == _MERGE else keys.construct_object(key), key, value) for key, value in node.value]
+        named = [(None if key.tag == _MERGE else _name(key, old), key, value) for key, value in node.value]
         written = {name for name, key, _ in named if key.tag != _MERGE}
         kept = [key.tag == _MERGE or name in new for name, key, _ in named]
         if not any(kept) and not (node.value == [] and node.flow_style):
@@ -221,13 +221,27 @@ class _Editor:
         return self.text.rfind("\n", 0, index) + 1
 
 
+class _Dumper(yaml.SafeDumper):
+    """Quotes a text that would be refused as a typing mistake when the file is read again."""
+
+    def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
+        return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))
+
+
+def _name(key: Node, data: dict[Any, Any]) -> object:
+    """A key as the data has it: the name of a label is text, also where it looks like a number."""
+    return key.value if key.value in data else yaml.SafeLoader("").construct_object(key)
+
+
 def _flow(value: object) -> str:
-    text: str = yaml.safe_dump([value], default_flow_style=True, width=_WIDE, allow_unicode=True, sort_keys=False)
+    text: str = yaml.dump(
+        [value], Dumper=_Dumper, default_flow_style=True, width=_WIDE, allow_unicode=True, sort_keys=False
+    )
     return text.strip()[1:-1]
 
 
 def _scalar(value: str, style: str | None) -> str:
-    text: str = yaml.safe_dump(value, default_style=style, width=_WIDE, allow_unicode=True)
+    text: str = yaml.dump(value, Dumper=_Dumper, default_style=style, width=_WIDE, allow_unicode=True)
     return text.removesuffix("\n").removesuffix("\n...")
 
 
@@ -235,5 +249,7 @@ def _block(value: object, newline: str) -> str:
     """Block style; each further line begins with ``newline``, which holds the indentation."""
     if not isinstance(value, dict | list) or not value:
         return _flow(value)
-    text: str = yaml.safe_dump(value, default_flow_style=False, width=_WIDE, allow_unicode=True, sort_keys=False)
+    text: str = yaml.dump(
+        value, Dumper=_Dumper, default_flow_style=False, width=_WIDE, allow_unicode=True, sort_keys=False
+    )
     return text.rstrip("\n").replace("\n", newline)

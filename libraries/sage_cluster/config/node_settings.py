@@ -56,9 +56,9 @@ class NodeSettings(Section):
     num_gpus: values.OptionalGpus = None
     """How many GPUs Ray may use; otherwise all."""
     memory: values.OptionalBytes = None
-    """Bytes of memory that tasks and actors may request; otherwise Ray decides."""
+    """Memory that tasks and actors may request; otherwise Ray decides."""
     object_store_memory: values.OptionalBytes = None
-    """Bytes of Ray's object store; otherwise Ray decides."""
+    """The size of Ray's object store; otherwise Ray decides."""
     resources: values.Resources = {}
     """Resources of your own that tasks and actors may request: `{fast_disk: 1}`."""
     labels: values.Labels = {}

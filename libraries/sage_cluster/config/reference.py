@@ -26,6 +26,11 @@ KEY VALUE` changes one value and nothing else.
 Every key may be left out. Seconds may be fractions. Other keys than these are kept and not used, with a warning.
 This page is made from the program's own model by `make docs`.
 
+Values mean what was typed. In `env`, `labels` and names, `3.10`, `0022` and `no` are that text. Where a number is
+expected, `0022` is 22, quotes are allowed, and `1:30` is refused. Sizes are bytes, or have a unit: `2 GB` is 2 * 10^9
+bytes, `2 GiB` is 2 * 2^30. Between braces a value with a comma needs quotes: `{CARDS: "0,1"}`. A no-break space, an
+ideographic space or a full-width colon in the file's structure is refused with its line.
+
 Each worker may have settings of its own, and so may a group; the nearest counts. `config check` prints what each node
 gets, `config check --resolve` from where.
 

@@ -59,9 +59,13 @@ def is_loopback(host: str) -> bool:
 
 
 Switch = Annotated[bool, Field(strict=True, description="true or false")]
-Count = Annotated[int, Field(strict=True, ge=1, description="a whole number from 1")]
-Retries = Annotated[int, Field(strict=True, ge=0, description="a whole number from 0")]
-Seconds = Annotated[float, Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0")]
+Count = Annotated[int, Field(strict=True, ge=1, description="a whole number from 1"), values.NUMBER_IN_QUOTES]
+Retries = Annotated[int, Field(strict=True, ge=0, description="a whole number from 0"), values.NUMBER_IN_QUOTES]
+Seconds = Annotated[
+    float,
+    Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0"),
+    values.NUMBER_IN_QUOTES,
+]
 Unjudged = Annotated[Any, Field(description="anything: it belongs to SAGE and is kept as it is")]
 Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
 Specifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]

@@ -12,6 +12,8 @@ from typing import Annotated
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from sage_cli import sizes
+from sage_cli.scalars import as_number, as_text
 from sage_cluster.on_node.ray_arguments import argument
 
 EXPECTED_HOST = "a host name (letters, digits, '.', '-', '_') or an IP address"
@@ -122,34 +124,49 @@ def _check_resources(resources: dict[str, float]) -> dict[str, float]:
 
 
 def _number_as_text(value: object) -> object:
-    """`OMP_NUM_THREADS: 4`; booleans are left alone, as the intended text is unknown."""
-    return str(value) if isinstance(value, int | float) and not isinstance(value, bool) else value
+    """`conda_env: 3.11` is a name. `conda_env: false` is left to be refused: it hardly is one."""
+    return value if isinstance(value, bool) else as_text(value)
 
 
-def _number_in_quotes(value: object) -> object:
-    return int(value) if isinstance(value, str) and re.fullmatch(r"[0-9]{1,5}", value) else value
+def _size(value: object) -> object:
+    with suppress(ValueError):
+        return sizes.parse_size(value) if isinstance(value, str) else value
+    return value
 
 
-Host = Annotated[str, AfterValidator(check_host), Field(description=EXPECTED_HOST)]
+NUMBER_IN_QUOTES = BeforeValidator(as_number)
+NUMBER_AS_TEXT = BeforeValidator(_number_as_text)
+_ANYTHING_AS_TEXT = BeforeValidator(as_text)
+
+Host = Annotated[str, NUMBER_AS_TEXT, AfterValidator(check_host), Field(description=EXPECTED_HOST)]
 OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or nothing")]
-Port = Annotated[int, BeforeValidator(_number_in_quotes), Field(strict=True, ge=1, le=65535, description=EXPECTED_PORT)]
+Port = Annotated[int, Field(strict=True, ge=1, le=65535, description=EXPECTED_PORT), NUMBER_IN_QUOTES]
 OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or nothing")]
 Text = Annotated[str, Field(description="text")]
 Line = Annotated[str, AfterValidator(_check_line), Field(description=EXPECTED_TEXT)]
-OptionalLine = Annotated[Line | None, Field(description=EXPECTED_TEXT)]
+Name = Annotated[Line, NUMBER_AS_TEXT]
+OptionalLine = Annotated[Name | None, Field(description=EXPECTED_TEXT)]
 TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=EXPECTED_DIRECTORY)]
 OptionalTempDir = Annotated[TempDir | None, Field(description=EXPECTED_DIRECTORY)]
-LocalPath = Annotated[Line, AfterValidator(os.path.expanduser), Field(description="a path")]
-KeyPath = Annotated[Line | None, Field(description="a path, or nothing")]
+LocalPath = Annotated[Name, AfterValidator(os.path.expanduser), Field(description="a path")]
+KeyPath = Annotated[Name | None, Field(description="a path, or nothing")]
 OptionalLocalPath = Annotated[LocalPath | None, Field(description="a path, or nothing")]
-User = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@\\-]*\$?$", description="a user's login name")]
-OptionalUser = Annotated[User | None, Field(description="a user's login name")]
-OptionalCpus = Annotated[int | None, Field(strict=True, ge=0, description="a whole number of CPUs from 0, or nothing")]
-OptionalGpus = Annotated[int | None, Field(strict=True, ge=0, description="a whole number of GPUs from 0, or nothing")]
-OptionalBytes = Annotated[
-    int | None, Field(strict=True, ge=1, description="a whole number of bytes from 1, or nothing")
+User = Annotated[
+    str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@\\-]*\$?$", description="a user's login name"), NUMBER_AS_TEXT
 ]
-Amount = Annotated[float, Field(strict=True, ge=0, allow_inf_nan=False, description="a number from 0")]
+OptionalUser = Annotated[User | None, Field(description="a user's login name")]
+OptionalCpus = Annotated[
+    int | None, Field(strict=True, ge=0, description="a whole number of CPUs from 0, or nothing"), NUMBER_IN_QUOTES
+]
+OptionalGpus = Annotated[
+    int | None, Field(strict=True, ge=0, description="a whole number of GPUs from 0, or nothing"), NUMBER_IN_QUOTES
+]
+OptionalBytes = Annotated[
+    int | None, Field(strict=True, ge=1, description=f"{sizes.EXPECTED}, or nothing"), BeforeValidator(_size)
+]
+Amount = Annotated[
+    float, Field(strict=True, ge=0, allow_inf_nan=False, description="a number from 0"), NUMBER_IN_QUOTES
+]
 Resources = Annotated[
     dict[Line, Amount], AfterValidator(_check_resources), Field(description="names, each with a number from 0")
 ]
@@ -158,13 +175,13 @@ LabelName = Annotated[
 ]
 Label = Annotated[
     str,
-    BeforeValidator(_number_as_text),
     Field(pattern=rf"^({_LABEL})?$", description="up to 63 letters, digits, '.', '-', '_'"),
+    _ANYTHING_AS_TEXT,
 ]
 Labels = Annotated[dict[LabelName, Label], Field(description="names, each with a text")]
 Variable = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
 Environ = Annotated[
-    dict[Variable, Annotated[Text, BeforeValidator(_number_as_text)]], Field(description="variables, each with a text")
+    dict[Variable, Annotated[Text, _ANYTHING_AS_TEXT]], Field(description="variables, each with a text")
 ]
 Commands = Annotated[tuple[Line, ...], Field(description="a list of commands, each text of one line")]
 Arguments = Annotated[

@@ -10,7 +10,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 
 from sage_cluster.config.node_settings import NodeSettings
-from sage_cluster.config.values import EXPECTED_HOST, EXPECTED_PORT, SHORT, Host, Line, Port
+from sage_cluster.config.values import EXPECTED_HOST, EXPECTED_PORT, NUMBER_AS_TEXT, SHORT, Host, Line, Port
 from sage_cluster.errors import ConfigError
 
 SSH_PORT = 22
@@ -22,7 +22,9 @@ EXPECTED_WORKERS = 'a list of {host, port}, or text such as "host1:22,[::1]:2222
 _ENTRY = re.compile(r"[^\s,\uff0c]+")
 """One worker in a text: commas (Chinese ones too), spaces and line ends are between them."""
 
-NodeName = Annotated[str, Field(pattern=r"^[A-Za-z0-9_\[][A-Za-z0-9._:%\]-]{0,270}$", description=EXPECTED_NODE_NAME)]
+NodeName = Annotated[
+    str, Field(pattern=r"^[A-Za-z0-9_\[][A-Za-z0-9._:%\]-]{0,270}$", description=EXPECTED_NODE_NAME), NUMBER_AS_TEXT
+]
 
 
 class Worker(NodeSettings):

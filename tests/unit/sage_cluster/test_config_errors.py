@@ -56,7 +56,7 @@ def problem_of(file: Path, content: str | bytes) -> str:
         ("worker:\n  resources: {CPU: 1}\n", 2, "worker.resources", "{'CPU': 1}", "no CPU, which is Ray's own"),
         ("head:\n  resources:\n    a: x\n", 3, "head.resources.a", "'x'", "a number from 0"),
         ("head:\n  env:\n    a b: x\n", 3, "head.env.a b", "'a b'", "a variable's name"),
-        ("head: {env: {A: yes}}\n", 1, "head.env.A", "True", "text"),
+        ("head: {env: {A: [a]}}\n", 1, "head.env.A", "['a']", "text; put it in quotes"),
         ("worker_groups:\n  gpu:\n    num_gpus: x\n", 3, "worker_groups.gpu.num_gpus", "'x'", "a whole number of GPUs"),
         ("worker_groups:\n  gpu: 5\n", 2, "worker_groups.gpu", "5", "a mapping of keys and values"),
         ("workers_ssh_hosts:\n- port: 9\n", 2, "workers_ssh_hosts[0].host is missing in", "{'port': 9}", "a host name"),

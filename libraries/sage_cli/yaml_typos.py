@@ -1,0 +1,95 @@
+"""Finds typing mistakes that YAML reads as other data, or reports at another line."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import pairwise
+
+import yaml
+
+from sage_cli.characters import INVISIBLE, SPACES, correction, describe
+
+_ODD = f"[{SPACES}{INVISIBLE}]"
+_SUSPECT = re.compile(f"[{SPACES}{INVISIBLE}\uff1a\uff0c\u201c\u2018]")
+_COMMENT = re.compile(r"(?<![^ \t\n\ufeff])#.*")
+_IN_STRUCTURE = re.compile(
+    rf"^[ -]*({_ODD})"
+    rf"|:({_ODD})"
+    rf"|({_ODD})(?:#|[\w.-]* *:(?:\s|$))"
+    rf"|(?:^[ -]*|\{{ *)[A-Za-z_][\w.-]* *(\uff1a)"
+    rf"|(\uff0c) *[A-Za-z_][\w.-]*: "
+    rf"|(?!\A)([{INVISIBLE}])",
+    re.MULTILINE,
+)
+_IN_PLAIN_VALUE = re.compile(rf"\A({_ODD})|({_ODD})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z")
+
+
+@dataclass(frozen=True)
+class Typo:
+    """A mistake: its line (from 1), what the file has there, and the correction."""
+
+    line: int
+    what: str
+    fix: str
+
+
+def needs_quotes(text: str) -> bool:
+    """Whether a value has a character that `find_typo` may take for a mistake unless it is in quotes."""
+    return bool(_SUSPECT.search(text))
+
+
+def find_typo(text: str, loader: type[yaml.SafeLoader]) -> Typo | None:
+    """The first look-alike character outside of quotes and comments, else the first value that a comma cuts short.
+
+    Syntax errors are left to the parser. ``loader`` scans the text, with the caller's limits.
+    """
+    if not needs_quotes(text) and not ("{" in text and "," in text):
+        return None
+    tokens: list[yaml.Token] = []
+    with suppress(yaml.YAMLError):
+        tokens.extend(yaml.scan(text, loader))
+    index = min(_lookalikes(text, tokens), default=None)
+    if index is None:
+        return _cut_value(tokens)
+    return Typo(text.count("\n", 0, index) + 1, f"has the character {describe(text[index])}", correction(text[index]))
+
+
+def _lookalikes(text: str, tokens: list[yaml.Token]) -> Iterator[int]:
+    # A byte order mark is not part of the first line.
+    unquoted = list(re.sub(r"\A\ufeff", " ", text))
+    for token in tokens:
+        if not isinstance(token, yaml.ScalarToken):
+            continue
+        start, end = token.start_mark.index, token.end_mark.index
+        if not token.plain:
+            unquoted[start:end] = re.sub(".", "'", text[start:end])
+        elif found := _IN_PLAIN_VALUE.search(text[start:end]):
+            yield start + found.start(found.lastindex or 0)
+    if found := _IN_STRUCTURE.search(_COMMENT.sub(lambda comment: " " * len(comment[0]), "".join(unquoted))):
+        yield found.start(found.lastindex or 0)
+
+
+def _cut_value(tokens: list[yaml.Token]) -> Typo | None:
+    """``{CARDS: 0,1}`` is the value 0, and a key 1 without a value."""
+    brackets: list[yaml.Token] = []
+    for index, (token, following) in enumerate(pairwise(tokens)):
+        if isinstance(token, yaml.FlowMappingStartToken | yaml.FlowSequenceStartToken):
+            brackets.append(token)
+        elif isinstance(token, yaml.FlowMappingEndToken | yaml.FlowSequenceEndToken):
+            del brackets[-1:]
+        elif (
+            isinstance(token, yaml.FlowEntryToken)
+            and isinstance(following, yaml.ScalarToken)
+            and any(isinstance(bracket, yaml.FlowMappingStartToken) for bracket in brackets[-1:])
+        ):
+            match tokens[max(0, index - 3) : index]:
+                case [yaml.ScalarToken(value=key), yaml.ValueToken(), yaml.ScalarToken(plain=True)]:
+                    return Typo(
+                        token.start_mark.line + 1,
+                        f"has a comma in the value of {key}; between braces, a comma ends a value without quotes",
+                        f'put the value in quotes, as in {{{key}: "0,1"}}, or give the next key a colon and a space',
+                    )
+    return None
