@@ -68,7 +68,7 @@ class Inventory(FormerInventory):
             temp_dir=top.text("temp_dir", cls.temp_dir),
             log_dir=top.text("log_dir", "") or None,
             num_cpus=top.number("num_cpus", None),
-            object_store_memory=top.number("object_store_memory", None),
+            object_store_memory=top.size("object_store_memory"),
         )
 
     @classmethod

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
 import yaml
 
+from sage_cli import sizes
+from sage_cli.scalars import as_number, as_text
 from sage_lab.errors import InventoryError, YamlFileError
-from sage_lab.yaml_file import read_yaml
+from sage_lab.yaml_file import AsTyped, read_yaml
 
 Choice = TypeVar("Choice", bound=str)
 
@@ -46,7 +49,7 @@ class Entry:
 
     def text(self, key: str, default: str | None = None) -> str:
         """The text of a key; raises InventoryError when there is none and no default."""
-        value = self._value(key)
+        value = as_text(self._value(key))
         if value is None and default is not None:
             return default
         if not isinstance(value, str) or not value.strip() or not value.isprintable():
@@ -55,12 +58,22 @@ class Entry:
 
     def number(self, key: str, default: int | None) -> int | None:
         """A whole number above 0, or the default when the key is not written. Raises InventoryError for another."""
-        value = self._value(key)
+        value = as_number(self._value(key))
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, int) or value < 1:
             raise self.wrong(key, f"is {value!r}", "give a whole number above 0")
         return value
+
+    def size(self, key: str) -> int | None:
+        """The bytes of a size above 0, or None when the key is not written. Raises InventoryError for another."""
+        value = self._value(key)
+        if value is None:
+            return None
+        with suppress(ValueError):
+            if size := sizes.parse_size(str(as_number(value))):
+                return size
+        raise self.wrong(key, f"is {value!r}", f"give {sizes.EXPECTED}")
 
     def choice(self, key: str, choices: tuple[Choice, ...], default: Choice) -> Choice:
         """One of the choices. Raises InventoryError for another text."""
@@ -92,7 +105,7 @@ class Entry:
         node = self._nodes.get(key)
         if node is None:
             return None
-        return yaml.SafeLoader("").construct_object(node, deep=True)
+        return AsTyped().construct_object(node, deep=True)
 
     def _error(self, node: yaml.Node | None, key: str, what: str, fix: str) -> InventoryError:
         line = node.start_mark.line + 1 if node is not None else self._line

@@ -5,16 +5,18 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any
 
+from sage_cli import sizes
 from sage_cli.data import DataNotFoundError, find
+from sage_cli.scalars import as_number
 from sage_lab.errors import TopologyError, YamlFileError
 
 MIB = 1024**2
 GIB = 1024**3
-UNITS = {"KiB": 1024, "MiB": MIB, "GiB": GIB}
 LARGEST_LAB = 200
 NODE_NAME = re.compile(r"[a-z](?:[a-z0-9-]{0,30}[a-z0-9])?")
 RELEASE = re.compile(r"\d+\.\d+\.\d+(rc\d+)?")
@@ -109,9 +111,10 @@ class Topology:
 
 
 def _count(value: object, key: str, where: str, *, least: int) -> int:
-    if isinstance(value, bool) or not isinstance(value, int) or value < least:
+    count = as_number(value)
+    if isinstance(count, bool) or not isinstance(count, int) or count < least:
         raise TopologyError(f"{key} is {value!r}", where=f"{where}, {key}", fix=f"give a whole number from {least} on")
-    return value
+    return count
 
 
 def _spares(value: object, where: str) -> tuple[str, ...]:
@@ -133,13 +136,7 @@ def _spares(value: object, where: str) -> tuple[str, ...]:
 
 
 def _size(value: object, key: str, where: str) -> int:
-    size = value if isinstance(value, int) and not isinstance(value, bool) else None
-    if isinstance(value, str) and (match := re.fullmatch(r"(\d+) ?(KiB|MiB|GiB)", value)):
-        size = int(match[1]) * UNITS[match[2]]
-    if size is None or size < 64 * MIB:
-        raise TopologyError(
-            f"{key} is {value!r}",
-            where=f"{where}, {key}",
-            fix="give bytes or a size like '512 MiB' or '2 GiB', 64 MiB at least",
-        )
-    return size
+    with suppress(ValueError):
+        if (size := sizes.parse_size(str(as_number(value)))) >= 64 * MIB:
+            return size
+    raise TopologyError(f"{key} is {value!r}", where=f"{where}, {key}", fix=f"give {sizes.EXPECTED}; 64 MiB at least")

@@ -8,6 +8,8 @@ from typing import Any
 import yaml
 from yaml.constructor import SafeConstructor
 
+from sage_cli.scalars import as_text
+from sage_cli.yaml_typos import find_typo
 from sage_lab.errors import YamlFileError
 
 MAX_BYTES = 1 << 20
@@ -35,11 +37,13 @@ def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
         raise YamlFileError(f"is larger than {MAX_BYTES} bytes", where=str(path), fix="check the path")
     try:
         text = raw.decode("utf-8")
+        if typo := find_typo(text, _Loader):
+            raise YamlFileError(typo.what, where=f"{path}, line {typo.line}", fix=typo.fix)
         root = _Loader(text).get_single_node()
         if not isinstance(root, yaml.MappingNode):
             raise YamlFileError("has no keys and values", where=f"{path}, line 1", fix="write 'key: value' lines")
         _check(root, set(), [0])
-        data: dict[Any, Any] = SafeConstructor().construct_document(root)
+        data: dict[Any, Any] = AsTyped().construct_document(root)
     except UnicodeDecodeError as problem:
         line = raw.count(b"\n", 0, problem.start) + 1
         raise YamlFileError("is not UTF-8 text", where=f"{path}, line {line}", fix="save it as UTF-8") from problem
@@ -56,6 +60,15 @@ def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
             raise YamlFileError(f"has {reason}", where=where, fix="write plain values at that line") from problem
         raise YamlFileError(f"is not YAML: {reason}", where=where, fix="correct the file at that line") from problem
     return root, data
+
+
+class AsTyped(SafeConstructor):
+    """Keeps as text a value that YAML would write differently, such as ``010``, ``1:30``, ``2.50`` or ``no``."""
+
+    def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value of YAML
+        value = super().construct_object(node, deep)
+        is_changed = isinstance(node, yaml.ScalarNode) and value is not None and as_text(value) != node.value
+        return node.value if is_changed else value
 
 
 class _NotPlainError(yaml.MarkedYAMLError):

@@ -48,7 +48,7 @@ def test_the_shipped_default_is_the_default() -> None:
         ("spares: [worker-7]", ["'worker-7' is taken"]),
         ("spares: [x-control]", ["'x-control' is taken"]),
         ("spares: [x, x]", ["'x' is taken"]),
-        ("memory: 2 GB", ["memory is '2 GB'", "'512 MiB'"]),
+        ("memory: 2 G", ["memory is '2 G'", "1.5 GiB or 2 GB"]),
         ("disk: 5", ["disk is 5", "64 MiB at least"]),
         ("processes: 3", ["processes is 3"]),
         ("cpu_shares: 1", ["cpu_shares is 1"]),
