@@ -25,7 +25,7 @@ class Faults(str):
     def parse(cls, text: str) -> Self:
         """Faults with ``+`` between them; ValueError for an unknown one."""
         names = []
-        for part in re.split(r"\s*\+\s*", text.strip()):
+        for part in re.split(r"\s*[+\uff0b]\s*", text.strip()):
             if ROLLING_RESTART in nearest(part, [ROLLING_RESTART, *(kind.value for kind in FaultKind)]):
                 if plain(part) != ROLLING_RESTART:
                     raise ValueError(f"unknown fault '{part}'; did you mean '{ROLLING_RESTART}'?")

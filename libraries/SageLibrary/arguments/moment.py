@@ -10,6 +10,7 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.times import read_time
 
 LOG = "log says"
+_CURLY_QUOTES = re.compile("(?<= )[\u201c\u2018](.+)[\u201d\u2019]$")
 
 
 @dataclass(frozen=True)
@@ -27,7 +28,7 @@ class Moment:
     @classmethod
     def parse(cls, text: str) -> Self:
         """The moment that these words are; ValueError for any other."""
-        if found := re.fullmatch(rf"{LOG} +(['\"]?)(.+)\1", text.strip(), re.IGNORECASE):
+        if found := re.fullmatch(rf"{LOG} +(['\"]?)(.+)\1", _CURLY_QUOTES.sub(r"'\1'", text.strip()), re.IGNORECASE):
             return cls(f"{LOG} '{found[2]}'", log=found[2])
         if found := re.fullmatch(r"(\S+) +is +(\w+)", text.strip(), re.IGNORECASE):
             node, doing = NodeName.parse(found[1]), found[2].lower()

@@ -86,7 +86,7 @@ class Target(str):
     @classmethod
     def parse(cls, text: str) -> Self:
         """One or several of these words, or names of nodes; ValueError for any other."""
-        return cls(AND.join(map(_phrase, re.split(r"\s*\+\s*", text.strip()))))
+        return cls(AND.join(map(_phrase, re.split(r"\s*[+\uff0b]\s*", text.strip()))))
 
     @property
     def parts(self) -> list[Target]:

@@ -8,13 +8,15 @@ from collections.abc import Callable, Iterable
 from enum import Enum
 from typing import TypeVar
 
+from sage_cli.characters import half_width
+
 Word = TypeVar("Word", bound=Enum)
 LISTED = 12  # the most words that an error lists
 
 
 def plain(text: str) -> str:
-    """A word as it is compared, without case and separators."""
-    return " ".join(re.split(r"[\s_-]+", text.strip().lower()))
+    """A word as it is compared, without case, separators and full-width forms. A minus sign stays."""
+    return " ".join(re.split(r"(?:[\s_]|(?<!\s)-|-(?![\d.]))+", half_width(text).strip().lower()))
 
 
 def nearest(text: str, words: Iterable[str], *, joined: bool = False) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Self
 
@@ -22,7 +23,9 @@ class Workload(str):
     @classmethod
     def parse(cls, text: str) -> Self:
         """One or several names or paths, with commas between them; ValueError for any other."""
-        found = [name.strip() if name.rstrip().endswith(".py") else plain(name) for name in text.split(",")]
+        found = [
+            name.strip() if name.rstrip().endswith(".py") else plain(name) for name in re.split("[,\uff0c\u3001]", text)
+        ]
         for name in found:
             _program(name)
         return cls(", ".join(dict.fromkeys(found)))

@@ -9,10 +9,10 @@ from datetime import timedelta
 from enum import Enum
 from typing import TypeVar
 
-from robot.utils import timestr_to_secs
-
+from sage_cli.characters import half_width
 from sage_lab.faults import FaultKind
 from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT, JobPromise
+from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
 from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG, Moment
@@ -93,7 +93,7 @@ def read_promise(text: str) -> Promise:
     """
     chinese = words().promises
     at_most = chinese[LATENCY].removeprefix("p99")
-    english = re.sub(rf"^(p[\d.]+) ?{at_most}", r"\1 at most ", _in_english(text, chinese))
+    english = re.sub(rf"^(p[\d.]+) ?{at_most}", r"\1 at most ", _in_english(half_width(text), chinese))
     try:
         return Promise.parse(_with_english_units(english))
     except ValueError:
@@ -114,7 +114,7 @@ def read_job_promise(text: str) -> JobPromise:
 def read_comparison(text: str) -> Comparison:
     """比较：至少 10、至多 3、大于 0、小于 1.5，或者一个数。"""
     try:
-        return Comparison.parse(_in_english(str(text), words().comparisons))
+        return Comparison.parse(_in_english(half_width(str(text)), words().comparisons))
     except ValueError:
         raise _wrong(text, "比较", [f"{word} 10" for word in words().comparisons.values()]) from None
 
@@ -137,9 +137,15 @@ def read_moment(text: str) -> Moment:
 def read_time(text: str | float) -> timedelta:
     """时间：30 秒、1 分钟、1 分 30 秒、500 毫秒。"""
     try:
-        return timedelta(seconds=float(timestr_to_secs(_with_english_units(str(text)))))
+        return times.read_time(_with_english_units(str(text)))
     except ValueError:
-        raise ValueError(f"“{text}”不是时间。时间写作：{EXAMPLES}") from None
+        raise ValueError(f"“{text}”不是时间{_why_no_time(str(text))}。时间写作：{EXAMPLES}") from None
+
+
+def _why_no_time(text: str) -> str:
+    if times.is_negative(text):
+        return "：时间不能是负数"
+    return "：每个数都要有单位" if times.lacks_unit(text) else ""
 
 
 def _parts(text: str) -> list[str]:

@@ -1,0 +1,66 @@
+"""A cell means what was typed, in English and in Chinese, or is refused with the cause."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.target import Target
+from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.workload import Workload
+from SageLibrary.chinese import readers
+from SageLibrary.work.promise import Promise
+
+TIMES = {"1 min 30 s": 90, "1m30s": 90, "01:30": 90, "1.5 Minutes": 90, "0": 0, 2.5: 2.5, "\uff13\uff10\u3000s": 30}
+
+
+@pytest.mark.parametrize("read", [read_time, readers.read_time])
+def test_times_are_read(read: Callable) -> None:
+    assert {text: read(text).total_seconds() for text in TIMES} == TIMES
+
+
+@pytest.mark.parametrize("read", [read_time, readers.read_time])
+@pytest.mark.parametrize(
+    "text", ["1 30 s", "1 000 ms", "-45 s", -1, "-0:30", "1,5 s", "1_0", "inf", "1e99", "1:75", ""]
+)
+def test_other_times_are_refused(read: Callable, text: str) -> None:
+    with pytest.raises(ValueError, match=r"1 min 30 s|1 分 30 秒"):
+        read(text)
+
+
+@pytest.mark.parametrize(
+    ("read", "text", "cause"),
+    [
+        (read_time, "1 30 s", "each number needs a unit"),
+        (read_time, "1 min 30", "each number needs a unit"),
+        (read_time, "-45 s", "cannot be negative"),
+        (read_time, "1,5 s", "with a point"),
+        (readers.read_time, "1 30 秒", "每个数都要有单位"),
+        (readers.read_time, "\uff0d45 秒", "不能是负数"),
+        (Promise.parse, "p99 at most -1 s", "cannot be negative"),
+        (Promise.parse, "p99 at most 1-2 s", "each number needs a unit"),
+        (JobPromise.parse, "finish within -1 s", "cannot be negative"),
+        (readers.read_promise, "最多停顿-10秒", "不是对工作的要求"),
+        (Moment.parse, "-5 s", "unknown moment"),
+    ],
+)
+def test_the_cause_is_named(read: Callable, text: str, cause: str) -> None:
+    with pytest.raises(ValueError, match=cause):
+        read(text)
+
+
+def test_punctuation_of_a_chinese_input_method_is_read() -> None:
+    assert Faults.parse("frozen\uff0breboot") == "frozen + reboot"
+    assert Target.parse("head \uff0b worker-1") == "head + worker-1"
+    assert Workload.parse("tasks\uff0cactors") == "tasks, actors"
+    assert (
+        Moment.parse("log says \u201cDrain\u201d").log
+        == readers.read_moment("日志出现\u2018Drain\u2019").log
+        == "Drain"
+    )
+    assert readers.read_promise("至少回答 \uff19\uff19\uff05").percent == 99
+    assert readers.read_time("\uff11分\uff13\uff10秒").total_seconds() == 90
