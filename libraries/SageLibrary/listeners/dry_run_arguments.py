@@ -9,7 +9,7 @@ from robot import result, running
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.libraries.BuiltIn import BuiltIn
 
-NAMED = re.compile(r"([\w -]+?)=")
+NAMED = re.compile(r"([\w -]+?)([=\uff1d])")
 ALIKE = 0.75
 
 
@@ -39,6 +39,8 @@ def _misspelt(data: running.Keyword, keyword: running.LibraryKeyword, *, has_fai
     for position, cell in enumerate(data.args):
         found = NAMED.match(str(cell))
         is_free_text = position < spec.minargs or (spec.var_positional and not has_failed)
+        if found and found[2] != "=" and found[1] in names and position >= spec.minargs:
+            return f"'{cell}' is not read as the argument '{found[1]}'"
         if not found or found[1] in names or is_free_text or spec.var_named:
             continue
         if near := difflib.get_close_matches(found[1].lower(), names, n=1, cutoff=0.6 if has_failed else ALIKE):

@@ -21,6 +21,8 @@ from SageLibrary.arguments.node_name import is_node
 from SageLibrary.arguments.target import AND, WORDS
 from SageLibrary.arguments.vocabulary import plain
 from SageLibrary.arguments.workload import names as workloads
+from SageLibrary.listeners.dry_run_characters import mistakes_in
+from SageLibrary.listeners.dry_run_places import place
 from SageLibrary.tags import faults_in
 
 FAULTS = {ROLLING_RESTART, *(kind.value for kind in FaultKind)}
@@ -62,6 +64,11 @@ def plan(
     listener = _TestArguments()
     done = suite.run(dryrun=True, output=None, console="none", listener=listener, variable=variables)
     return [_planned(test, listener, durations) for test in done.suite.all_tests]
+
+
+def typing_mistakes(paths: Sequence[str | Path]) -> list[str]:
+    """A line for each wrong encoding or look-alike character that keeps Robot from reading the suites as meant."""
+    return [f"{place(file, line)}: {cause}" for file, line, cause in mistakes_in(map(Path, paths))]
 
 
 class _TestArguments:

@@ -78,8 +78,10 @@ def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> N
 def _planned(suites: tuple[str, ...], durations: Durations, **chosen: tuple[str, ...]) -> list[PlannedTest]:
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
-    from sage_test.running.plan import plan
+    from sage_test.running.plan import plan, typing_mistakes
 
+    if mistakes := typing_mistakes(suites):
+        raise click.ClickException("\n".join(["the suites cannot be read as they were meant:", *mistakes]))
     try:
         return plan(suites, durations, **chosen)
     except DataError as error:
