@@ -27,8 +27,8 @@
   subtle: true
 - name: secrets are packaged
   file: deployment/source_tree.py
-  find: "from sage_cluster.deployment.never_packaged import holds_private_key, is_never_packaged"
-  put: "from sage_cluster.deployment.never_packaged import holds_private_key\n\n\ndef is_never_packaged(*_: object) -> bool:\n    return False\n"
+  find: "from sage_cluster.deployment.never_packaged import holds_access_token, holds_private_key, is_never_packaged"
+  put: "from sage_cluster.deployment.never_packaged import holds_access_token, holds_private_key\n\n\ndef is_never_packaged(*_: object) -> bool:\n    return False\n"
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / A Changed File Is Sent And Nothing Else
   subtle: true

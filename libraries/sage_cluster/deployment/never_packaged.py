@@ -39,15 +39,27 @@ WORDS = "credential credentials secret secrets password passwords passwd apikey 
 WORDS += "api_key api_keys api-key api-keys access_key access_keys access-key access-keys accesskeys auth_token".split()
 EXACT = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
 """Secrets by their whole name only: tokenizer.json is not a secret."""
+ENDINGS = "token pat pass pwd creds api_tokens access_tokens auth_tokens secret_key secretkey".split()
+ENDINGS += "apitoken authtoken accesstoken accesskey license_key signing_key encryption_key master_key".split()
+"""Secrets by the end of their name: hf_token.txt is one; token_ids.json and added_tokens.json are not."""
+STAGES = "prod production live stage staging dev development test testing qa uat ci local private secret".split()
+"""In names of environment files: env.prod, prod-env. A conda environment such as env.yaml is not a secret."""
 SUFFIXES = ".json .yaml .yml .ini .toml .txt .cfg .conf .config .env .xml .properties .csv .enc .bak .old .sh".split()
 SOURCES = "!*.py !*.pyi !*.pyx !*.pxd !*.c !*.h !*.cpp !*.rs !*.go !*.js !*.ts".split()
 """A module may be called credentials: sources are judged by their content alone."""
 
+_ENV_ENDS = ["", ".local", ".txt", ".sh", ".bak"]
 _NAMES = [
     *FILES,
     *(f"{word}{suffix}" for word, suffix in product(WORDS + EXACT, SUFFIXES)),
     *(f"*[-_.]{word}{suffix}" for word, suffix in product(WORDS, ["", *SUFFIXES])),
     *(f"{word}[-_.]*{suffix}" for word, suffix in product(WORDS, SUFFIXES)),
+    *(f"{start}{word}{suffix}" for start, word, suffix in product(["", "*[-_.]"], ENDINGS, ["", *SUFFIXES])),
+    *(f"{start}env[-_.]{stage}{end}" for start, stage, end in product(["", "*[-_.]"], STAGES, _ENV_ENDS)),
+    *(f"{stage}[-_.]env{end}" for stage, end in product(STAGES, _ENV_ENDS)),
+    *(f"{start}{word}.{stage}" for start, word, stage in product(["", "*[-_.]"], [*WORDS, "token"], STAGES)),
+    *(f"*token[-_.]{stage}{suffix}" for stage, suffix in product(STAGES, ["", ".txt", ".json"])),
+    *"env.bak env.old env.backup dotenv *.dotenv .flaskenv *.env.bak *.env.old".split(),
     *WORDS,
     *SOURCES,
 ]
@@ -60,6 +72,16 @@ _KEY = re.compile(
 )
 _BEGINS_AS_KEY = re.compile(_BEGIN)
 _HINTS = (b"PRIVATE KEY", b"PuTTY-User-Key-File-", b"AGE-SECRET-KEY-")
+_TOKEN = re.compile(
+    rb"(?<![\w+/-])(?:gh[pousr]_[A-Za-z0-9]{36}|github_pat_\w{60}|glpat-[\w-]{20}|hf_[A-Za-z0-9]{34}"
+    rb"|xox[abprs]-[0-9]+-[\w-]{20}|sk-(?:ant|proj)-[\w-]{40}|sk-[A-Za-z0-9]{32}|sk_live_[A-Za-z0-9]{24}"
+    rb"|pypi-AgE[\w-]{50}|AKIA(?![A-Z0-9]*EXAMPLE)[A-Z0-9]{16}\b)"
+)
+"""Access tokens of GitHub, GitLab, Hugging Face, Slack, model APIs, Stripe, PyPI and AWS, by their prefixes."""
+_NEEDED_FOR_A_BUILD = (*(pattern.removeprefix("!*") for pattern in SOURCES), ".md", ".rst", "pyproject.toml")
+_TOKEN_FILE_BYTES = 1 << 16
+_MIN_DIFFERENT_CHARACTERS = 12
+"""A placeholder such as hf_xxxx... has fewer."""
 _CHUNK_BYTES = 1 << 20
 _OVERLAP_BYTES = 1 << 10
 
@@ -79,6 +101,13 @@ def is_never_packaged(path: str) -> bool:
     Case does not matter.
     """
     return _patterns(path.endswith("/")).match_file(path.lower())
+
+
+def holds_access_token(path: Path) -> bool:
+    """Whether a small file other than source or documentation has a token of a well-known service. Raises OSError."""
+    if path.name.lower().endswith(_NEEDED_FOR_A_BUILD) or path.stat().st_size > _TOKEN_FILE_BYTES:
+        return False
+    return any(len(set(token)) >= _MIN_DIFFERENT_CHARACTERS for token in _TOKEN.findall(path.read_bytes()))
 
 
 def holds_private_key(path: Path) -> bool:

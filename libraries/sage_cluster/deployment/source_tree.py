@@ -11,7 +11,7 @@ from pathlib import Path
 
 from pathspec import GitIgnoreSpec
 
-from sage_cluster.deployment.never_packaged import holds_private_key, is_never_packaged
+from sage_cluster.deployment.never_packaged import holds_access_token, holds_private_key, is_never_packaged
 from sage_cluster.errors import DeploymentError
 
 IGNORED = "ignored by git"
@@ -19,6 +19,7 @@ DENIED_REASON = "secret, cache or data"
 EXCLUDED = "excluded by deploy.exclude"
 OUTSIDE = "a link to what is not in the package, or not a regular file"
 PRIVATE_KEY = "contains a private key"
+ACCESS_TOKEN = "contains an access token"  # noqa: S105 - a reason, not a token
 UNREADABLE = "cannot be read"
 
 
@@ -121,12 +122,14 @@ def _walk(root: Path, inside: str, rules: Rules, exclude: GitIgnoreSpec) -> Iter
         elif not entry.is_file():
             yield shown, OUTSIDE
         else:
-            yield name, _why_not(Path(entry.path))
+            yield name, _why_not(Path(entry.path), is_asked_for=excluded is False)
 
 
-def _why_not(path: Path) -> str:
+def _why_not(path: Path, *, is_asked_for: bool) -> str:
     try:
-        return PRIVATE_KEY if holds_private_key(path) else ""
+        if holds_private_key(path):
+            return PRIVATE_KEY
+        return ACCESS_TOKEN if not is_asked_for and holds_access_token(path) else ""
     except OSError:
         return UNREADABLE
 

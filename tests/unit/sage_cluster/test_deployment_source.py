@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import string
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.deployment.source_tree import (
+    ACCESS_TOKEN,
     DENIED_REASON,
     IGNORED,
     OUTSIDE,
@@ -229,3 +231,19 @@ def test_the_copy_has_the_packaged_files_and_nothing_else(tmp_path: Path) -> Non
 def test_a_directory_without_a_project_is_refused(tmp_path: Path) -> None:
     with pytest.raises(DeploymentError, match=r"neither pyproject\.toml nor setup\.py"):
         read_source_tree(tmp_path)
+
+
+def test_tokens_and_environment_files_are_known_by_their_names(tmp_path: Path) -> None:
+    secrets = "api_token.txt hf_token github-token.json slack.token.txt token token.prod token_prod.txt db_pass.txt"
+    secrets += " secret_key.txt env.prod env.production env-staging env.dev.local prod-env app.env.prod secrets.prod"
+    others = "env.yaml env.example env.py dev-env.yml token_ids.json added_tokens.json api_token.py compat.txt"
+    lay_out(tmp_path, dict.fromkeys(["setup.py", *secrets.split(), *others.split()], "x"))
+    tree = read_source_tree(tmp_path)
+    assert {one.path for one in tree.left_out if one.reason == DENIED_REASON} == set(secrets.split())
+
+
+def test_an_access_token_is_known_by_its_content(tmp_path: Path) -> None:
+    token = "hf_" + string.ascii_letters[:34]
+    files = {"notes.txt": token, "run.sh": f"export HF={token}\n", "asked.txt": token, "sample.txt": "hf_" + "x" * 34}
+    tree = read_source_tree(lay_out(tmp_path, {"setup.py": "", **files}), ["!asked.txt"])
+    assert {(one.path, one.reason) for one in tree.left_out} == {("notes.txt", ACCESS_TOKEN), ("run.sh", ACCESS_TOKEN)}
