@@ -12,6 +12,7 @@ import errno
 import fcntl
 import hashlib
 import hmac
+import os
 import re
 import time
 from collections.abc import Iterable, Sequence
@@ -174,6 +175,14 @@ class KnownHosts:
                 where=name,
                 fix="find out why: a reinstalled machine, another machine at this address, or an attack; only then "
                 f"remove the old key (ssh-keygen -R '{name}' -f {was.place.rpartition(':')[0]}) and add the new one",
+            )
+        if not accept_new and self.own == Path(os.devnull):
+            raise HostKeyUnknownError(
+                f"its host key {key} is not known, and no file of known hosts is set (UserKnownHostsFile or "
+                f"ssh.known_hosts is {os.devnull}); StrictHostKeyChecking does not apply here",
+                where=name,
+                fix="set ssh.known_hosts to a file, such as ~/.sage/known_hosts; then add the key to it, "
+                "or set ssh.host_keys to accept-new to trust a first contact",
             )
         if not accept_new:
             raise HostKeyUnknownError(

@@ -206,3 +206,9 @@ def test_many_first_contacts_at_once_lose_none(tmp_path: Path, keys: list[parami
         thread.join()
     for number in range(20):
         check(known, keys[0], f"n{number}")
+
+
+def test_nobody_is_told_to_add_a_key_to_dev_null(keys: list[paramiko.PKey]) -> None:
+    with pytest.raises(HostKeyUnknownError, match="StrictHostKeyChecking does not apply") as caught:
+        check(Path("/dev/null"), keys[0])
+    assert caught.value.fix.startswith("set ssh.known_hosts to a file")
