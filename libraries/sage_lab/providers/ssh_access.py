@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import shlex
 import socket
 import threading
@@ -18,6 +19,7 @@ import paramiko
 from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeStateError, UnsupportedError
 from sage_lab.machine import commands
 from sage_lab.model import Become, Completed
+from sage_lab.providers.known_hosts import host_name, keys_of
 from sage_lab.waiting import Deadline
 
 _GRACE = 5.0
@@ -26,6 +28,10 @@ _STATUS = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 """Passes on the command's status; the shell's own message about a signal is dropped."""
 _SIZES = "cat /proc/meminfo; df --block-size=1 --output=used,size /"
 _MOST_SESSIONS = 8  # OpenSSH allows ten on a connection unless told otherwise
+
+# Without a handler, Python prints paramiko's traceback of each failed login, which is raised as an error anyway.
+_TRANSPORT_LOG = logging.getLogger("paramiko.transport.lab")
+_TRANSPORT_LOG.addHandler(logging.NullHandler())
 
 
 @dataclass(frozen=True)
@@ -170,7 +176,10 @@ class SshAccess:
         access = self.access
         client = paramiko.SSHClient()
         try:
-            client.load_host_keys(access.known_hosts)
+            client.set_log_channel(_TRANSPORT_LOG.name)
+            name = host_name(access.address, access.port)
+            for kind, key in keys_of(Path(access.known_hosts), name).items():
+                client.get_host_keys().add(name, kind, key)
             client.set_missing_host_key_policy(paramiko.RejectPolicy())
             client.connect(
                 access.address,
@@ -224,7 +233,7 @@ class SshAccess:
 
     def _silent(self, error: Exception) -> NodeStateError:
         return NodeStateError(
-            f"does not answer over SSH: {error or type(error).__name__}",
+            f"does not answer over SSH: {str(error) or type(error).__name__}",
             where=f"{self.access.node}, {self.access.address}:{self.access.port}",
             fix="check that it is on, and that its SSH server listens there",
         )

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from sage_lab.errors import LabError, MachineError
+from sage_lab.errors import LabError, MachineError, NodeStateError
 from sage_lab.inventory import Inventory, ListedMachine
 from sage_lab.providers.ssh_access import SshAccess
 
@@ -42,7 +42,7 @@ def check(inventory: Inventory, connections: Mapping[str, SshAccess]) -> dict[st
         raise MachineError(
             "\n  ".join([f"{len(wrong)} problems with the machines:", *wrong]),
             where=inventory.path,
-            fix="correct them, or take the machine out of the inventory",
+            fix="correct them (a machine has to be on, with its SSH server listening), or take it out of the inventory",
         )
     return facts
 
@@ -51,6 +51,9 @@ def _inspect(machine: ListedMachine, connection: SshAccess) -> tuple[dict[str, A
     try:
         done = connection.run([machine.python, "-I", "-c", _INSPECT, machine.ray], timeout=_TIMEOUT)
         root = connection.run(["id", "-u"], root=True, timeout=_TIMEOUT) if machine.become != "none" else None
+    except NodeStateError as error:
+        # The advice is the same for each machine that is down, so the whole error gives it once.
+        return {}, [f"{error.where}: {error.what}"]
     except LabError as error:
         return {}, [str(error).replace("\n", "\n  ")]
     if done.returncode != 0:

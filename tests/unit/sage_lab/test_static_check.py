@@ -1,0 +1,53 @@
+"""The check of an inventory's machines, when there are many and they do not answer."""
+
+from __future__ import annotations
+
+import logging
+import socket
+from pathlib import Path
+
+import paramiko
+import pytest
+
+from sage_lab import Inventory, MachineError
+from sage_lab.inventory import ListedMachine
+from sage_lab.providers.known_hosts import keys_of
+from sage_lab.providers.ssh_access import Access, SshAccess
+from sage_lab.providers.static.check import check
+from tests.support.hostile_ssh import HOST_KEY
+
+KEY = f"{HOST_KEY.get_name()} {HOST_KEY.get_base64()}"
+
+
+def test_silent_machines_cost_one_reading_and_a_line_each(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    readings: list[str] = []
+    load = paramiko.HostKeys.load
+    monkeypatch.setattr(paramiko.HostKeys, "load", lambda keys, name: (readings.append(name), load(keys, name)))
+    monkeypatch.setattr(logging.root, "handlers", [])  # as in a command, where Python prints what no handler takes
+    known, key = tmp_path / "known_hosts", str(tmp_path / "key")
+    HOST_KEY.write_private_key_file(key)
+    with socket.create_server(("127.0.0.1", 0), backlog=64) as server:
+        port = server.getsockname()[1]
+        known.write_text(f"[127.0.0.1]:{port} {KEY}\n")
+        machines = tuple(ListedMachine(f"m{number}", "worker", "127.0.0.1", "me", key, port) for number in range(20))
+        connections = {
+            one.name: SshAccess(Access(one.name, one.host, port, "me", key, str(known), patience=0.3))
+            for one in machines
+        }
+        with pytest.raises(MachineError) as caught:
+            check(Inventory("machines.yaml", machines, str(known)), connections)
+    assert readings == [str(known)]
+    lines = caught.value.what.splitlines()[1:]
+    assert len(lines) == len(machines)
+    assert all("does not answer over SSH" in line for line in lines)
+    assert "Traceback" not in capsys.readouterr().err
+
+
+def test_a_key_that_is_added_later_is_found_also_under_a_hashed_name(tmp_path: Path) -> None:
+    known = tmp_path / "known_hosts"
+    known.write_text(f"a {KEY}\n")
+    assert keys_of(known, "b") == {}
+    known.write_text(f"a {KEY}\n{paramiko.HostKeys.hash_host('b')} {KEY}\n")
+    assert keys_of(known, "b") == {HOST_KEY.get_name(): HOST_KEY}
