@@ -180,15 +180,28 @@ def _is_current(descriptor: int, kind: str) -> bool:
 def _open_namespaces(process: str) -> HostNamespaces:
     flags = os.O_RDONLY | os.O_CLOEXEC
     directory = f"/proc/{process}/ns"
-    return HostNamespaces(os.open(f"{directory}/mnt", flags), os.open(f"{directory}/net", flags))
+    mount = os.open(f"{directory}/mnt", flags)
+    try:
+        return HostNamespaces(mount, os.open(f"{directory}/net", flags))
+    except OSError:
+        os.close(mount)
+        raise
 
 
 def _host_of_entered() -> HostNamespaces | None:
     """The machine's namespaces when this process is in a lab, by its own doing or by inheritance."""
     if _Entered.host is None and _is_in_a_lab("thread-self"):
         # When the last lab of a user is gone, the next one is made where this process is.
-        other = _ancestor_outside() if user_namespace.is_root() else "thread-self"
-        _Entered.host = _open_namespaces(str(detached.process_of(user_namespace.HOLDER) or other))
+        try:
+            other = _ancestor_outside() if user_namespace.is_root() else "thread-self"
+            _Entered.host = _open_namespaces(str(detached.process_of(user_namespace.HOLDER) or other))
+        except OSError as error:
+            raise LabError(
+                f"this process is in a lab's network, and cannot open the machine's namespaces: {error.strerror}",
+                where=str(error.filename),
+                fix="keep the shell that ran 'sage-lab exec' alive until the command ends (no '(... &)', no daemon), "
+                "or start the program outside of the lab and call Lab.enter() in it",
+            ) from error
     return _Entered.host
 
 

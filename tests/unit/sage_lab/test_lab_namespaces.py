@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
-from sage_lab import Topology
+from sage_lab import LabError, Topology
 from sage_lab.machine import commands, kernel, namespaces
 from sage_lab.model import Completed
 from sage_lab.providers.container.provider import ContainerProvider
@@ -50,3 +51,18 @@ def test_a_read_only_directory_is_found_again_however_it_was_written(
     monkeypatch.setattr(Path, "read_text", lambda *_, **__: READ_ONLY)
     provider.machines[0].write_protect("/tmp/ray/", protect=False)
     assert asked == ["realpath -- /tmp/ray/", "umount --lazy /tmp/ray"]
+
+
+def test_an_orphan_that_cannot_open_the_namespaces_of_init_is_told_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
+    def denied(process: str) -> namespaces.HostNamespaces:
+        raise PermissionError(errno.EACCES, "Permission denied", f"/proc/{process}/ns/mnt")
+
+    monkeypatch.setattr(namespaces._Entered, "host", None)
+    monkeypatch.setattr(namespaces, "_is_in_a_lab", lambda process: process == "thread-self")
+    monkeypatch.setattr(namespaces, "_open_namespaces", denied)
+    monkeypatch.setattr(namespaces.user_namespace, "is_root", lambda: True)
+    monkeypatch.setattr(namespaces.detached, "process_of", lambda _: None)
+    monkeypatch.setattr(os, "getppid", lambda: 1)
+    with pytest.raises(LabError, match=r"/proc/1/ns/mnt: .*Permission denied") as caught:
+        namespaces.on_host(os.getpid)
+    assert "sage-lab exec" in caught.value.fix
