@@ -2,7 +2,14 @@
 
 # What to do about an error whose message does not say it itself: by the message, or by the error's name for all of its kind.
 fix:
+  # Applications
+  ApplicationError: Correct the application or its row; the report shows the end of its output.
+  WrongResultError: Follow the advice in the message, and compare the files of both runs in results/jobs.
+  NoSuchNodeError: Correct the target, or start the application and declare its workers first.
+  InputLostError: Let the login script read standard input in interactive shells only.
   # The command line
+  "--… does not apply to a …": Leave it out; `sage-test try --help` says which options are for jobs and which for services.
+  "… exists already; name a new file for --save": Do that, or delete the file first.
   "… is not supported": Name bash, zsh or fish.
   "--rollback goes with neither --project nor --dry-run": Say one of them.
   "suites and histories are checked apart; name either": Run the command twice.
