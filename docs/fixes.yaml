@@ -45,6 +45,7 @@ fix:
   # Values
   "cannot …: …": Check the path and its rights, then try again.
   ValueError: Write the value as the message says.
+  ShellSyntaxError: Correct the command in the imported file; `bash -n` shows where its syntax is wrong.
   TypeError: "Name the option, and give what the message says: `stop_workers(names=[\"worker-1\"])`."
   "the key is …, expected names with dots between, such as head.head_port": Look the key up in docs/configuration.md.
   KeyError: Use one of the names in the message.

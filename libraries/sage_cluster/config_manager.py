@@ -12,10 +12,11 @@ from typing import Any, TypeVar
 
 import sage_cluster.config
 from sage_cli.formats import UPGRADE, newer_format
-from sage_cluster.config.check import check, shown
+from sage_cluster.config.check import check, check_strictly, shown
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import edit, plain, same
-from sage_cluster.config.foreign import converted
+from sage_cluster.config.foreign import converted, needs_import, read_foreign
+from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.schema import FORMER_KEYS, Config
 from sage_cluster.config.workers import SSH_PORT, Worker, add_to, make_worker, node_names, remove_from, with_names
 from sage_cluster.errors import ConfigError, NewerFormatError
@@ -67,6 +68,12 @@ class ConfigManager:
     def load(self) -> Config:
         """The checked configuration, with defaults filled in. An unchanged file is not read again."""
         return self._read()[1]
+
+    def validate(self) -> Config:
+        """As ``load()``, but raises ConfigError also for hosts under unknown keys and for harmful setup commands."""
+        document, config = self._read()
+        check_strictly(self._path, document, config)
+        return config
 
     def load_config(self) -> Data:
         """The file's own content, checked, without the defaults."""
@@ -197,13 +204,13 @@ class ConfigManager:
         return self._create(resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8"))
 
     def import_config(self, source: str | os.PathLike[str], *, pool: str = "") -> Path:
-        """Write a first file equivalent to a cluster file of Ray's launcher or SkyPilot; return its path.
+        """Write a first file equivalent to a cluster file of Ray's launcher, SkyPilot, SAGE or Ansible; its path.
 
-        Comments name what was left out. Of several SkyPilot pools ``pool`` is taken. Raises ConfigError where the
-        source names no machines, or when something is there already.
+        Comments list everything that was left out. ``pool`` selects a SkyPilot pool or an Ansible group. Raises
+        ConfigError where the source names no machines, or when something is there already.
         """
         path = Path(source).expanduser()
-        return self._create(converted(str(path), parse(path, read_text(path)).data, pool))
+        return self._create(converted(str(path), read_foreign(path), pool))
 
     def _create(self, text: str) -> Path:
         with locked(self._path, self._lock_timeout) as target:
@@ -218,7 +225,10 @@ class ConfigManager:
             # The identity before the content: a change in between costs a second reading, never a stale answer.
             now = identity(self._path)
             if self._cached is None or not now or self._cached[0] != now:
-                document = parse(self._path, read_text(self._path))
+                text = read_text(self._path)
+                if is_ini_inventory(text):
+                    raise needs_import(self._path, "ansible")
+                document = parse(self._path, text)
                 self._cached = (now, document, check(self._path, document))
             return self._cached[1:]
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import codecs
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -13,19 +15,43 @@ from sage_cli import sizes
 from sage_cli.scalars import as_number, as_text
 from sage_lab.errors import InventoryError, YamlFileError
 from sage_lab.yaml_file import AsTyped, read_yaml
+from sage_lab.yaml_file import MAX_BYTES, read_yaml
 
 Choice = TypeVar("Choice", bound=str)
+
+_ANSIBLE_INI = re.compile(rb"^\[[\w.-]+(:vars|:children)?\]\s*([#;].*)?$|^[^#\n]*\sansible_\w+=", re.MULTILINE)
 
 
 def read(path: Path) -> Entry:
     """The file's keys and values; raises InventoryError."""
     try:
-        root, _ = read_yaml(path)
+        root, data = read_yaml(path)
     except OSError as error:
         raise InventoryError(f"cannot be read: {error.strerror}", where=str(path), fix="check the path") from error
     except YamlFileError as error:
+        if _is_ansible_ini(path):
+            raise _ansible_error(path) from error
         raise InventoryError(error.what, where=error.where, fix=error.fix) from error
+    groups = [group for group in data.values() if isinstance(group, dict) and group.keys() & {"hosts", "children"}]
+    if groups and "machines" not in data:
+        raise _ansible_error(path)
     return Entry(path, root)
+
+
+def _is_ansible_ini(path: Path) -> bool:
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return bool(_ANSIBLE_INI.search(file.read(MAX_BYTES).removeprefix(codecs.BOM_UTF8)))
+
+
+def _ansible_error(path: Path) -> InventoryError:
+    return InventoryError(
+        "is an inventory in Ansible's format, which sage-lab does not read",
+        where=str(path),
+        fix="list the hosts below 'machines:' as in resources/inventories/example.yaml; "
+        "to manage them without a lab, use 'sage-cluster config import'",
+    )
 
 
 class Entry:

@@ -111,9 +111,9 @@
   caught_by: configuration / Commands Do Right By Any File
   subtle: true
 - name: the head of an imported SkyPilot pool is a worker too
-  file: config/foreign.py
-  find: "workers_ssh_hosts=hosts[1:]"
-  put: "workers_ssh_hosts=hosts"
+  file: config/importers/skypilot.py
+  find: "hosts[0], hosts[1:]"
+  put: "dict(hosts[0]), hosts"
   harm: "The first machine runs a head and a worker: its CPUs are offered twice, and jobs overload it."
   caught_by: configuration / Commands Do Right By Any File
   subtle: true
@@ -174,9 +174,9 @@
   caught_by: configuration / A Worker Is Removed And Nothing Else
   subtle: true
 - name: config import forgets who logs in, and with which key
-  file: config/foreign.py
-  find: 'ssh = {"user": auth.get("ssh_user"), "key_path": auth.get("ssh_private_key")}'
-  put: 'ssh: Data = {}'
+  file: config/importers/ray_launcher.py
+  find: 'draft.set("ssh", ours, auth.get(theirs),'
+  put: 'draft.set("ssh", ours, None,'
   harm: The configuration made of a file of `ray up` reaches no node.
   caught_by: configuration / A Cluster File Of Ray Becomes A Configuration
 - name: the workers of a group are in no cluster
@@ -257,9 +257,9 @@
   caught_by: configuration / A Worker Is Added In The Form That The File Uses
   subtle: true
 - name: config import forgets how the workers start
-  file: config/foreign.py
-  find: "worker = {key: value for key, value in worker.items() if key in WorkerConfig.model_fields}"
-  put: "worker = {}"
+  file: config/importers/ray_launcher.py
+  find: ', "worker_start_ray_commands": "worker"}'
+  put: "}"
   harm: The GPUs of the workers are not offered, and their conda environment is not used.
   caught_by: configuration / A Cluster File Of Ray Becomes A Configuration
 - name: a saved configuration keeps what was taken out of it
@@ -351,7 +351,7 @@
   caught_by: configuration / Commands Do Right By Any File
   subtle: true
 - name: an imported machine loses its login name
-  file: config/foreign.py
+  file: config/importers/skypilot.py
   find: "\"host\": host.get(\"ip\"), \"user\": host.get(\"user\"), \"key_path\""
   put: "\"host\": host.get(\"ip\"), \"key_path\""
   harm: The one machine of a SkyPilot pool with another user cannot be logged in to, and no comment says why.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -56,17 +57,21 @@ def config_init(call: Call) -> None:
 
 @config.command("import")
 @click.argument("file", type=click.Path(path_type=Path))
-@click.option("--pool", default="", help="Which of several SkyPilot node pools.")
+@click.option("--pool", default="", help="The SkyPilot node pool or Ansible group to import.")
 @click.pass_obj
 def config_import(call: Call, file: Path, pool: str) -> None:
-    """Make a configuration of a cluster file of Ray (`ray up`) or SkyPilot; comments say what was left out.
+    """Convert a file of `ray up`, SkyPilot or SAGE, or an Ansible inventory, and list what is left out.
 
     \b
     Example:
       sage-cluster --config cluster.yaml config import ray.yaml
+      sage-cluster --config cluster.yaml config import hosts.ini --pool gpu
     """
     manager = call.config
-    click.echo(f"written: {manager.import_config(file, pool=pool)}")
+    written = manager.import_config(file, pool=pool)
+    click.echo(f"written: {written}")
+    for comment in takewhile(bool, written.read_text(encoding="utf-8").splitlines()[1:]):
+        click.echo(comment.removeprefix("# "))
     _check(manager)
 
 
@@ -178,7 +183,7 @@ def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
     from sage_cluster.cli.resolved import print_settings, print_sources, resolved_nodes
     from sage_cluster.config.check import doubts
 
-    loaded = manager.load()
+    loaded = manager.validate()
     for doubt in doubts(loaded):
         click.echo(f"{manager.path}: warning: {doubt}", err=True)
     nodes = resolved_nodes(loaded, with_ssh=resolve)

@@ -15,10 +15,13 @@ from pydantic.fields import FieldInfo
 
 from sage_cli.formats import UPGRADE, newer_format
 from sage_cluster.config.document import Document, KeyPath
-from sage_cluster.config.foreign import LAUNCHERS, format_of
+from sage_cluster.config.foreign import format_of, needs_import
 from sage_cluster.config.migration import migrated
 from sage_cluster.config.schema import FORMER_KEYS, Config, is_loopback
 from sage_cluster.config.unexpanded import unexpanded_variables
+from sage_cluster.config.setup_guard import SkippedCommand, skipped_commands, without
+from sage_cluster.config.shell.redaction import redacted
+from sage_cluster.config.unread_hosts import unread_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
 
 VALUE_CHARACTERS = 80
@@ -35,13 +38,12 @@ class ConfigWarning(UserWarning):
 
 
 def check(path: Path, document: Document) -> Config:
-    """The typed configuration; warns about each unknown key once. Raises one ConfigError with a line per problem."""
+    """The typed configuration; warns about each unknown key once. Raises one ConfigError with a line per problem.
+
+    Setup commands that must not run are not in the result, and each causes a warning.
+    """
     if kind := format_of(document.data):
-        raise ConfigError(
-            f"is a cluster file of {LAUNCHERS[kind]}",
-            where=str(path),
-            fix=f"make a configuration of it: sage-cluster --config NEW.yaml config import {path}",
-        )
+        raise needs_import(path, kind)
     if problem := newer_format(document.data):
         raise NewerFormatError(problem, where=str(path), fix=UPGRADE)
     data, notes = migrated(document.data)
@@ -59,7 +61,38 @@ def check(path: Path, document: Document) -> Config:
     for text in unexpanded_variables(config):
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
-    return config
+    skipped = skipped_commands(document)
+    for entry in skipped:
+        text = _skipped(path, document, entry)
+        _warn_once(path, text, text)
+    return Config.model_validate(without(data, skipped)) if skipped else config
+
+
+def check_strictly(path: Path, document: Document, config: Config) -> None:
+    """Raise ConfigError for a file that loads but is not used as written: it has unread hosts or skipped commands.
+
+    Loading only warns about these, so that a running cluster can still be queried and stopped.
+    """
+    problems = [_skipped(path, document, entry) for entry in skipped_commands(document)]
+    problems += [
+        f"{path}:{document.line_of(key)}: {dotted(key)} is not read, and neither is any host in it; name the head in "
+        "head.host and the workers in workers_ssh_hosts"
+        for key in unread_hosts(config, document, _unknown_keys(Config, document.data))
+    ]
+    if problems:
+        raise ConfigError(
+            "\n  ".join(["the configuration is not used as it is written:", *problems]),
+            where=str(path),
+            fix="correct these entries; status and stop work meanwhile",
+        )
+
+
+def _skipped(path: Path, document: Document, entry: SkippedCommand) -> str:
+    effect = "only its parts that prepare the environment are run" if entry.kept else "it is not run"
+    return (
+        f"{path}:{document.line_of(entry.key)}: {dotted(entry.key)} is {redacted(entry.command)!r}, "
+        f"which {entry.reason}, so {effect}; {entry.fix}"
+    )
 
 
 def doubts(config: Config) -> Iterator[str]:

@@ -62,7 +62,7 @@ def test_a_file_of_ray_up(tmp_path: Path) -> None:
         "head": {
             "host": "10.0.0.1",
             "conda_env": "sage",
-            "setup_commands": ["export A=1"],
+            "setup_commands": ["ulimit -c unlimited", "export A=1"],
             "head_port": 6380,
             "num_cpus": 4,
             "dashboard_host": "0.0.0.0",
@@ -73,7 +73,7 @@ def test_a_file_of_ray_up(tmp_path: Path) -> None:
         "ssh": {"user": "ubuntu", "key_path": "~/.ssh/id_rsa"},
         "workers_ssh_hosts": ["10.0.0.2", "10.0.0.3"],
     }
-    for left_out in ("setup_commands: what they install", "max_workers: ", "ulimit -c unlimited: "):
+    for left_out in ("setup_commands: what they install", "max_workers: ", "ray stop: ", "--node-name=first: "):
         assert f"# {left_out}" in comments
     assert "file_mounts" not in comments, "it said nothing"
 

@@ -1,0 +1,104 @@
+"""Imports the hosts of an Ansible inventory, with their SSH addresses, ports, users and keys."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from sage_cluster.config.importers.ansible_inventory import Inventory
+from sage_cluster.config.importers.draft import USE_A_KEY, Data, Draft
+from sage_cluster.config.workers import SSH_PORT, make_worker
+from sage_cluster.errors import ConfigError
+
+_VARIABLES = {
+    "host": ("ansible_ssh_host", "ansible_host"),
+    "port": ("ansible_ssh_port", "ansible_port"),
+    "user": ("ansible_ssh_user", "ansible_user"),
+    "key_path": ("ansible_ssh_private_key_file", "ansible_private_key_file"),
+}
+"""The variables for each setting; the first takes precedence."""
+_TAKEN = {"ansible_connection", "ansible_group_priority", *(name for names in _VARIABLES.values() for name in names)}
+_REASONS = {
+    r"ansible_(ssh_)?pass(word)?": USE_A_KEY,
+    r"ansible_ssh_(common_|extra_)?args": "write these options into ~/.ssh/config",
+    r"ansible_python_interpreter": "set python_path if this Python has Ray",
+    r".*": "the configuration has no such setting",
+}
+_CONNECTIONS = frozenset({"ssh", "paramiko", "paramiko_ssh", "smart", "local"})
+_HEAD = re.compile(r"(?<![a-z])(head|master)(s|nodes?)?(?![a-z])", re.IGNORECASE)
+_WORKER = re.compile(r"worker", re.IGNORECASE)
+_REFERENCE = re.compile(r"\{\{\s*(\w+)\s*\}\}")
+
+
+def from_ansible(where: str, data: Mapping[Any, Any], group: str) -> Draft:
+    """The draft for the hosts of ``group``, or for all. Raises ConfigError if there is none or one is malformed."""
+    inventory, draft = Inventory(where, data), Draft()
+    if group and group not in inventory.groups:
+        raise ConfigError(f"has no group {group}", where=where, fix=f"its groups are: {', '.join(inventory.groups)}")
+    chosen = inventory.hosts(group or "all")
+    if others := sorted(set(inventory.hosts()) - set(chosen)):
+        draft.leave_out(", ".join(others), f"not in the group {group}")
+    nodes = {host: node for host in chosen if (node := _node(where, host, inventory.variables(host), draft))}
+    if not nodes:
+        raise ConfigError("is an Ansible inventory without SSH hosts", where=where, fix="add the machines there")
+    for file in inventory.unread:
+        draft.leave_out(str(file), "it is encrypted or not plain YAML; check the addresses, users and keys below")
+    for key in ("user", "key_path"):
+        if len(values := {node.get(key) for node in nodes.values()}) == 1 and None not in values:
+            draft.sections["ssh"][key] = values.pop()
+            for node in nodes.values():
+                del node[key]
+    head = nodes.pop(_head(inventory, list(nodes), draft))
+    draft.sections["head"] = {"ssh_port" if key == "port" else key: head[key] for key in head if key != "name"}
+    draft.workers = list(nodes.values())
+    return draft
+
+
+def _head(inventory: Inventory, hosts: list[str], draft: Draft) -> str:
+    def in_groups(pattern: re.Pattern[str]) -> set[str]:
+        return {host for group in inventory.groups if pattern.search(group) for host in inventory.hosts(group)}
+
+    heads, workers = in_groups(_HEAD), in_groups(_WORKER)
+    candidates = {
+        "the first host in a group named for the head": [host for host in hosts if host in heads],
+        "the first host named for the head": [host for host in hosts if _HEAD.search(host)],
+        "the first host outside the groups of workers": [host for host in hosts if workers and host not in workers],
+        "the first host": hosts,
+    }
+    reason, head = next((reason, found[0]) for reason, found in candidates.items() if found)
+    draft.notes.append(f"The head is {head}, {reason} of the Ansible inventory. A group [head] chooses another.")
+    return head
+
+
+def _node(where: str, name: str, variables: Mapping[str, Any], draft: Draft) -> Data:
+    """The entry of a host; empty if Ansible does not reach it over SSH."""
+    if (connection := str(variables.get("ansible_connection", "ssh")).rpartition(".")[2]) not in _CONNECTIONS:
+        draft.leave_out(name, f"its connection is {connection}, not SSH")
+        return {}
+    for variable in (variable for variable in variables if variable not in _TAKEN):
+        draft.leave_out(variable, next(why for pattern, why in _REASONS.items() if re.match(pattern, variable)))
+    known = {**variables, "inventory_hostname": name, "inventory_dir": str(Path(where).absolute().parent)}
+    node: Data = {"host": name}
+    for key, names in _VARIABLES.items():
+        if not (given := next((one for one in names if variables.get(one) not in (None, "")), None)):
+            continue
+        value = _REFERENCE.sub(lambda found: str(known.get(found[1], found[0])), str(variables[given]))
+        if not re.search(r"\{[{%]", value):
+            node[key] = int(value) if key == "port" and value.isdecimal() else value
+        elif key in {"user", "key_path"}:
+            draft.leave_out(given, f"it is a template that only Ansible can evaluate; set ssh.{key}")
+        else:
+            raise ConfigError(
+                f"{given} of {name} is a template that only Ansible can evaluate",
+                where=where,
+                fix="write its value there",
+            )
+    if node["host"] != name and re.fullmatch(r"\w[\w.-]*", name, re.ASCII):
+        node["name"] = name
+    try:
+        make_worker(**{"port": SSH_PORT, **node})
+    except ConfigError as error:
+        raise ConfigError(f"the Ansible host {name}: {error.what}", where=where, fix="correct it there") from error
+    return node

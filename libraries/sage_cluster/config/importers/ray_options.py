@@ -1,0 +1,89 @@
+"""Converts the options of `ray start` into settings."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+
+from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.shell.syntax import Word
+from sage_cluster.config.values import OWN_WHERE_SET
+from sage_cluster.on_node.ray_arguments import AGENT_PORT, MORE_PORTS, WORKER_PORT_LIST, WORKER_PORTS
+
+_KEYS = {
+    "--port": "head_port",
+    "--include-dashboard": "dashboard",
+    "--dashboard-port": "dashboard_port",
+    "--dashboard-host": "dashboard_host",
+    "--ray-client-server-port": "ray_client_server_port",
+    "--temp-dir": "temp_dir",
+    "--node-ip-address": "bind_host",
+    **OWN_WHERE_SET,
+}
+_PASSED_FLAGS = frozenset(
+    {"--no-redirect-output", "--enable-object-reconstruction", "--no-monitor", "--ray-debugger-external"}
+    | {"--disable-usage-stats", "--enable-resource-isolation", "--verbose", "-v"}
+)
+_PASSED_OPTIONS = frozenset(
+    {AGENT_PORT, *MORE_PORTS, *WORKER_PORTS, WORKER_PORT_LIST, "--plasma-directory", "--object-spilling-directory"}
+    | {"--system-config", "--tracing-startup-hook", "--labels-file", "--include-log-monitor", "--cgroup-path"}
+    | {"--system-reserved-cpu", "--system-reserved-memory", "--proxy-server-url", "--log-style", "--log-color"}
+    | {"--redis-username", "--redis-shard-ports"}
+)
+"""With the flags, the options of Ray 2.60 that have no key and go into ``ray_args``."""
+_REASONS = {
+    "--address": "workers join the head that head.host names",
+    "--node-name": "the configuration names the nodes",
+    "--block": "a start ends when Ray runs",
+    "--autoscaling-config": "the workers are those of the configuration",
+    "--redis-password": "other users of a node can read ray_args; add it there if an external Redis needs it",
+}
+_BOOLEANS = {
+    **dict.fromkeys(("1", "true", "t", "yes", "y", "on"), True),
+    **dict.fromkeys(("0", "false", "f", "no", "n", "off"), False),
+}
+
+
+def take_options(draft: Draft, role: str, options: Sequence[Word], variables: Mapping[str, str]) -> None:
+    """Put the options into the section ``role``, or leave them out. Raises ValueError for broken JSON in one."""
+    remaining = list(options)
+    while remaining:
+        words = [remaining.pop(0)]
+        option, equals, _ = words[0].unquoted.partition("=")
+        is_flag = option in _PASSED_FLAGS | {"--head", "--block"} or not option.startswith("-")
+        if not (equals or is_flag) and remaining and not remaining[0].unquoted.startswith("--"):
+            words.append(remaining.pop(0))
+        source = " ".join(word.text for word in words)
+        values = [value for word in words if (value := word.value(variables)) is not None]
+        if option == "--head":
+            continue
+        if option in _REASONS:
+            draft.leave_out(source, _REASONS[option])
+        elif len(values) < len(words):
+            key = _KEYS.get(option, "ray_args")
+            draft.leave_out(source, f"only the node's shell knows its value; set {role}.{key} if it is needed")
+        else:
+            _take(draft, role, "=".join(values), source)
+
+
+def _take(draft: Draft, role: str, argument: str, source: str) -> None:
+    option, _, value = argument.partition("=")
+    key = _KEYS.get(option)
+    if key == "bind_host" and role == "worker" and len(draft.workers) > 1:
+        draft.leave_out(source, "several workers cannot have one address; set bind_host for each")
+    elif key and value:
+        draft.set(role, key, _typed(key, value), source=source)
+    elif argument in _PASSED_FLAGS or (option in _PASSED_OPTIONS and value):
+        draft.sections[role].setdefault("ray_args", []).append(argument)
+    else:
+        draft.leave_out(source, f"not a known option of `ray start`; add it to {role}.ray_args if your Ray has it")
+
+
+def _typed(key: str, value: str) -> object:
+    if key == "dashboard":
+        return _BOOLEANS.get(value.lower(), value)
+    if value.startswith("{") and key in {"resources", "labels"}:
+        return json.loads(value)
+    if key == "labels":
+        return dict(label.partition("=")[::2] for label in value.split(","))
+    return int(value) if value.isdecimal() else value

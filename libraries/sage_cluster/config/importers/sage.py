@@ -1,0 +1,39 @@
+"""Imports SAGE's later format: ``provider`` and ``auth`` as in Ray's launcher, with ``ray`` and ``remote``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.ray_launcher import from_ray_launcher, section_of
+
+SECTIONS = ("ray", "remote")
+_KEYS = {
+    "ray": {
+        **{key: [("head", key)] for key in ("head_port", "dashboard_port", "dashboard_host", "temp_dir", "log_dir")},
+        **{f"worker_{key}": [("worker", key)] for key in ("bind_host", "temp_dir", "log_dir")},
+        **{key: [("head", key), ("worker", key)] for key in ("num_cpus", "num_gpus", "object_store_memory")},
+    },
+    # In this format `remote` applies to the head too; in a configuration it applies only to the workers.
+    "remote": {
+        **{key: [("head", key), ("remote", key)] for key in ("conda_env", "python_path", "ray_command")},
+        "sage_home": [("remote", "sage_home")],
+    },
+}
+_NO_ADDRESSES = ("0.0.0.0", "localhost")  # noqa: S104 - SAGE's defaults, which are compared and never bound
+
+
+def from_sage(where: str, data: Mapping[Any, Any]) -> Draft:
+    """The draft for the content of the file ``where``. Raises ConfigError if it names no machines or is malformed."""
+    draft = from_ray_launcher(where, {key: value for key, value in data.items() if key not in SECTIONS})
+    for name, keys in _KEYS.items():
+        section = section_of(where, data, name)
+        for theirs, places in keys.items():
+            if theirs == "worker_bind_host" and section.get(theirs) in _NO_ADDRESSES:
+                draft.leave_out(f"{name}.{theirs}", "each worker uses the address that leads to the head")
+                continue
+            for ours, key in places:
+                draft.set(ours, key, section.get(theirs), source=f"{name}.{theirs}")
+        draft.leave_out_keys(section, keys, f"{name}.")
+    return draft

@@ -1,0 +1,41 @@
+"""Imports a node pool of SkyPilot.
+
+Reference: https://docs.skypilot.co/en/latest/reservations/existing-machines.html
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from sage_cluster.config.importers.draft import Data, Draft
+from sage_cluster.errors import ConfigError
+
+
+def from_skypilot(where: str, data: Mapping[Any, Any], name: str) -> Draft:
+    """The draft for the pool ``name``, or the only one; its first host is the head. Raises ConfigError."""
+    if name not in data and (name or len(data) > 1):
+        raise ConfigError(
+            f"has the pools {', '.join(map(str, data))}, of which one makes a cluster",
+            where=where,
+            fix="name it: sage-cluster config import FILE --pool NAME",
+        )
+    draft, pool = Draft(), data[name or next(iter(data))]
+    if not pool["hosts"] or not isinstance(pool["hosts"], list):
+        raise ConfigError("names no hosts", where=where, fix="list them below 'hosts:'")
+    hosts = [_host(host, draft) for host in pool["hosts"]]
+    if not all("host" in host for host in hosts):
+        raise ConfigError("has a host without 'ip'", where=where, fix="add its address there")
+    draft.sections["head"], draft.workers = hosts[0], hosts[1:]
+    draft.set("ssh", "user", pool.get("user"), source="user")
+    draft.set("ssh", "key_path", pool.get("identity_file"), source="identity_file")
+    draft.leave_out_keys(pool, {"hosts", "user", "identity_file"})
+    return draft
+
+
+def _host(host: object, draft: Draft) -> Data:
+    if not isinstance(host, dict):
+        return {"host": str(host)}
+    draft.leave_out_keys(host, {"ip", "user", "identity_file"})
+    settings = {"host": host.get("ip"), "user": host.get("user"), "key_path": host.get("identity_file")}
+    return {key: value for key, value in settings.items() if value}

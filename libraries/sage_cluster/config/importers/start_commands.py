@@ -1,0 +1,164 @@
+"""Converts the shell commands that start Ray on a node into settings.
+
+The options and the environment of `ray start` are taken, and commands known to prepare an environment become setup
+commands. Everything else is left out and recorded.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.ray_options import take_options
+from sage_cluster.config.shell.hazards import CONTROLS_RAY, hazard_of
+from sage_cluster.config.shell.preparation import CONDAS, is_condition, is_harmless, prepares_environment
+from sage_cluster.config.shell.ray_call import RayCall, inner_scripts, ray_call
+from sage_cluster.config.shell.syntax import Command, Group, Statement, Word, commands_in, parse_script
+
+_ACTIVATE = re.compile(rf"(?:(?:\S*/)?(?:{'|'.join(CONDAS)})|source) activate ([\w./~-]+)")
+_CONDA_RUN = re.compile(rf"(?:^|[ /])(?:{'|'.join(CONDAS)}) run\b.*? (?:-n|--name|-p|--prefix)[ =]([\w./~-]+)(?: |$)")
+_PROJECT_RUNNERS = frozenset({"uv", "uvx", "poetry", "pipenv", "pdm", "hatch", "pixi"})
+_LAUNCHER_VARIABLE = "RAY_HEAD_IP"
+
+
+class StartCommands:
+    """Reads the start commands of one role ("head" or "worker") into a draft, in their order."""
+
+    def __init__(self, draft: Draft, role: str) -> None:
+        self._draft = draft
+        self._role = role
+        self._settings = draft.sections[role]
+        self._variables: dict[str, str] = {}
+        self._started = False
+
+    def take(self, script: str) -> None:
+        """Read one entry of the list. Raises ValueError if it is not valid bash, or an option has broken JSON."""
+        statement = parse_script(script)
+        changes_directory = any(command.program in {"cd", "pushd"} for command in commands_in(statement))
+        if changes_directory and not _starts(statement) and not is_harmless(statement):
+            # Each entry has a shell of its own, so the directory is not the one in which Ray starts.
+            self._drop(statement)
+        else:
+            self._visit(statement)
+
+    def _visit(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
+        if isinstance(statement, Group) and statement.kind in {"sequence", "and"}:
+            for part in statement.parts:
+                if statement.kind == "and" and is_condition(part) and part is not statement.parts[-1]:
+                    conditions += (part.text,)
+                else:
+                    self._visit(part, conditions)
+        elif self._started:
+            self._draft.leave_out(statement.text, "it runs after `ray start`")
+        elif (starts := _starts(statement)) > 1:
+            self._draft.leave_out(statement.text, f"it has several `ray start`; set their options in {self._role}")
+        elif starts:
+            for condition in conditions:
+                self._draft.leave_out(condition, "Ray is started without a condition")
+            self._visit_start(statement)
+        elif prepares_environment(statement):
+            self._keep(statement, conditions)
+        else:
+            self._drop(statement, conditions)
+
+    def _visit_start(self, statement: Statement) -> None:
+        if isinstance(statement, Group):
+            if statement.kind == "control":
+                self._draft.leave_out(statement.text, "only its `ray start` is taken, without a condition")
+            for part in statement.parts:
+                if statement.kind == "subshell" or _starts(part):
+                    self._visit(part)
+                elif statement.kind != "control":
+                    self._drop(part)
+            return
+        if call := ray_call(statement):
+            self._take_wrapper(call.wrapper)
+            self._take_call(call)
+        for wrapper, script in () if call else inner_scripts(statement):
+            if _starts(script):
+                self._take_wrapper(wrapper)
+                self._visit(script)
+        for redirection in statement.redirections:
+            self._draft.leave_out(redirection, "Ray's logs are kept in temp_dir and log_dir")
+
+    def _take_call(self, call: RayCall) -> None:
+        self._started = True
+        program = call.program.value(self._variables) or re.sub(r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted)
+        if re.fullmatch(r"~?/[^$`]*", program):
+            self._draft.set(self._role, "ray_command", program, source=call.program.text)
+        elif re.search("[/$`]", program):
+            self._draft.leave_out(call.program.text, f"set {self._role}.ray_command to its absolute path")
+        take_options(self._draft, self._role, call.options, self._variables)
+
+    def _take_wrapper(self, wrapper: Sequence[Word]) -> None:
+        rest: list[Word] = []
+        for word in wrapper:
+            if word.is_assignment and (not rest or {"env", "sudo"} & {_name(one) for one in rest}):
+                self._take_variable(word)
+            else:
+                rest.append(word)
+        text = " ".join(word.text for word in rest)
+        if found := _CONDA_RUN.search(" ".join(word.value(self._variables) or word.unquoted for word in rest)):
+            self._settings["conda_env"] = found[1]
+            reason = f"replaced by {self._role}.conda_env"
+        elif _PROJECT_RUNNERS & {_name(word) for word in rest}:
+            reason = f"set {self._role}.ray_command to the `ray` of that environment, such as PROJECT/.venv/bin/ray"
+        else:
+            reason = "Ray is started directly, as the SSH user"
+        if text and text != "env":
+            self._draft.leave_out(text, reason)
+
+    def _take_variable(self, word: Word) -> None:
+        name, _, value = (word.value(self._variables) or "").partition("=")
+        if name.isidentifier() and name.isascii():
+            self._settings.setdefault("env", {})[name] = value
+        else:
+            self._visit(parse_script(f"export {word.text}"))  # env has no expansions
+
+    def _keep(self, statement: Statement, conditions: tuple[str, ...]) -> None:
+        text = f"if {' && '.join(conditions)}; then {statement.text}; fi" if conditions else statement.text
+        self._remember_variables(statement, is_certain=isinstance(statement, Command) and not conditions)
+        words = statement.words if isinstance(statement, Command) and not conditions else ()
+        if found := _ACTIVATE.fullmatch(" ".join(word.value(self._variables) or word.unquoted for word in words)):
+            self._settings["conda_env"] = found[1]
+        elif re.search(rf"\$\{{?{_LAUNCHER_VARIABLE}\b", text):
+            self._draft.leave_out(text, f"only `ray up` sets {_LAUNCHER_VARIABLE}")
+        elif not text.isprintable():
+            self._draft.leave_out(text, f"write it on one line in {self._role}.setup_commands")
+        elif text not in self._settings.setdefault("setup_commands", []):
+            self._settings["setup_commands"].append(text)
+
+    def _remember_variables(self, statement: Statement, *, is_certain: bool) -> None:
+        """So that `PORT=6380; ray start --port=$PORT` gives the port."""
+        for command in commands_in(statement):
+            for word in command.words:
+                value = word.value(self._variables)
+                name = word.unquoted.partition("=")[0]
+                if value and is_certain and name.isidentifier() and command.program in {"", "export"} and "=" in value:
+                    self._variables[name] = value.partition("=")[2]
+                elif word.is_assignment or command.program == "unset":
+                    self._variables.pop(name.rstrip("+"), None)
+
+    def _drop(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
+        self._remember_variables(statement, is_certain=False)
+        if (hazard := hazard_of(statement)) == CONTROLS_RAY:
+            reason = "sage-cluster starts and stops Ray itself"
+        elif hazard:
+            reason = f"it {hazard}"
+        else:
+            reason = f"not known to prepare an environment; if it only does that, add it to {self._role}.setup_commands"
+        self._draft.leave_out(" && ".join([*conditions, statement.text]), reason)
+
+
+def _starts(statement: Statement) -> int:
+    """How many `ray start` a statement has, not counting those in substitutions."""
+    if isinstance(statement, Group):
+        return sum(map(_starts, statement.parts))
+    if call := ray_call(statement):
+        return int(call.action == "start")
+    return sum(_starts(script) for _, script in inner_scripts(statement))
+
+
+def _name(word: Word) -> str:
+    return word.unquoted.rpartition("/")[2]

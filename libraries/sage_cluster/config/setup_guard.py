@@ -1,0 +1,94 @@
+"""Keeps harmful entries of ``setup_commands`` from the nodes.
+
+Setup commands run before every operation on a node, including a status and a dry run. The `config import` of 0.1.0
+copied every command that it did not recognise there, so existing files may have `ray stop` or `rm -rf` among them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from sage_cluster.config.document import Document, KeyPath
+from sage_cluster.config.shell.hazards import hazard_of_script
+from sage_cluster.config.shell.preparation import is_condition, is_harmless, prepares_environment
+from sage_cluster.config.shell.syntax import Group, ShellSyntaxError, Statement, parse_script
+
+KEY = "setup_commands"
+_SECTIONS = ("head", "worker", "ssh", "workers_ssh_hosts", "worker_groups")
+_FIRST_IMPORT = re.compile(r"^# Made of .* by 'sage-cluster config import'\.\s*$", re.MULTILINE)
+"""The comment with which 0.1.0 began an imported file."""
+
+
+@dataclass(frozen=True)
+class SkippedCommand:
+    """An entry that must not run. ``kept`` are its parts that prepare the environment: they still run."""
+
+    key: KeyPath
+    command: str
+    reason: str
+    fix: str
+    kept: tuple[str, ...]
+
+
+def skipped_commands(document: Document) -> list[SkippedCommand]:
+    """The entries of a valid configuration that must not run.
+
+    These are the recognisably harmful ones and, in a file that 0.1.0 imported, all that are not known to be harmless.
+    """
+    skipped = []
+    is_imported = bool(_FIRST_IMPORT.search(document.text))
+    for key, command in (entry for name in _SECTIONS for entry in _entries(document.data.get(name), (name,))):
+        if reason := hazard_of_script(command):
+            fix = "remove it: setup commands run before every operation, including status and dry runs"
+        elif is_imported and not ((script := _parsed(command)) and is_harmless(script)):
+            reason = "was copied by an earlier 'config import' and is not known to be harmless"
+            fix = "remove it; if it only prepares the environment, remove the file's comment 'Made of ...' instead"
+        else:
+            continue
+        skipped.append(SkippedCommand(key, command, reason, fix, tuple(_preparation(_parsed(command)))))
+    return skipped
+
+
+def without(data: Mapping[str, Any], skipped: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
+    """A copy of a file's content in which each skipped entry is replaced by its kept parts."""
+    kept = {entry.key: entry.kept for entry in skipped}
+
+    def copy(value: object, key: KeyPath) -> object:
+        if isinstance(value, Mapping):
+            return {name: copy(item, (*key, name)) for name, item in value.items()}
+        if isinstance(value, list):
+            return [new for at, item in enumerate(value) for new in kept.get((*key, at), [copy(item, (*key, at))])]
+        return value
+
+    return copy(data, ())
+
+
+def _entries(value: object, key: KeyPath) -> Iterator[tuple[KeyPath, str]]:
+    if isinstance(value, str) and key[-2:-1] == (KEY,) and isinstance(key[-1], int):
+        yield key, value
+    elif isinstance(value, dict | list):
+        for name, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _entries(item, (*key, name))
+
+
+def _parsed(command: str) -> Statement | None:
+    try:
+        return parse_script(command)
+    except ShellSyntaxError:
+        return None
+
+
+def _preparation(statement: Statement | None) -> Iterator[str]:
+    """Without `. venv/bin/activate` of `. venv/bin/activate && ray stop`, a status would not find Ray."""
+    if statement is None:
+        return
+    if isinstance(statement, Group) and statement.kind in {"sequence", "and"}:
+        for part in statement.parts:
+            if statement.kind == "and" and is_condition(part):
+                return
+            yield from _preparation(part)
+    elif prepares_environment(statement):
+        yield statement.text

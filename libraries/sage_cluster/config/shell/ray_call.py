@@ -1,0 +1,59 @@
+"""Finds a call of Ray's command line in a shell command, behind any wrapper."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+
+from sage_cluster.config.shell.preparation import is_known
+from sage_cluster.config.shell.syntax import Command, ShellSyntaxError, Statement, Word, parse_script
+
+_RAY = re.compile(r"(.*/)?ray(\.scripts(\.scripts)?)?|.*[$`].*[^/]")
+"""The program, its module, or an expansion such as $RAY."""
+_ACTIONS = frozenset({"start", "stop", "up", "down"})
+_GLOBAL_OPTIONS = frozenset({"--logging-level", "--logging-format"})
+_NO_WRAPPERS = frozenset({"pkill", "pgrep", "killall", "logger"})
+_HERE_TEXT = re.compile(r"<<<\s*(?P<word>.*)|<<[^\n]*\n(?P<lines>.*)\n[^\n]*", re.DOTALL)
+
+
+@dataclass(frozen=True)
+class RayCall:
+    """`WRAPPER... ray ACTION OPTION...`; assignments count as part of the wrapper."""
+
+    wrapper: tuple[Word, ...]
+    program: Word
+    action: str
+    options: tuple[Word, ...]
+
+
+def ray_call(command: Command) -> RayCall | None:
+    """The `ray start`, `stop`, `up` or `down` among a command's words."""
+    if is_known(command) or command.program in _NO_WRAPPERS:
+        return None
+    values = [word.unquoted for word in command.words]
+    for index, word in enumerate(command.words):
+        if word.is_assignment or not _RAY.fullmatch(values[index]):
+            continue
+        at = index + 1
+        while at < len(values) and values[at].partition("=")[0] in _GLOBAL_OPTIONS:
+            at += 1 if "=" in values[at] else 2
+        if at < len(values) and values[at] in _ACTIONS:
+            return RayCall(command.words[:index], word, values[at], command.words[at + 1 :])
+    return None
+
+
+def inner_scripts(command: Command) -> Iterator[tuple[tuple[Word, ...], Statement]]:
+    """The arguments and here-documents that the program may run as scripts (`bash -c`), each with the words before."""
+    if is_known(command) or command.program in _NO_WRAPPERS:
+        return
+    texts = [(index, word.unquoted) for index, word in enumerate(command.words) if not word.is_assignment]
+    # Only quotes make a script of an argument; $(a b) is a substitution.
+    texts = [(index, text) for index, text in texts if text != command.words[index].text and len(text.split()) > 1]
+    for redirection in command.redirections:
+        if found := _HERE_TEXT.fullmatch(redirection):
+            texts.append((len(command.words), found["lines"] or Word(found["word"] or "").unquoted))
+    for index, text in texts:
+        with suppress(ShellSyntaxError):
+            yield command.words[:index], parse_script(text)

@@ -1,0 +1,221 @@
+"""Parses a bash script into commands and groups of commands.
+
+tree-sitter-bash finds the structure; it is imported on the first call. Words and quotes are read here.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Literal
+
+if TYPE_CHECKING:
+    from tree_sitter import Node
+
+Kind = Literal["sequence", "and", "or", "pipeline", "subshell", "control"]
+
+_KINDS: dict[str, Kind] = {
+    "program": "sequence",
+    "compound_statement": "sequence",
+    "pipeline": "pipeline",
+    "subshell": "subshell",
+}
+_SIMPLE = {"command", "declaration_command", "unset_command", "variable_assignment", "variable_assignments"}
+_SUBSTITUTIONS = {"command_substitution", "process_substitution"}
+_STATEMENTS = {
+    *(*_KINDS, *_SIMPLE, "test_command", "list", "redirected_statement", "negated_command", "function_definition"),
+    *("if_statement", "case_statement", "while_statement", "for_statement", "c_style_for_statement"),
+}
+_DOUBLE_QUOTED = r'"(?:\\.|[^"\\])*"'
+_CONTINUATION = re.compile(rf"(?<!\S)#[^\n]*|'[^']*'|{_DOUBLE_QUOTED}|\\.", re.DOTALL)
+_VARIABLE = r"\$(?:\w+|\{\w+\})"
+_WORD_PART = re.compile(rf"'[^']*'|{_DOUBLE_QUOTED}|\\.|{_VARIABLE}|.", re.DOTALL)
+_QUOTED_PART = re.compile(rf'\\[$`"\\\n]|{_VARIABLE}|.', re.DOTALL)
+_ASSIGNMENT = re.compile(r"[A-Za-z_]\w*\+?=")
+_HARMLESS_TARGET = re.compile(r"\d|-|/dev/(null|stdout|stderr)")
+
+
+class ShellSyntaxError(ValueError):
+    """A shell command cannot be parsed."""
+
+
+@dataclass(frozen=True)
+class Word:
+    """One word of a command; ``text`` is as written, with its quotes."""
+
+    text: str
+
+    @property
+    def unquoted(self) -> str:
+        """The word without its quotes; expansions stay as written."""
+        return "".join(part for part, _ in self._parts())
+
+    @property
+    def is_assignment(self) -> bool:
+        """Whether it has the form NAME=value."""
+        return bool(_ASSIGNMENT.match(self.unquoted))
+
+    def value(self, variables: Mapping[str, str] | None = None) -> str | None:
+        """The text that the program receives; None if that depends on more than the given variables."""
+        result = ""
+        for part, quoting in self._parts():
+            is_home = part == "~" and not quoting and result[-1:] in {"", "=", ":"}
+            if quoting == "'" or not (is_home or part[:1] in {"$", "`"}):
+                result += part
+                continue
+            known = (variables or {}).get(part.strip("${}"))
+            if known is None or (not quoting and len(known.split()) != 1):
+                return None
+            result += known
+        return result
+
+    def _parts(self) -> Iterator[tuple[str, str]]:
+        """Each piece with the quote that encloses it; an escaped character counts as single-quoted."""
+        for part in _WORD_PART.findall(self.text):
+            if part[0] == '"' and part[1:]:
+                for inner in _QUOTED_PART.findall(part[1:-1]):
+                    yield (inner[1:].strip("\n"), "'") if inner[0] == "\\" and inner[1:] else (inner, '"')
+            elif part[0] in "'\\" and part[1:]:
+                yield part[1:-1] if part[0] == "'" else part[1:], "'"
+            else:
+                yield part, ""
+
+
+@dataclass(frozen=True)
+class Command:
+    """A simple command. ``words`` begins with its assignments; ``substitutions`` are the commands in ``$(...)``."""
+
+    text: str
+    words: tuple[Word, ...]
+    substitutions: tuple[Statement, ...] = ()
+    redirections: tuple[str, ...] = ()
+
+    @property
+    def arguments(self) -> list[str]:
+        """The program and its arguments without quotes; empty if the command only assigns variables."""
+        first = next((index for index, word in enumerate(self.words) if not word.is_assignment), len(self.words))
+        return [word.unquoted for word in self.words[first:]]
+
+    @property
+    def program(self) -> str:
+        """The program's name without its directory."""
+        return "".join(self.arguments[:1]).rpartition("/")[2]
+
+    @property
+    def writes_file(self) -> bool:
+        """Whether output is redirected to a file."""
+        targets = (re.fullmatch(r"[\d&]*<?>[>|&]?\s*(.*)", text, re.DOTALL) for text in self.redirections)
+        return any(found and not _HARMLESS_TARGET.fullmatch(found[1]) for found in targets)
+
+
+@dataclass(frozen=True)
+class Group:
+    """Statements joined by an operator; "control" is a condition, loop, negation or function definition."""
+
+    text: str
+    kind: Kind
+    parts: tuple[Statement, ...]
+
+
+Statement = Command | Group
+
+
+def parse_script(script: str) -> Statement:
+    """The statements of a script. Raises ShellSyntaxError."""
+    import tree_sitter  # noqa: PLC0415 - most configurations have no shell commands
+    import tree_sitter_bash  # noqa: PLC0415
+
+    # The grammar ends a word at a continuation, and joins a line that begins with a backslash to the one before.
+    joined = _CONTINUATION.sub(lambda found: "" if found[0] == "\\\n" else found[0], script.replace("\r\n", "\n"))
+    source = joined.replace("\n\\", "\n \\").encode(errors="replace")
+    root = tree_sitter.Parser(tree_sitter.Language(tree_sitter_bash.language())).parse(source).root_node
+    if root.has_error:
+        raise ShellSyntaxError("it is not valid bash, or a quote or bracket is not closed")
+    try:
+        return _Reader(source).statement(root)
+    except RecursionError as error:
+        raise ShellSyntaxError("it is nested too deeply") from error
+
+
+def commands_in(statement: Statement) -> Iterator[Command]:
+    """Every simple command of a statement, including those in substitutions."""
+    if isinstance(statement, Command):
+        yield statement
+    for part in statement.substitutions if isinstance(statement, Command) else statement.parts:
+        yield from commands_in(part)
+
+
+class _Reader:
+    """Converts tree-sitter's nodes of one source."""
+
+    def __init__(self, source: bytes) -> None:
+        self._source = source
+
+    def statement(self, node: Node) -> Statement:
+        text = self._text(node.start_byte, node.end_byte).strip()
+        if node.type == "redirected_statement":
+            return self._redirected(node, text)
+        if node.type == "test_command":
+            return Command(text, (Word("test"),), self._below([node], _SUBSTITUTIONS))
+        if node.type in _SIMPLE:
+            nodes = [node] if node.type == "variable_assignment" else node.children
+            words = self._words(one for one in nodes if not one.type.endswith("_redirect"))
+            command = Command(text, words, self._below(nodes, _SUBSTITUTIONS | {"subshell"}))
+            return self._with_redirections(command, [one for one in nodes if one.type.endswith("_redirect")])
+        kind = _KINDS.get(node.type, "sequence" if node.type in _SUBSTITUTIONS else "control")
+        if node.type == "list":
+            kind = "and" if any(child.type == "&&" for child in node.children) else "or"
+        parts: list[Statement] = []
+        for part in self._below(node.children, _STATEMENTS):
+            parts += part.parts if isinstance(part, Group) and part.kind == kind == "and" else [part]
+        return Group(text, kind, tuple(parts))
+
+    def _redirected(self, node: Node, text: str) -> Statement:
+        body = node.child_by_field_name("body")
+        redirections = [child for child in node.children if child.type.endswith("_redirect")]
+        return self._attach(self.statement(body) if body else Command("", ()), redirections, text)
+
+    def _attach(self, statement: Statement, nodes: list[Node], text: str) -> Statement:
+        """The grammar applies a redirection to a whole list, bash only to its last command."""
+        if isinstance(statement, Group) and not statement.parts:
+            statement = Command(statement.text, ())
+        if isinstance(statement, Group):
+            last = statement.parts[-1]
+            own = f"{last.text} {self._text(nodes[0].start_byte, nodes[-1].end_byte)}"
+            return Group(text, statement.kind, (*statement.parts[:-1], self._attach(last, nodes, own)))
+        inner = self._below(nodes, _STATEMENTS)
+        command = replace(statement, text=text, substitutions=(*statement.substitutions, *inner))
+        return self._with_redirections(command, nodes)
+
+    def _with_redirections(self, command: Command, nodes: list[Node]) -> Command:
+        for node in nodes:
+            # The grammar takes the arguments that follow a redirection for further targets.
+            target, *arguments = self._words(node.children_by_field_name("destination")) or [None]
+            text = self._text(node.start_byte, node.end_byte)
+            if target and arguments:
+                text = text[: text.index(target.text, text.find(">") + 1) + len(target.text)]
+            command = replace(command, words=(*command.words, *arguments), redirections=(*command.redirections, text))
+        return command
+
+    def _words(self, nodes: Iterable[Node]) -> tuple[Word, ...]:
+        """Nodes that touch are one word: the grammar splits some, such as ``$A-$B/x``."""
+        spans: list[list[int]] = []
+        for node in nodes:
+            if spans and "\n" in self._text(spans[-1][1], node.start_byte + 1):
+                raise ShellSyntaxError("the end of one of its lines is ambiguous")
+            if spans and spans[-1][1] == node.start_byte:
+                spans[-1][1] = node.end_byte
+            else:
+                spans.append([node.start_byte, node.end_byte])
+        return tuple(Word(self._text(*span)) for span in spans)
+
+    def _below(self, nodes: Iterable[Node], types: set[str]) -> tuple[Statement, ...]:
+        """The outermost statements of these types in the nodes."""
+        found: list[Statement] = []
+        for node in nodes:
+            found += [self.statement(node)] if node.type in types else self._below(node.children, types)
+        return tuple(found)
+
+    def _text(self, start: int, end: int) -> str:
+        return self._source[start:end].decode(errors="replace")
