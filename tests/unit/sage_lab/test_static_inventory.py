@@ -96,6 +96,12 @@ def test_a_file_that_is_no_mapping_is_refused(tmp_path: Path, text: str) -> None
         Inventory.load(write(tmp_path, text))
 
 
+@pytest.mark.parametrize("text", ["[workers]\n127.0.0.2\n", "a ansible_host=b\n", "all: {hosts: {a: }}\n"])
+def test_an_inventory_of_ansible_is_named_as_one(tmp_path: Path, text: str) -> None:
+    with pytest.raises(InventoryError, match="in Ansible's format"):
+        Inventory.load(write(tmp_path, text))
+
+
 def test_a_file_that_is_not_there_is_reported(tmp_path: Path) -> None:
     with pytest.raises(InventoryError, match="No such file"):
         Inventory.load(tmp_path / "none.yaml")

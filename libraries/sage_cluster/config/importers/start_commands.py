@@ -69,6 +69,9 @@ class StartCommands:
             for part in statement.parts:
                 if statement.kind == "subshell" or _starts(part):
                     self._visit(part)
+                elif statement.kind == "pipeline" and not self._started:
+                    # With the pipe, a password that is piped into sudo is recognised and masked.
+                    self._draft.leave_out(f"{part.text} | ...", "Ray is started without input")
                 elif statement.kind != "control":
                     self._drop(part)
             return
