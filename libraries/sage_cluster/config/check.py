@@ -18,9 +18,9 @@ from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import format_of, needs_import
 from sage_cluster.config.migration import migrated
 from sage_cluster.config.schema import FORMER_KEYS, Config, is_loopback
-from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.config.setup_guard import SkippedCommand, skipped_commands, without
 from sage_cluster.config.shell.redaction import redacted
+from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.config.unread_hosts import unread_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
 

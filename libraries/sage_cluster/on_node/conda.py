@@ -37,7 +37,9 @@ def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
             looked[place] = None
             if (place / "bin").is_dir():
                 home = place.absolute()
-                scripts = (root / CONDA_SCRIPT for root in (home, home.parent.parent, *roots))
+                # An environment of micromamba is not for an unrelated conda to activate.
+                others = () if home.parent.parent in roots else roots
+                scripts = (root / CONDA_SCRIPT for root in (home, home.parent.parent, *others))
                 return home, next((script for script in scripts if script.is_file()), None)
     known = sorted({found.name for root in roots for found in (root / "envs").glob("*")})
     there = f"there are: {', '.join(known)}" if known else f"looked for {', '.join(map(str, looked))}"
