@@ -37,7 +37,8 @@ def test_each_node_extends_the_one_of_the_project_s_file_with_its_own_addresses_
         "control": nodes[1].control_address,
         "cluster": nodes[1].cluster_address,
     }
-    writable = [one for one in worker["volumes"] if not one.get("read_only")]
+    *writable, shared = [one for one in worker["volumes"] if not one.get("read_only")]
+    assert (shared["source"], shared["target"]) == (str(tmp_path / "layers" / "_shared"), "/mnt/shared")
     assert [one["target"] for one in writable] == [f"/{part}" for part in project.WRITABLE]
     for one in writable:
         where = content["volumes"][one["source"]]["driver_opts"]["device"]
@@ -192,3 +193,12 @@ def test_a_pulled_cable_is_kept_while_the_machine_is_off(programs: Path, tmp_pat
     with pytest.raises(NodeStateError, match="cannot freeze it: the node is stopped, not running"):
         head.freeze()
     assert all("inspect" in line for line in docker.words)
+
+
+@pytest.mark.parametrize("temporary", ["tmp", "var/tmp"])
+def test_temporary_directory_stays_writable_with_an_environment_below_it(tmp_path, temporary):
+    environment = Path("/", temporary, "team", "venv")
+    base_layer.prepare_image(tmp_path, [environment])
+    base_layer._make_reachable(tmp_path, environment)
+    assert (tmp_path / temporary).stat().st_mode & 0o7777 == 0o1777
+    assert (tmp_path / temporary / "team").stat().st_mode & 0o7777 == 0o755

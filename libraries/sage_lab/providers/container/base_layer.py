@@ -92,9 +92,9 @@ def prepare_image(root: Path, shared: Sequence[Path]) -> None:
     _fill_etc(root / "etc")
     for directory in shared:
         for path in reversed((root / directory.relative_to("/")).parents):
-            if path.is_relative_to(root) and path != root / "tmp":
-                path.mkdir(mode=0o755, exist_ok=True)
-                path.chmod(0o755)
+            if path.is_relative_to(root):
+                path.mkdir(exist_ok=True)
+                _let_everyone_enter(path)
 
 
 def programs() -> list[Path]:
@@ -160,8 +160,12 @@ def _make_reachable(upper: Path, directory: Path) -> None:
                 _opaque(path, 0o755)
             else:
                 path.mkdir()
-        if path.parent != upper or part not in {"tmp"}:
-            path.chmod(0o755)
+        _let_everyone_enter(path)
+
+
+def _let_everyone_enter(directory: Path) -> None:
+    # Only adds permissions: /tmp and /var/tmp stay writable when an environment lies below them.
+    directory.chmod(stat.S_IMODE(directory.stat().st_mode) | 0o755)
 
 
 def _fill_var(var: Path) -> None:
