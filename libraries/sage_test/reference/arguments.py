@@ -32,7 +32,6 @@ ARGUMENTS = {
     "host_keys": "Whether an unknown host key is refused (strict) or kept (accept-new).",
     "how": "What a firewall does with a packet, in the words of nft: drop, or reject with tcp reset.",
     "issue": "The number of an issue of Ray.",
-    "job": "The path of a Ray program.",
     "key": "A dotted key of the configuration such as head.head_port; for a login, the path of a private key.",
     "kind": "A fault. Tables of work, jobs and services also take several, with + between them.",
     "known_hosts": "The path of a file with the keys of hosts, instead of the lab's own.",

@@ -15,6 +15,7 @@ from robot.libdocpkg import LibraryDocumentation
 
 from sage_lab.faults import FaultKind
 from SageLibrary import SageLibrary
+from SageLibrary.arguments.faults import Faults
 from SageLibrary.chinese import Chinese
 from SageLibrary.chinese.words import words
 from SageLibrary.tags import BREAKS, LEFT_BROKEN, faults_in
@@ -26,6 +27,8 @@ CALLS = {
     "inject",
     "inject_and_heal",
     "inject_into",
+    "disturb",
+    "survive",
     "unplug",
     "power_off",
     "freeze",
@@ -72,7 +75,7 @@ def test_a_keyword_breaks_something_when_its_tag_says_so(name: str) -> None:
 def test_a_fault_is_named_by_a_tag_or_by_an_argument() -> None:
     for name in LIBRARY.keywords:
         if BREAKS in LIBRARY.get_keyword_tags(name):
-            is_argument = FaultKind in LIBRARY.get_keyword_types(name).values()
+            is_argument = any(kind in (FaultKind, Faults) for kind in LIBRARY.get_keyword_types(name).values())
             assert bool(faults_in(LIBRARY.get_keyword_tags(name))) != is_argument, name
 
 

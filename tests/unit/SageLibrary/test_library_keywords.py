@@ -51,7 +51,8 @@ def test_making_the_library_makes_nothing_and_starts_no_thread(tmp_path: Path) -
 def test_a_keyword_is_documented_and_its_arguments_are_typed(keyword: dict[str, Any]) -> None:
     assert len(keyword["shortdoc"]) > 10
     assert keyword["shortdoc"].endswith("."), "the first line is not a sentence"
-    untyped = [argument["name"] for argument in keyword["args"] if not argument["type"]]
+    arguments = [argument for argument in keyword["args"] if argument["kind"] != "NAMED_ONLY_MARKER"]
+    untyped = [argument["name"] for argument in arguments if not argument["type"]]
     assert not untyped
 
 

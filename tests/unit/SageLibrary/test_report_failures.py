@@ -170,7 +170,10 @@ def test_summaries_for_job_pages_and_programs(output: Path, tmp_path: Path) -> N
     assert "  flaky: Mixed.Late: it passed at a later attempt" in ended.output
     text = markdown.read_text().splitlines()
     assert text[0] == "## Mixed: failed"
-    assert text[2] == "The cluster or its managers were wrong. 1 passed, 1 flaky, 2 failed."
+    assert (
+        text[2]
+        == "The cluster, its managers or the application did not behave as required. 1 passed, 1 flaky, 2 failed."
+    )
     assert text[-3:] == [
         "| Mixed.Bad | failed | 0 | a \\| pipe |",
         "| Mixed.Table | failed | 0 | 1 != 2 (and 1 more) |",

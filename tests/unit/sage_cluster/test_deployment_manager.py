@@ -217,7 +217,7 @@ def test_a_node_gets_its_own_values_and_no_path_of_the_controller() -> None:
     assert yaml.safe_load(node_configuration(content, head_node(config)))["node"]["sage_home"] == "/srv/sage"
 
 
-@pytest.mark.parametrize(("key", "value"), [("keep", 0), ("keep", "3"), ("timeout", -1), ("exclude", "*.bin")])
+@pytest.mark.parametrize(("key", "value"), [("keep", 0), ("keep", "three"), ("timeout", -1), ("exclude", "*.bin")])
 def test_wrong_values_of_the_section_are_refused(config: Path, key: str, value: object) -> None:
     with pytest.raises(ConfigError, match=key):
         ConfigManager(config).set(f"deploy.{key}", value)
