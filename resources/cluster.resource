@@ -24,9 +24,14 @@ Bring The Lab Up Without A Supervisor
 Bring The Lab Up With A Running Cluster
     [Documentation]    For suites about failures: every node runs, and the supervisor watches over them.
     ...    A node that ran for two seconds is well again: what became of it in one test does not count in the next.
+    ...    Settings such as ``head.num_cpus=0`` hold for the whole suite.
+    [Arguments]    &{settings}
     Bring The Lab Up
     Configure    recovery.enabled    ${SUPERVISED}
     Configure    recovery.stable_after    2
+    FOR    ${key}    ${value}    IN    &{settings}
+        Configure    ${key}    ${value}
+    END
     Keep The Configuration
     The Cluster Is Running
     Everything Should Run

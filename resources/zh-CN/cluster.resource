@@ -19,7 +19,8 @@ Language: zh-CN
 
 搭建实验环境并运行集群
     [说明]    用于故障类用例集：每个节点都在运行，并有监督进程看护。
-    Bring The Lab Up With A Running Cluster
+    [参数]    &{settings}
+    Bring The Lab Up With A Running Cluster    &{settings}
 
 作业的答案应正确
     [说明]    让持续运行的作业结束；它的每一轮都应正确。

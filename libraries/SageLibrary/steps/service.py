@@ -181,7 +181,7 @@ class ServedApplication:
                 return node.cluster_address
         raise InconclusiveError(
             f"no node outside of {', '.join(targets)} has a proxy to send requests to; "
-            "set proxy_location to EveryNode, and have a replica on a worker"
+            "set proxy_location to EveryNode, and have a replica on a worker, as with head.num_cpus=0"
         )
 
     def _record_output(self) -> None:

@@ -13,6 +13,8 @@ from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
 
 JOB_TARGET, SERVICE_TARGET = "the busiest worker", "a node with a replica"
 SERVICE_PROMISES = ("answer at least 95 %", "stall at most 5 s")
+SERVICE_SETTINGS = ("head.num_cpus=0", "worker.num_cpus=2")
+"""Keeps replicas off the head, where a fault would also hit Serve's controller and the proxy that gets the requests."""
 LASTING = "5 s"
 SEPARATOR = "    "
 
@@ -65,7 +67,7 @@ def suite_text(
     promises = should or (SERVICE_PROMISES if is_service else ())
     declared = [("Declare Worker", f"worker-{number + 1}", f"cpus={cpus}") for number in range(workers) if cpus]
     steps = [
-        ("Bring The Lab Up With A Running Cluster",),
+        ("Bring The Lab Up With A Running Cluster", *(SERVICE_SETTINGS if is_service else ())),
         *declared,
         (start, escaped(application).replace("=", "\\=")),
         *(("...", f"{name}={escaped(value)}") for name, value in arguments.items() if value),

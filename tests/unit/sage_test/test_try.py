@@ -46,6 +46,7 @@ def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
     assert len(suite.tests) == 7
     assert suite.tests[1].body[0].args[1:4] == ("a node with a replica", "0 s", "answer at least 95 %")
+    assert "head.num_cpus=0" in suite.resource.keywords[0].body[0].args
 
 
 @pytest.mark.parametrize(
