@@ -73,6 +73,7 @@ ARGUMENTS = {
     "script": "A file in resources/jobs, your project's before the standard one, or a path.",
     "seed": "A number that repeats what an earlier run drew; nothing for a new one, which is shown.",
     "session": "A Ray session, by its name.",
+    "settings": "Keys of the configuration with their values, such as head.num_cpus=0.",
     "should": "What is asked of the work, such as 'lose nothing' and 'stall at most 10 s'.",
     "since": "The first release of Ray that has the bug; nothing for all.",
     "state": "A state of a node, or of a supervised node.",
