@@ -11,6 +11,7 @@ from datetime import timedelta
 
 from sage_results.recording.events import Event, of_text
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
+from SageLibrary.application.access_log import without_successful_requests
 from SageLibrary.application.advice import advice_for
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
@@ -185,4 +186,5 @@ class ServedApplication:
         )
 
     def _record_output(self) -> None:
-        self._context.timeline.record_output(f"service {self._service.name}", self._progress.errors)
+        output = without_successful_requests(self._progress.errors)
+        self._context.timeline.record_output(f"service {self._service.name}", output)

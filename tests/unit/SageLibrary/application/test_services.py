@@ -8,6 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from sage_results.recording.verdict import WrongResultError
+from SageLibrary.application.access_log import without_successful_requests
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
 from SageLibrary.application.traffic import Probe, Traffic
@@ -156,3 +157,10 @@ def test_comparisons():
 def test_a_wrong_cell_is_refused(parse, text):
     with pytest.raises(ValueError, match=r"(?i)write"):
         parse(text)
+
+
+def test_successful_requests_do_not_bury_what_a_service_wrote():
+    line = "(ServeReplica:default:Shop pid=3, ip=10.0.0.2) INFO 2026-01-01 03:42:04,818 default_Shop rr9 cbe6 -- {}\n"
+    kept = line.format("GET /price 500 3.0ms") + line.format("price list loaded")
+    output = "\x1b[36m" + line.format("GET /price 200 81.9ms") + kept + line.format("CALL quote OK 1.2ms").rstrip()
+    assert without_successful_requests(output) == kept
