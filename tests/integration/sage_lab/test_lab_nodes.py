@@ -23,7 +23,7 @@ from tests.support.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
 
 PROJECT = Path(__file__).resolve().parents[3]
-PROVISIONED = ("/home/sage", "/opt/conda")
+PROVISIONED = ("/home/sage", "/opt/conda", "/mnt/shared")
 
 # From asm/unistd_64.h and linux/keyctl.h.
 NUMBERS = {

@@ -14,9 +14,9 @@ from tests.support.killed_labs import SAGE_LAB, assert_no_trace, kill_when, star
 
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
 
-ENTRIES = 13
+ENTRIES = 14
 """How many a lab with one worker writes into its ledger, without the one that depends on the machine."""
-MOMENTS = [1, 2, 3, 4, 5, 6, 7, 8, 10, 12, ENTRIES, ENTRIES + 1]
+MOMENTS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 13, ENTRIES, ENTRIES + 1]
 """At so many entries the controller is killed; the last is never reached, so it is the complete lab."""
 
 
@@ -54,7 +54,7 @@ def test_up_killed_is_swept_without_a_trace(name: str, moment: int) -> None:
 
 
 def test_the_next_up_takes_over_what_a_killed_one_left(name: str) -> None:
-    kill_when(start("up", "--workers", "1", "--name", name), lambda: entries(name) >= 11)
+    kill_when(start("up", "--workers", "1", "--name", name), lambda: entries(name) >= 12)
     lab = Lab.up(Topology.of(workers=1), name=name)
     assert all(node.state == "running" and node.ssh for node in lab.status())
     lab.down()
