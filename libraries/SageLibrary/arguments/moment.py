@@ -46,3 +46,6 @@ class Moment:
 
     def __str__(self) -> str:
         return self.text
+
+
+AT_ONCE = Moment()

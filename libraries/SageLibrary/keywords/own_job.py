@@ -16,7 +16,7 @@ from SageLibrary.application.job import ERROR_LENGTH, Job, problem_of
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.arguments.checks import checked_by, fault_row
 from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.moment import AT_ONCE, Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
@@ -25,8 +25,6 @@ from SageLibrary.steps.job import LONGEST, PATIENCE_SECONDS, SubmittedJob
 from SageLibrary.tags import breaks
 
 __all__ = ["ADVICE", "ERROR_LENGTH", "LONGEST", "PATIENCE_SECONDS", "OwnJobKeywords", "problem_of"]
-
-AT_ONCE = Moment()
 
 
 def _job_of(arguments: Mapping[str, Any]) -> Job:

@@ -13,7 +13,7 @@ from SageLibrary.application.traffic import Probe
 from SageLibrary.arguments.checks import checked_by, fault_row
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
-from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.moment import AT_ONCE, Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
@@ -22,7 +22,6 @@ from SageLibrary.steps.service import ServedApplication
 from SageLibrary.tags import breaks
 from SageLibrary.work.promise import Promise
 
-AT_ONCE = Moment()
 ROOT = HttpCall()
 START = timedelta(minutes=2)
 

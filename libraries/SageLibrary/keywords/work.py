@@ -8,7 +8,7 @@ from robot.api.deco import keyword
 
 from SageLibrary.arguments.checks import checked_by, fault_row
 from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.moment import AT_ONCE, Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
@@ -18,8 +18,6 @@ from SageLibrary.steps.faults import need_faults
 from SageLibrary.steps.work import Work
 from SageLibrary.tags import breaks
 from SageLibrary.work.promise import Promise
-
-AT_ONCE = Moment()
 
 
 class WorkKeywords(Component):
