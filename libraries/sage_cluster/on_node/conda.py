@@ -1,7 +1,4 @@
-"""Where a conda environment lies on this node, and what its activation needs.
-
-Reference for the layout: https://docs.conda.io/projects/conda/en/stable/user-guide/tasks/manage-environments.html
-"""
+"""Where a conda environment lies on this node, and what its activation needs."""
 
 from __future__ import annotations
 
