@@ -81,6 +81,24 @@ fix:
   "the supervisor, process …, survived SIGKILL": It is stuck in the kernel (state D in ps); look at the controller's disks.
   "the …'s lock cannot be opened: …": Let this user write beside the configuration file; where its disk has no locks, keep it on another one
 
+  # A cluster for a team
+  "--auth restarts the head and changes the file: leave out --rolling and --dry-run.": Run `sage-cluster restart --auth` alone.
+  "recovery.enabled is false, so nothing would be repaired": Run `sage-cluster config set recovery.enabled true`.
+  "the supervisor on the head cannot repair …": Run `sage-cluster start` when that node answers; it authorises the supervisor's key there.
+  "… the head was not moved": Correct what the message says about the new head, then move it again.
+  "the service would not reach …": Use a key without a passphrase; for `--on head`, name the nodes as the head knows them.
+  "sage-cluster does not work as a service: …": Correct the error in the message, then install it again.
+  "Ray calls it …: …": Correct the application or job by Ray's message, deploy its code, and start again.
+  "the Serve config cannot be read: …": Let work.serve name a file such as `serve build` writes.
+  "expected …": Let work.serve name a file such as `serve build` writes.
+  KeysError: Let the cluster's user write to `~/.ssh` on that node.
+  NewerRecordError: Upgrade sage-cluster-lab on this controller.
+  RecordError: Try again; if it persists, report it.
+  StoppedMeanwhileError: See `sage-cluster status` for who stopped it. To start it anyway, stop it once more, then start it.
+  SupervisorHomeError: Do what the message says on the head, then run the command again.
+  SystemdError: Do what the message says, then run the command again.
+  WorkError: Do what the message says, then run `sage-cluster start`; nodes that run are left alone.
+
   # The lab
   FaultUnsupportedError: Choose another fault, or a lab that can do it (`sage-lab faults matrix`).
   CannotError: The fault was not injected and nothing was changed. Bring the node into the state that the message asks for.

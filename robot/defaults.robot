@@ -21,6 +21,7 @@ ${TASK}    import ray, socket; ray.init(); on = ray.remote(lambda: socket.gethos
 *** Test Cases ***
 A New Configuration Needs Only Hosts And A Login To Run A Task
     [Documentation]    The program names no address, and has to join the cluster rather than start a Ray of its own.
+    ...    It needs the token, which ``sage-cluster ssh`` would provide.
     [Tags]    smoke
     Given The Cluster Is Stopped
     And Ray Is On The Users Path On    head    worker-1
@@ -40,9 +41,11 @@ Ray Is On The Users Path On
     END
 
 A New Configuration Has The Lab's Hosts And Login
-    [Documentation]    Nothing else of it is changed.
+    [Documentation]    Nothing else of it is changed, but that its token stays out of your home.
     Remove Directory    ${OUTPUT DIR}/defaults    recursive=True
     Command Should End With    0    --config "${FILE}" config init
+    Command Should End With    0    --config "${FILE}" config get cluster.auth_token_path    .sage/tokens/
+    Command Should End With    0    --config "${FILE}" config set cluster.auth_token_path "${FILE}.token"
     Command Should End With    0    --config "${FILE}" config set head.host head
     Command Should End With    0    --config "${FILE}" config set workers_ssh_hosts worker-1
     FOR    ${key}    IN    ssh.user    ssh.key_path    ssh.known_hosts
@@ -54,7 +57,9 @@ A Plain Program Should Run A Task On
     [Documentation]    It runs on the head, with the cluster's Python.
     [Arguments]    @{nodes}
     ${python}=    The Configured    head.python_path
-    ${hosts}=    Run On Node    head    RAY_AUTH_MODE=disabled ${python} -c "${TASK}"    user=sage    timeout=90 s
+    VAR    ${token}=    /tmp/ray_sage_head/sage_cluster_auth_token
+    ${hosts}=    Run On Node    head
+    ...    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=${token} ${python} -c "${TASK}"    user=sage    timeout=90 s
     Should Contain    ${hosts}    ${{ str($nodes) }}
 
 Stop And Forget The New Cluster

@@ -32,6 +32,7 @@ class SimulatedCluster:
             "ray_view": lambda _address, _spec: {"nodes": self._rows(), "blocked": {}},
             "dashboard": lambda _address, _spec: self._dashboard(),
             "drain": self._drain,
+            "exchange": self._exchange,
             "await_raylet_end": lambda address, _spec: {"ended": address not in self._raylets},
         }
         if command not in commands:
@@ -58,6 +59,10 @@ class SimulatedCluster:
         watches = self._on_end.setdefault(address, set())
         watches.add(on_end)
         return lambda: watches.discard(on_end)
+
+    def _exchange(self, _: str, spec: Spec) -> Spec:
+        """There is one controller, so every lease is granted and nothing is news to it."""
+        return {"entries": spec["entries"], "leases": {}, "outcome": "kept", "missed_stop": False}
 
     def _plan_start(self, address: str, _: Spec) -> Spec:
         return {"already_running": address in self._raylets, "address": address, "ends": [], "command": []}

@@ -13,6 +13,7 @@ WAITS = (
     "cluster.answer_timeout",
     "cluster.stop_timeout",
     "cluster.drain_timeout",
+    "cluster.lease_timeout",
     "recovery.heartbeat_interval",
     "recovery.suspect_after",
     "recovery.silent_after",
@@ -40,8 +41,13 @@ NODE_PERIODS = {
     "REPORTER_UPDATE_INTERVAL_MS": 5_000,
 }
 """The default periods of Ray's timers. Unscaled, three idle emulated nodes keep a core busy."""
-RAYS_WAITS = {"RAY_DASHBOARD_STARTUP_TIMEOUT_S": 60, "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": 30}
-"""How many seconds Ray itself waits for its dashboard by default, configurable in its environment (Ray 2.60)."""
+RAYS_WAITS = {
+    "RAY_DASHBOARD_STARTUP_TIMEOUT_S": 60,
+    "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": 30,
+    "RAY_SERVE_PROXY_READY_CHECK_TIMEOUT_S": 5,
+    "RAY_SERVE_PROXY_HEALTH_CHECK_TIMEOUT_S": 10,
+}
+"""How many seconds the head waits for its dashboard and for Serve's proxies by default (Ray 2.60)."""
 
 
 def be_patient(config_path: Path, slowdown: float) -> None:

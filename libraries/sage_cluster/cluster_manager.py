@@ -3,33 +3,39 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from sage_cli.deprecation import former_arguments, formerly_positional
 from sage_cluster import compat
-from sage_cluster.config.schema import parse_workers
+from sage_cluster.cluster_report import ClusterReport
+from sage_cluster.config.exposure import open_ports_warning
+from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.errors import NodeError, SageError, SshError
+from sage_cluster.coordination.coordinator import MOVE, coordinator_of, shared_context
+from sage_cluster.coordination.former_heads import FormerHeads
+from sage_cluster.coordination.intent import FORMER_HEAD, PAUSED, SERVICE
+from sage_cluster.errors import ConfigError, NodeError, SageError, SshError
 from sage_cluster.head_manager import HeadManager
+from sage_cluster.head_move import HeadMove
 from sage_cluster.model import ClusterStatus, NodeResult, OperationResult
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.plan import Plans
-from sage_cluster.nodes.status import query_all, unknown_nodes
+from sage_cluster.nodes.spec import RayNode, worker_nodes
 from sage_cluster.on_node.ports import with_port
 from sage_cluster.operations.operations import REPAIR
 from sage_cluster.operations.progress import Report, log_progress
 from sage_cluster.options import check_options
-from sage_cluster.state.holder import describe, is_here
-from sage_cluster.supervision.incidents import JOURNAL_EVENTS, last_incidents
+from sage_cluster.state.holder import now
 from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.work_manager import WorkManager, declaration
 from sage_cluster.worker_manager import WorkerManager
 
 if TYPE_CHECKING:
     from sage_cluster.deployment_manager import DeploymentManager
+    from sage_cluster.supervision.service import HeadService
 
 
 @former_arguments(compat.cluster_arguments)
@@ -48,13 +54,14 @@ class ClusterManager:
         report: Report = log_progress,
         context: ClusterContext | None = None,
     ) -> None:
-        self._context = context or ClusterContext.of(config_manager, report)
+        self._context = context or shared_context(config_manager, report)
         self.config = self._context.config
         self.operations = self._context.operations
         self.supervision = SupervisorProcess(self.config.path)
         self.head = HeadManager(context=self._context)
         self.workers = WorkerManager(context=self._context)
         self._plans = Plans(self._context)
+        self._coordinator = coordinator_of(self._context)
 
     @cached_property
     def deployment(self) -> DeploymentManager:
@@ -67,9 +74,10 @@ class ClusterManager:
     def start_cluster(self, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
         """Start what does not run yet: the head, then all workers at once, and the supervisor (see ``recovery``).
 
-        Returns when Ray calls every node ALIVE; a worker that fails does not delay the others.
+        Returns when Ray calls every node ALIVE and the declared work runs; a worker that fails delays no other.
         """
         check_options(wait=wait, dry_run=dry_run)
+        declaration(self.config)  # a wrong Serve config is reported before anything starts
         if dry_run:
             return self._planned("start cluster", self._plans.start)
         return self._operate("start cluster", wait, self._start)
@@ -90,14 +98,21 @@ class ClusterManager:
         return self._operate("stop cluster", wait, lambda: self._stop(force))
 
     @formerly_positional("wait")
-    def restart_cluster(self, *, wait: float = 0.0, rolling: bool = False, dry_run: bool = False) -> OperationResult:
+    def restart_cluster(
+        self, *, wait: float = 0.0, rolling: bool = False, dry_run: bool = False, auth: bool = False
+    ) -> OperationResult:
         """Stop everything, then start everything: a new Ray session with the same members.
 
         Unless the head could start again, nothing is stopped; if it cannot be stopped, nothing is started.
         ``rolling``: the head and its session stay, the workers are drained and restarted one after another, at most one
-        being away at a time, so that jobs go on.
+        being away at a time, so that jobs go on. ``auth``: the cluster requires a token from this restart on.
         """
-        check_options(rolling=rolling, wait=wait, dry_run=dry_run)
+        check_options(rolling=rolling, wait=wait, dry_run=dry_run, auth=auth)
+        if auth and (rolling or dry_run):
+            raise ValueError(
+                "restart_cluster: auth restarts the head and changes the file; leave out rolling and dry_run"
+            )
+        declaration(self.config)
         if dry_run:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
@@ -105,7 +120,13 @@ class ClusterManager:
             return self.supervised(self.workers.restart_workers(wait=wait, rolling=True))
 
         def restart() -> list[OperationResult]:
-            self.head.check_restart()
+            is_closing = auth and self.config.require_token()
+            try:
+                self.head.check_restart()
+            except NodeError:
+                if is_closing:
+                    self.config.unset("cluster.auth_token_path")
+                raise
             wanted = self._context.membership.wanted()
             stopped = self._stop(force=False)
             self._context.membership.want(wanted)  # what does not start again is left to the supervisor
@@ -119,29 +140,84 @@ class ClusterManager:
         What runs keeps the settings that it was started with; a rolling restart gives workers those of the file.
         """
         check_options(wait=wait, dry_run=dry_run)
+        declaration(self.config)
         if dry_run:
             return self._planned("reconcile cluster", self._plans.reconcile)
 
         def reconcile() -> list[OperationResult]:
-            started = self._start()
+            warnings = FormerHeads(self._context).retire_all()
+            started = self._start(reconciles=True)
+            started[0] = _with_warnings(started[0], warnings)
             return [*started, self.workers.drain_unknown()] if _on_any(started[0]) else started
 
         return self._operate("reconcile cluster", wait, reconcile)
 
     def status_cluster(self) -> ClusterStatus:
         """Query every node at once, and Ray on the head; takes no lock and changes nothing."""
-        began = time.monotonic()
-        head, workers, rows = query_all(RayNodes(self._context.pool), self.config.load())
-        return ClusterStatus(
-            head=head,
-            workers=workers,
-            unknown_nodes=tuple(node.name for node in unknown_nodes(rows, [head, *workers])),
-            problem=head.problem,
-            supervisor=self.supervision.states(),
-            incidents=last_incidents(self._context.journal.last(JOURNAL_EVENTS)),
-            warnings=self._warnings(),
-            elapsed=time.monotonic() - began,
-        )
+        return ClusterReport(self._context, self.supervision).status()
+
+    def pause_cluster(self, *, wait: float = 0.0) -> OperationResult:
+        """Hold the repairs of every supervisor until `resume_cluster`, for maintenance. Operations still work."""
+        return self._set_paused("pause repairs", now(), wait)
+
+    def resume_cluster(self, *, wait: float = 0.0) -> OperationResult:
+        """Let supervisors repair again."""
+        return self._set_paused("resume repairs", "", wait)
+
+    def move_head(self, address: str, *, wait: float = 0.0) -> OperationResult:
+        """Make "host:port" the head: workers rejoin, declared work is restored, other work is lost.
+
+        The old head is stopped now, or by the supervisor when it answers again. Nothing is changed unless the new one
+        could start. After another operator's move to that host, it only updates this configuration.
+        """
+        check_options(wait=wait)
+        target = parse_worker(address)
+        declaration(self.config)
+
+        def move() -> list[OperationResult]:
+            steps = HeadMove(self._context, target)
+            if steps.is_recorded:
+                steps.follow()
+                return [self._supervise()]
+            if target.host == self.config.load().head.host:
+                self._coordinator.check_head()
+                return self._start()
+            steps.check()
+            ended, warnings = self._end_supervisor(), steps.run()
+            head, *others = self._start()
+            return [ended, _with_warnings(head, warnings), *others]
+
+        return self._operate(f"{MOVE} to {target.host}", wait, move)
+
+    def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
+        """Set the supervisor up as a systemd service, on this machine or ``on_head``; again to upgrade it."""
+        from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - it loads the deployment
+
+        check_options(wait=wait, on_head=on_head)
+        if not self.config.load().recovery.enabled:
+            fix = "sage-cluster config set recovery.enabled true"
+            raise ConfigError(
+                "recovery.enabled is false, so nothing would be repaired", where=str(self.config.path), fix=fix
+            )
+
+        def install() -> list[NodeResult | OperationResult]:
+            if not on_head:
+                return [*LocalService(self._context).install()]
+            return [*_head_service(self._context).install(), self._end_supervisor()]  # which would keep the lease
+
+        return self.operations.run("install supervisor", install, wait=wait)
+
+    def uninstall_supervisor(self, *, wait: float = 0.0) -> OperationResult:
+        """Remove the service from this machine and from the head, and revoke the head's key. The cluster runs on."""
+        from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - as above
+
+        check_options(wait=wait)
+        self.config.load()
+
+        def uninstall() -> list[NodeResult]:
+            return [*LocalService(self._context).uninstall(), *_head_service(self._context).uninstall()]
+
+        return self.operations.run("uninstall supervisor", uninstall, wait=wait)
 
     @formerly_positional("wait")
     def deploy_cluster(self, *, wait: float = 0.0) -> OperationResult:
@@ -163,7 +239,15 @@ class ClusterManager:
         if dry_run:
             plan = {"add": self.workers.plan_to_add, "remove": self.workers.plan_to_remove}[action]
             return self._planned(f"{action} workers", lambda: plan(address))
+        if action == "remove" and self._is_former_head(address):
+            return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
+        before = worker_nodes(self.config.load())
         result = actions[action](address, wait=wait)
+        if _on_any(result) and self._coordinator.intent.value(SERVICE):
+            left = [node for node in before if node.name not in self.workers.list_workers()]
+            patience = max(wait, self.config.load().cluster.lease_timeout)
+            updated = self._operate("update supervisor", patience, lambda: [self._update_service(left)])
+            result = replace(result, error="\n".join(filter(None, (result.error, updated.error))))
         return self.supervised(result) if self.supervision.died() else result
 
     def supervised(self, result: OperationResult) -> OperationResult:
@@ -220,27 +304,6 @@ class ClusterManager:
         self.config.load()  # a wrong configuration is reported at once, not after the wait
         return self.operations.run(operation, work, wait=wait)
 
-    def _warnings(self) -> tuple[str, ...]:
-        """What is wrong with the managing itself. Nothing while an operation runs."""
-        holder = self.operations.current()
-        if holder and is_here(holder):
-            return ()
-        warnings = []
-        if holder:
-            warnings.append(f"{describe(holder)} counts as running, as far as can be seen from here")
-        interrupted = self.operations.interrupted()
-        if interrupted:
-            by = f"'{interrupted['operation']}' of process {interrupted['pid']}, begun {interrupted['since']}"
-            warnings.append(f"{by}, did not end: start or stop again")
-        wanted = self._wants_supervisor()
-        if wanted and not self.supervision.is_running():
-            died = self.supervision.died()
-            killed = f" (process {died} was killed)" if died else ""
-            warnings.append(f"no supervisor, though recovery is on{killed}: sage-cluster start begins one")
-        elif wanted and self.supervision.is_outdated():
-            warnings.append("the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on")
-        return tuple(warnings)
-
     def _add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
         if not self.config.load().deploy.content:
             return self.workers.add_worker(address, wait=wait)
@@ -255,7 +318,53 @@ class ClusterManager:
 
         return self.operations.run(f"add worker {address}", work, wait=wait)
 
-    def _start(self) -> list[OperationResult]:
+    def _is_former_head(self, host: str) -> bool:
+        """Whether it was replaced and has not returned."""
+        if host in self.workers.list_workers():
+            return False
+        return bool(self._coordinator.intent.value(f"{FORMER_HEAD}{host}"))
+
+    def _forget_former_head(self, host: str) -> list[OperationResult]:
+        FormerHeads(self._context).forget(host)
+        return [OperationResult("forget former head", (NodeResult(host, True, "forgotten"),))]
+
+    def _set_paused(self, operation: str, since: str, wait: float) -> OperationResult:
+        check_options(wait=wait)
+
+        def record() -> list[OperationResult]:
+            if not self._coordinator.decide({PAUSED: since}, at_once=True):
+                raise NodeError(
+                    "neither the head nor one of the first two workers has recorded it, so only this controller knows",
+                    where=self.config.load().head.host,
+                    fix="see 'sage-cluster status', then try again",
+                )
+            return []
+
+        return self._operate(operation, wait, record)
+
+    def _update_service(self, removed: Sequence[RayNode] = ()) -> OperationResult:
+        """Give the supervisor on the head, if there is one, this configuration, and no key to ``removed`` workers."""
+
+        def update() -> None:
+            if self._coordinator.intent.value(SERVICE):
+                _head_service(self._context).revoke_on(removed)
+                for failed in _head_service(self._context).refresh():
+                    raise NodeError(f"the supervisor on the head cannot repair {failed.error}")
+
+        return _tried("update supervisor", update)
+
+    def _end_supervisor(self) -> OperationResult:
+        """A service stays: it repairs only what is wanted."""
+        return _tried("end the supervisor", lambda: self.supervision.is_service() or self.supervision.end())
+
+    def _start_warnings(self, head: OperationResult) -> list[str]:
+        is_open = any(node.details.get("has_token") is False for node in head.nodes)
+        warnings = [open_ports_warning(self.config.load(), self.config.path)] if is_open else []
+        if self._coordinator.intent.value(PAUSED):
+            warnings.append(f"{self._coordinator.intent.author(PAUSED)} has paused repairs: sage-cluster resume")
+        return warnings
+
+    def _start(self, *, reconciles: bool = False) -> list[OperationResult]:
         self.supervision.end_outdated()  # it may not understand what this start records
         head = self.head.start()
         # A restart leaves its nodes wanted: where the head does not start, the supervisor tries on.
@@ -263,7 +372,10 @@ class ClusterManager:
         supervisor = self.supervision.begin() if supervised else None
         error = "the workers were not started, because the head did not start"
         workers = self.workers.start_workers() if _on_any(head) else OperationResult("start workers", error=error)
-        parts = [head, workers]
+        parts = [_with_warnings(head, self._start_warnings(head)), workers]
+        if _on_any(head):
+            is_new = not head.nodes[0].details.get("already_running")
+            parts += [WorkManager(self._context).apply(removes_all=reconciles or is_new), self._update_service()]
         if supervised:
             parts.append(_tried("supervise", lambda: self.supervision.await_running(supervisor)))
         return parts
@@ -280,14 +392,29 @@ class ClusterManager:
 
     def _stop(self, force: bool) -> list[OperationResult]:
         """Stop everything; a supervisor that cannot be ended is reported, and finds no wanted node to restart."""
-        supervisor = _tried("end the supervisor", self.supervision.end)
+        supervisor = self._end_supervisor()
         self._context.membership.unwant_all()
-        return [supervisor, self.workers.stop_workers(force), self.head.stop(force=force)]
+        workers, head = self.workers.stop_workers(force), self.head.stop(force=force)
+        return [supervisor, workers, _with_warnings(head, FormerHeads(self._context).retire_all())]
+
+
+def _head_service(context: ClusterContext) -> HeadService:
+    from sage_cluster.supervision.service import HeadService  # noqa: PLC0415 - it loads the deployment
+
+    return HeadService(context)
 
 
 def _on_any(result: OperationResult) -> bool:
     """Whether it succeeded on a node: the head runs also where its dashboard does not answer."""
     return any(node.success for node in result.nodes)
+
+
+def _with_warnings(result: OperationResult, warnings: Sequence[str]) -> OperationResult:
+    """A result for the head, with further warnings."""
+    nodes = (
+        replace(n, details={**n.details, "warnings": [*n.details.get("warnings", ()), *warnings]}) for n in result.nodes
+    )
+    return replace(result, nodes=tuple(nodes)) if warnings else result
 
 
 def _tried(operation: str, work: Callable[[], object]) -> OperationResult:

@@ -15,6 +15,7 @@ from sage_cli.formats import UPGRADE, newer_format
 from sage_cluster.config.check import check, check_strictly, shown
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import edit, plain, same
+from sage_cluster.config.exposure import new_token_path
 from sage_cluster.config.foreign import converted, needs_import, read_foreign
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.schema import FORMER_KEYS, Config
@@ -25,6 +26,8 @@ from sage_cluster.state.writing import SavedMeanwhileError, identity, locked, re
 LOCK_TIMEOUT_SECONDS = 10.0
 DEFAULT_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
 """The first that is there, else the first; the second is the newer SAGE's."""
+NO_TOKEN_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
+FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
 
 Data = dict[str, Any]
 Answer = TypeVar("Answer")
@@ -199,18 +202,32 @@ class ConfigManager:
 
         self._update(change, make_missing=True)
 
-    def create_default_config(self) -> Path:
-        """Write a first file with comments, for its owner alone; its path. Raises ConfigError when one is there."""
-        return self._create(resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8"))
+    def create_default_config(self, *, auth: bool = False) -> Path:
+        """Write a first file with comments, for its owner alone; its path. Raises ConfigError when one is there.
 
-    def import_config(self, source: str | os.PathLike[str], *, pool: str = "") -> Path:
+        With ``auth`` the cluster requires a token, where its Ray can.
+        """
+        text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
+        setting = f"{FALLBACK_LINE}\n  auth_token_path: {new_token_path()}"
+        return self._create(text.replace(NO_TOKEN_LINE, setting) if auth else text)
+
+    def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
         """Write a first file equivalent to a cluster file of Ray's launcher, SkyPilot, SAGE or Ansible; its path.
 
         Comments list everything that was left out. ``pool`` selects a SkyPilot pool or an Ansible group. Raises
-        ConfigError where the source names no machines, or when something is there already.
+        ConfigError where the source names no machines, or when something is there already. ``auth`` as in
+        `create_default_config`.
         """
         path = Path(source).expanduser()
-        return self._create(converted(str(path), read_foreign(path), pool))
+        cluster = {"auth_token_path": new_token_path(), "auth_fallback": True} if auth else None
+        return self._create(converted(str(path), read_foreign(path), pool, cluster))
+
+    def require_token(self) -> bool:
+        """Let the cluster require a token from its next start on. False when the file says so already."""
+        if self.load().cluster.auth_token_path:
+            return False
+        self.set("cluster.auth_token_path", new_token_path())
+        return True
 
     def _create(self, text: str) -> Path:
         with locked(self._path, self._lock_timeout) as target:

@@ -13,6 +13,7 @@ from sage_cluster.config.schema import Worker
 from sage_cluster.config.workers import make_worker
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.deployment.package import Package, make_package, node_configuration
 from sage_cluster.deployment.platform import NodePlatform, check_versions
 from sage_cluster.deployment.requirements import read_requirements
@@ -46,7 +47,7 @@ class DeploymentManager:
     """
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
-        self._context = context or ClusterContext.of(config_manager)
+        self._context = context or shared_context(config_manager)
         self.config = self._context.config
         self._nodes = DeploymentNodes(self._context.pool)
 

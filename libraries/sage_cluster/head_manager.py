@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
+from pathlib import Path
+from urllib.parse import urlsplit
 
 from sage_cli.deprecation import former_arguments, formerly_positional
 from sage_cluster import compat
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.errors import NodeError, RayStartError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.agent import RayNodes
@@ -18,6 +22,7 @@ from sage_cluster.nodes.status import head_status, probe_or_error
 from sage_cluster.on_node.authentication import WITHOUT_TOKEN
 from sage_cluster.on_node.protocol import Dashboard, HeadStarted, Stopped
 from sage_cluster.options import check_options
+from sage_cluster.state.auth_token import read
 
 
 @former_arguments(compat.part_arguments)
@@ -25,9 +30,9 @@ class HeadManager:
     """Manages the head that the configuration names. Managers that share a ``context`` are parts of one."""
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
-        self._context = context or ClusterContext.of(config_manager)
+        self._context = context or shared_context(config_manager)
         self._config = self._context.config
-        self._nodes = RayNodes(self._context.pool)
+        self._nodes = RayNodes(self._context.pool, self._context.operations.coordination)
 
     @formerly_positional("wait")
     def start(self, *, wait: float = 0.0, fence: bool = False, recover: bool = False) -> OperationResult:
@@ -66,6 +71,7 @@ class HeadManager:
         """Raise NodeError unless the head could be stopped and started now, by the checks of a start."""
         config = self._config.load()
         try:
+            self._nodes.fetch_token(head_node(config))
             self._nodes.plan_start(head_node(config), fence=True, peers=peers_of(config))
         except (NodeError, SshError) as error:
             raise NodeError(f"{error}\nnothing was stopped") from error
@@ -100,6 +106,19 @@ class HeadManager:
             return dict(WITHOUT_TOKEN)
         return self._nodes.client_environ(head_node(config))
 
+    def tunnel(self, port: int = 0, answer: Callable[[bytes], bytes] = lambda _: b"") -> AbstractContextManager[int]:
+        """A local port that leads to the dashboard over SSH, for a `with`; see `tunnel`. Raises NodeError, SshError."""
+        from sage_cluster.ssh.tunnel import tunnel  # noqa: PLC0415 - few commands need one
+
+        url, head = urlsplit(self.dashboard()["url"]), head_node(self._config.load())
+        return tunnel(self._context.pool, head.target, (str(url.hostname), head.spec["dashboard_port"]), port, answer)
+
+    def token(self) -> str:
+        """The cluster's authentication token, fetched from the head if its file is missing; empty without one."""
+        head = head_node(self._config.load())
+        self._nodes.fetch_token(head)
+        return read(Path(head.auth_token_path)) if head.auth_token_path else ""
+
     def log(self, name: str = "gcs_server.out", lines: int = 100, containing: str = "") -> str:
         """The last lines of a log of the head's newest session, or of those ``containing`` a text.
 
@@ -133,6 +152,7 @@ class HeadManager:
     def _start(self, fence: bool = False, recover: bool = False) -> dict[str, object]:
         config = self._config.load()
         head = head_node(config)
+        self._nodes.fetch_token(head)
         answer = self._start_ray(head, fence, recover and config.recovery.keep_workers, peers_of(config))
         if answer["node_id"] not in {row["node_id"] for row in answer["nodes"] if row["state"] == "ALIVE"}:
             raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)

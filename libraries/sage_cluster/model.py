@@ -80,6 +80,32 @@ class Incident:
     seconds: float | None = None
 
 
+@dataclass(frozen=True)
+class WorkStatus:
+    """A declared "application" or "job". ``state`` is Ray's word for it, ``message`` Ray's reason if it is not well."""
+
+    kind: str
+    name: str
+    state: str
+    message: str = ""
+
+    @property
+    def is_well(self) -> bool:
+        return self.state in ("RUNNING", "SUCCEEDED")
+
+
+@dataclass(frozen=True)
+class SupervisedBy:
+    """The process that holds the supervisor's lease, and how many seconds ago it renewed that (``age``)."""
+
+    user: str
+    host: str
+    pid: int
+    is_service: bool
+    age: float
+    is_fresh: bool
+
+
 @former_arguments(compat.cluster_status_arguments)
 @dataclass(frozen=True)
 class ClusterStatus:
@@ -88,7 +114,8 @@ class ClusterStatus:
     ``unknown_nodes`` are the names or addresses of nodes that Ray calls ALIVE and the configuration does not know.
     ``supervisor`` has its view of each node; empty without one. ``incidents`` has the last one of each node that had
     any. ``warnings`` are for the operator and concern no single node: an interrupted operation, a supervisor
-    that is missing. ``problem`` is why Ray itself could not be queried.
+    that is missing. ``problem`` is why Ray itself could not be queried. ``supervised_by`` is the supervisor that
+    repairs, on whichever machine; ``paused`` says who paused repairs and when. ``work`` is the declared work.
     """
 
     head: NodeStatus
@@ -99,6 +126,9 @@ class ClusterStatus:
     supervisor: dict[str, SupervisorView] = field(default_factory=dict)
     incidents: dict[str, Incident] = field(default_factory=dict)
     warnings: tuple[str, ...] = ()
+    supervised_by: SupervisedBy | None = None
+    paused: str = ""
+    work: tuple[WorkStatus, ...] = ()
 
     @property
     def head_running(self) -> bool:

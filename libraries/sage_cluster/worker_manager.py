@@ -9,6 +9,7 @@ from sage_cluster import compat
 from sage_cluster.config.schema import parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.agent import RayNodes
@@ -28,7 +29,7 @@ class WorkerManager:
     """Manages the workers of the configuration. Managers that share a ``context`` are parts of one."""
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
-        self._context = context or ClusterContext.of(config_manager)
+        self._context = context or shared_context(config_manager)
         self._config = self._context.config
         self._membership = self._context.membership
         self._operate = self._context.operations.run

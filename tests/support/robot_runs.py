@@ -16,7 +16,9 @@ def environ(**more: str) -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith(OF_A_RUN)} | more
 
 
-def run_module(name: str, *arguments: str, cwd: Path, **more: str) -> subprocess.CompletedProcess[str]:
+def run_module(
+    name: str, *arguments: str, cwd: Path, seconds: float = 240, **more: str
+) -> subprocess.CompletedProcess[str]:
     """Run `python -m NAME` in a directory to its end, with ``more`` variables of the environment."""
     return subprocess.run(
         [sys.executable, "-m", name, *arguments],
@@ -24,7 +26,7 @@ def run_module(name: str, *arguments: str, cwd: Path, **more: str) -> subprocess
         env=environ(**more),
         capture_output=True,
         text=True,
-        timeout=240,
+        timeout=seconds,
         check=False,
     )
 

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 from sage_cluster.on_node import state_files
+from tests.support.witnesses import Witnesses
 
 # How long an example takes says more about the machine's other work than about the code.
 settings.register_profile("project", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -26,3 +27,10 @@ def _files_of_nodes(tmp_path_factory):
         patch.setattr(state_files, "HOME", str(tmp_path_factory.mktemp("state")))
         patch.setenv("RAY_TMPDIR", str(tmp_path_factory.mktemp("ray")))
         yield
+
+
+@pytest.fixture(autouse=True)
+def witnesses():
+    """Every operation asks the witnesses first, and no test may reach for a machine that a configuration names."""
+    with pytest.MonkeyPatch.context() as patch:
+        yield Witnesses(patch)

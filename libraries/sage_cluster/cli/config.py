@@ -38,6 +38,7 @@ def _keys(_context: click.Context, _parameter: click.Parameter, begun: str) -> l
 
 
 key_argument = click.argument("key", shell_complete=_keys)
+no_auth_option = click.option("--no-auth", is_flag=True, help="Use no token: anyone who reaches Ray can run code.")
 
 NEAR_MISS = 0.75
 """How alike two keys are, from 0 to 1, when one is taken for a misspelling of the other."""
@@ -49,17 +50,19 @@ def config() -> None:
 
 
 @config.command("init")
+@no_auth_option
 @click.pass_obj
-def config_init(call: Call) -> None:
+def config_init(call: Call, no_auth: bool) -> None:
     """Write a first configuration file with comments; an existing one is left alone."""
-    click.echo(f"written: {call.config.create_default_config()}")
+    click.echo(f"written: {call.config.create_default_config(auth=not no_auth)}")
 
 
 @config.command("import")
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--pool", default="", help="The SkyPilot node pool or Ansible group to import.")
+@no_auth_option
 @click.pass_obj
-def config_import(call: Call, file: Path, pool: str) -> None:
+def config_import(call: Call, file: Path, pool: str, no_auth: bool) -> None:
     """Convert a file of `ray up`, SkyPilot or SAGE, or an Ansible inventory, and list what is left out.
 
     \b
@@ -68,7 +71,7 @@ def config_import(call: Call, file: Path, pool: str) -> None:
       sage-cluster --config cluster.yaml config import hosts.ini --pool gpu
     """
     manager = call.config
-    written = manager.import_config(file, pool=pool)
+    written = manager.import_config(file, pool=pool, auth=not no_auth)
     click.echo(f"written: {written}")
     for comment in takewhile(bool, written.read_text(encoding="utf-8").splitlines()[1:]):
         click.echo(comment.removeprefix("# "))
@@ -182,9 +185,15 @@ def config_edit(call: Call) -> None:
 def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
     from sage_cluster.cli.resolved import print_settings, print_sources, resolved_nodes
     from sage_cluster.config.check import doubts
+    from sage_cluster.config.exposure import open_ports_warning
 
     loaded = manager.validate()
-    for doubt in doubts(loaded):
+    if loaded.work.is_declared:
+        from sage_cluster.work_manager import declaration
+
+        declaration(manager)
+    exposure = [] if loaded.cluster.auth_token_path else [open_ports_warning(loaded, manager.path)]
+    for doubt in (*doubts(loaded), *exposure):
         click.echo(f"{manager.path}: warning: {doubt}", err=True)
     nodes = resolved_nodes(loaded, with_ssh=resolve)
     if wants_json():
@@ -256,6 +265,6 @@ def _print_change(key: str, before: object, now: object) -> None:
     """Old and new value, and when the new one takes effect."""
     by_ray = f"{key}.".startswith(tuple(f"{one}." for one in BY_RAY))
     when = "when Ray starts again" if by_ray else "from now on"
-    if key == "recovery.enabled" and now:
+    if (key == "recovery.enabled" and now) or key.partition(".")[0] == "work":
         when = "from the next 'sage-cluster start' on"
     click.echo(f"{key}: {_shown(before)} -> {_shown(now)}, {when}")

@@ -9,7 +9,15 @@ from datetime import datetime
 import click
 
 from sage_cli import print_table
-from sage_cluster.model import ClusterStatus, Incident, NodeState, NodeStatus, OperationResult, SupervisorView
+from sage_cluster.model import (
+    ClusterStatus,
+    Incident,
+    NodeState,
+    NodeStatus,
+    OperationResult,
+    SupervisorView,
+    WorkStatus,
+)
 
 COLOURS = {
     NodeState.RUNNING: "green",
@@ -81,6 +89,13 @@ def print_plan(result: OperationResult) -> None:
 def print_status(status: ClusterStatus) -> None:
     """The table, then incidents, warnings and problems."""
     print_nodes(status.nodes, status.supervisor)
+    if by := status.supervised_by:
+        kind = "service" if by.is_service else "process"
+        click.echo(f"supervisor: {kind} {by.pid} of {by.user} on {by.host}, seen {by.age:.0f} s ago")
+    if status.paused:
+        click.secho(f"repairs are paused {status.paused}: sage-cluster resume", fg="yellow")
+    if status.work:
+        print_work(status.work)
     if status.incidents:
         print_incidents(status.incidents)
     for warning in status.warnings:
@@ -89,6 +104,15 @@ def print_status(status: ClusterStatus) -> None:
     for unknown in status.unknown_nodes:
         click.secho(f"{unknown}: Ray calls it ALIVE, but it is not in the configuration", fg="yellow")
         click.secho("  -> put it there: sage-cluster scale add; or drain it: sage-cluster reconcile", fg="yellow")
+
+
+def print_work(work: Sequence[WorkStatus]) -> None:
+    """One row per declared application and job, then Ray's messages."""
+    rows = [(part.name, part.kind, click.style(part.state, fg="green" if part.is_well else "red")) for part in work]
+    print_table(("WORK", "KIND", "STATE"), rows)
+    for part in work:
+        if part.message:
+            click.secho(f"{part.kind} {part.name}: {part.message}", fg="red")
 
 
 def _print_warnings(warnings: Sequence[str]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from typing import TYPE_CHECKING
 
@@ -34,12 +35,13 @@ def quoted(value: str) -> str:
 
 
 @click.command(context_settings=PASS_ON)
-@click.argument("node", shell_complete=node_names)
+@click.argument("node", default="head", shell_complete=node_names)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 @click.pass_obj
 def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
     """Log in to a node, or run a command there, with the user, key and known hosts of the configuration.
 
+    Without a node it is the head. On a cluster with a token, Ray's programs there get its address and token.
     The exit status is the command's own; 255 when the node cannot be reached.
 
     \b
@@ -63,9 +65,32 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
         "ConnectTimeout": str(max(1, int(settings.connect_timeout))),
     }
     flags = [word for name, value in options.items() if value for word in ("-o", f"{name}={quoted(value)}")]
+    line = remote_line(command)
+    if environ := _ray_environ(call, node):
+        # By env and the user's own shell, since shells differ in how they set a variable.
+        shell = ["sh", "-c", 'exec "${SHELL:-sh}" "$@"', "sh", *(["-c", *line] if line else ["-l"])]
+        flags += [] if line or not sys.stdin.isatty() else ["-t"]
+        line = [shlex.join(["env", *(f"{name}={value}" for name, value in environ.items()), *shell])]
     sys.stdout.flush()
     try:
-        os.execvp("ssh", ["ssh", *flags, "--", target.host, *remote_line(command)])  # noqa: S606 - no shell is the point
+        os.execvp("ssh", ["ssh", *flags, "--", target.host, *line])  # noqa: S606 - no shell is the point
     except FileNotFoundError:
         click.echo("ssh: command not found; install openssh-client", err=True)
         sys.exit(NO_SUCH_PROGRAM)
+
+
+def _ray_environ(call: Call, name: str) -> dict[str, str]:
+    """The variables for Ray's programs on a node that runs with a token. They name its file, not the token itself."""
+    from contextlib import suppress
+
+    from sage_cluster.errors import SageError
+    from sage_cluster.nodes.agent import RayNodes
+    from sage_cluster.ssh.pool import SshPool
+
+    node = call.node(name)
+    if node.auth_token_path:
+        with suppress(SageError), SshPool(lambda: call.config.load().ssh) as pool:  # ssh itself reports that
+            nodes = RayNodes(pool)
+            if raylet := nodes.probe(node)["raylet"]:
+                return {**nodes.client_environ(node), "RAY_ADDRESS": raylet["gcs_address"]}
+    return {}

@@ -10,6 +10,7 @@ from typing import ClassVar
 import click
 
 from sage_cli import CommandLine, json_option, log_options, print_json, quiet_option, wants_json
+from sage_cluster.cli.access import dashboard, submit
 from sage_cluster.cli.call import WAIT, Call, operate, operation, query, sure, yes_option
 from sage_cluster.cli.config import config as config_group
 from sage_cluster.cli.deploy import deploy
@@ -17,9 +18,9 @@ from sage_cluster.cli.former_names import add_former_names
 from sage_cluster.cli.login import ssh
 from sage_cluster.cli.logs import logs
 from sage_cluster.cli.nodes import head, worker
-from sage_cluster.cli.passphrases import ask_for_passphrases
 from sage_cluster.cli.setup_ssh import setup_ssh
 from sage_cluster.cli.status import status, wait
+from sage_cluster.cli.supervision import pause, resume, supervise, supervisor
 from sage_cluster.errors import SageError
 
 OPEN_FILES = 65536
@@ -92,13 +93,16 @@ def stop(call: Call, force: bool, yes: bool, dry_run: bool) -> None:
 
 @main.command()
 @click.option("--rolling", is_flag=True, help="Only the workers, one after another, each drained first: jobs go on.")
+@click.option("--auth", is_flag=True, help="Require a token from now on: sets cluster.auth_token_path.")
 @yes_option
 @dry_run_option
 @operation
-def restart(call: Call, rolling: bool, yes: bool, dry_run: bool) -> None:
+def restart(call: Call, rolling: bool, auth: bool, yes: bool, dry_run: bool) -> None:
     """Stop everything, then start everything."""
+    if auth and (rolling or dry_run):
+        raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
     sure("Restart the cluster, and end its jobs?", yes or rolling or dry_run)
-    operate(call, lambda manager: manager.restart_cluster(wait=call.wait, rolling=rolling, dry_run=dry_run))
+    operate(call, lambda m: m.restart_cluster(wait=call.wait, rolling=rolling, dry_run=dry_run, auth=auth))
 
 
 @main.command()
@@ -147,26 +151,6 @@ def info(call: Call) -> None:
 
 
 @main.command()
-@click.option("--keys-on-stdin", is_flag=True, hidden=True)
-@click.pass_obj
-def supervise(call: Call, keys_on_stdin: bool) -> None:
-    """Watch the started nodes and bring failed ones back, in this process, until it is stopped.
-
-    "start" begins one in the background, unless recovery.enabled is false.
-    """
-    import json
-
-    from sage_cluster.ssh import key_file
-    from sage_cluster.supervision.process import SupervisorProcess
-
-    if keys_on_stdin:
-        key_file.opened.update(json.load(sys.stdin))
-    else:
-        ask_for_passphrases(call)
-    SupervisorProcess(call.config.path).run()
-
-
-@main.command()
 @click.option("--last", type=click.IntRange(min=0), default=20, show_default=True, help="How many events.")
 @json_option()
 @click.pass_obj
@@ -195,6 +179,9 @@ def _allow_open_files() -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))
 
 
-for command in (config_group, deploy, head, logs, setup_ssh, ssh, status, wait, worker):
+for command in (
+    *(config_group, dashboard, deploy, head, logs, pause, resume, setup_ssh),
+    *(ssh, status, submit, supervise, supervisor, wait, worker),
+):
     main.add_command(command)
 add_former_names(main)

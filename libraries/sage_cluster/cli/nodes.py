@@ -40,6 +40,19 @@ def head_restart(call: Call, yes: bool) -> None:
     operate(call, lambda manager: manager.head.restart(wait=call.wait))
 
 
+@head.command("move")
+@click.argument("address", metavar="HOST[:PORT]")
+@yes_option
+@operation
+def head_move(call: Call, address: str, yes: bool) -> None:
+    """Make another machine the head: workers rejoin and declared work is restored.
+
+    The old head is stopped now, or by the supervisor when it answers again.
+    """
+    sure(f"Move the head to {address}, and end the cluster's jobs?", yes)
+    operate(call, lambda manager: manager.move_head(address, wait=call.wait))
+
+
 @head.command("status")
 @json_option()
 @click.pass_obj

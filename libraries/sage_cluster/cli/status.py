@@ -21,10 +21,10 @@ EVERY_SECONDS = 2.0
 @json_option()
 @click.pass_obj
 def status(call: Call, watch: bool) -> None:
-    """The state of every node. Exit status 1 unless all nodes run."""
+    """The state of every node. Exit status 1 unless all nodes and all declared work run."""
     answer = query(call, lambda manager: _watch(manager.status_cluster) if watch else manager.status_cluster())
     _show(answer)
-    sys.exit(0 if answer.healthy else 1)
+    sys.exit(0 if answer.healthy and all(part.is_well for part in answer.work) else 1)
 
 
 @click.command("wait")

@@ -45,6 +45,12 @@ recovery:
   enabled: true               # "start" begins a supervisor that brings failed nodes back
   keep_workers: false         # true: workers live on while a dead head is brought back (Ray's RocksDB storage: alpha)
   attempts: 5                 # repairs without success until a node is left to an operator
+  # on_event: ./notify.sh     # gets each incident, repair and quarantine as JSON on its input
+  # metrics_port: 9265        # Prometheus metrics, on 127.0.0.1
+
+# work:                       # what "start" and every repair of the head bring back
+#   serve: serve.yaml
+#   jobs: {ingest: python -m ingest}
 
 deploy:
   # project: ~/my-project     # what "sage-cluster deploy" sends: a project's directory, or a wheel

@@ -53,10 +53,11 @@ def read_foreign(path: Path) -> dict[Any, Any]:
     return parse_ini(str(path), text) if is_ini_inventory(text) or is_host_list(text) else parse(path, text).data
 
 
-def converted(where: str, data: Mapping[Any, Any], pool: str = "") -> str:
+def converted(where: str, data: Mapping[Any, Any], pool: str = "", cluster: dict[str, Any] | None = None) -> str:
     """The equivalent configuration of the file ``where``, beginning with comments on everything that was left out.
 
-    ``pool`` selects a SkyPilot pool or an Ansible group. Raises ConfigError if the file names no machines.
+    ``pool`` selects a SkyPilot pool or an Ansible group, and ``cluster`` is added as the section of that name.
+    Raises ConfigError if the file names no machines.
     """
     match format_of(data):
         case "ray":
@@ -73,4 +74,4 @@ def converted(where: str, data: Mapping[Any, Any], pool: str = "") -> str:
                 where=where,
                 fix="a file with 'head:' needs no import, name it by --config; else see 'sage-cluster config init'",
             )
-    return draft.text(where)
+    return draft.text(where, cluster)

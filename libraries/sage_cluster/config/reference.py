@@ -14,6 +14,7 @@ from pydantic_core import PydanticUndefined
 
 from sage_cluster.config.node_settings import NodeSettings, Section
 from sage_cluster.config.schema import Config
+from sage_cluster.config.work import DeclaredJob
 from sage_cluster.config.workers import Worker, WorkerGroup
 
 HEADER = """\
@@ -55,6 +56,7 @@ def reference() -> str:
         else:
             single.append(_row(name, field, _meanings(Config)[name]))
     parts += [_section_table("A worker in a list", Worker), _section_table("A group of workers", WorkerGroup)]
+    parts.append(_section_table("A declared job", DeclaredJob))
     parts.append(_table("## At the top level", "", single))
     return "\n".join(parts)
 

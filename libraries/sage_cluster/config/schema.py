@@ -18,6 +18,7 @@ from pydantic import AliasChoices, BeforeValidator, Field, ValidationInfo, field
 from sage_cli.deprecation import warn
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import NodeSettings, Section, nearest
+from sage_cluster.config.work import WorkConfig
 from sage_cluster.config.workers import (
     SSH_PORT,
     Place,
@@ -61,11 +62,7 @@ def is_loopback(host: str) -> bool:
 Switch = Annotated[bool, Field(strict=True, description="true or false")]
 Count = Annotated[int, Field(strict=True, ge=1, description="a whole number from 1"), values.NUMBER_IN_QUOTES]
 Retries = Annotated[int, Field(strict=True, ge=0, description="a whole number from 0"), values.NUMBER_IN_QUOTES]
-Seconds = Annotated[
-    float,
-    Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0"),
-    values.NUMBER_IN_QUOTES,
-]
+Seconds = values.Seconds
 Unjudged = Annotated[Any, Field(description="anything: it belongs to SAGE and is kept as it is")]
 Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
 Specifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
@@ -199,8 +196,12 @@ class ClusterConfig(Section):
     """How long a node's processes may take to end before they are forced."""
     drain_timeout: Seconds = 30.0
     """How long running work may take to end before its worker is removed."""
+    lease_timeout: Seconds = 20.0
+    """How long a controller that is silent keeps others from operating or supervising."""
     auth_token_path: values.OptionalLocalPath = None
-    """A local file with Ray's authentication token; the first start makes it. Without it, Ray runs without tokens."""
+    """A local file with Ray's token, made or fetched from the head when missing. Without it, Ray requires no token."""
+    auth_fallback: Switch = False
+    """Whether a Ray without token authentication (before 2.52) starts with a warning instead of being refused."""
     version_check: Switch = True
     """Whether a worker with another Ray or Python than the head is refused before anything starts there."""
 
@@ -228,6 +229,14 @@ class RecoveryConfig(Section):
     """The longest that this time becomes."""
     stable_after: Seconds = 60.0
     """A node that ran this long is healthy again: its earlier repairs no longer count."""
+    on_event: values.OptionalLine = None
+    """A shell command for each incident, repair and quarantine, run by the supervisor with the event on its input."""
+    on_event_timeout: Seconds = 30.0
+    """When that command is killed."""
+    metrics_port: values.OptionalPort = None
+    """The port of the supervisor's Prometheus metrics; without one there are none."""
+    metrics_host: values.Host = "127.0.0.1"
+    """The address at which they are served."""
 
     @property
     def beat(self) -> float:
@@ -308,6 +317,7 @@ class Config(Section):
     cluster: Annotated[ClusterConfig, _MAY_BE_EMPTY] = ClusterConfig()
     recovery: Annotated[RecoveryConfig, _MAY_BE_EMPTY] = RecoveryConfig()
     deploy: Annotated[DeployConfig, _MAY_BE_EMPTY] = DeployConfig()
+    work: Annotated[WorkConfig, _MAY_BE_ANYTHING] = WorkConfig()
     daemon: Annotated[DaemonConfig, _MAY_BE_ANYTHING] = DaemonConfig()
     output: Annotated[OutputConfig, _MAY_BE_ANYTHING] = OutputConfig()
     monitor: Annotated[MonitorConfig, _MAY_BE_ANYTHING] = MonitorConfig()
@@ -403,6 +413,12 @@ class Config(Section):
             except ValueError as error:
                 raise ValueError(f"in the ray_args that hold for worker {worker} {error}") from error
             values.check_room_for_sockets(self.worker_directory(worker), values.STORE)
+        return self
+
+    @model_validator(mode="after")
+    def _work_has_a_dashboard(self) -> Self:
+        if self.work.is_declared and not self.head.dashboard:
+            raise ValueError("head.dashboard to be true: the section work needs Ray's Serve and Jobs APIs")
         return self
 
     def worker_directory(self, worker: Worker) -> str:

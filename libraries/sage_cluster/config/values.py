@@ -141,6 +141,11 @@ _ANYTHING_AS_TEXT = BeforeValidator(as_text)
 Host = Annotated[str, NUMBER_AS_TEXT, AfterValidator(check_host), Field(description=EXPECTED_HOST)]
 OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or nothing")]
 Port = Annotated[int, Field(strict=True, ge=1, le=65535, description=EXPECTED_PORT), NUMBER_IN_QUOTES]
+Seconds = Annotated[
+    float,
+    Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0"),
+    NUMBER_IN_QUOTES,
+]
 OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or nothing")]
 Text = Annotated[str, Field(description="text")]
 Line = Annotated[str, AfterValidator(_check_line), Field(description=EXPECTED_TEXT)]

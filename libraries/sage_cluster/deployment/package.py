@@ -43,9 +43,7 @@ class Package:
 
     def with_text(self, path: str, text: str) -> Package:
         """The same package, by the same name, with one file more; such a file belongs to one node only."""
-        data = text.encode()
-        file = PackageFile(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, lambda: [data])
-        return replace(self, files=(*self.files, file))
+        return replace(self, files=(*self.files, PackageFile.of(path, text.encode())))
 
     def manifest(self) -> Manifest:
         """The description that is sent to a node."""
@@ -83,9 +81,7 @@ def make_package(project: Wheel | None, needed: list[Wheel], left_out: tuple[Lef
 
 def node_configuration(config: Mapping[str, Any], node: RayNode) -> str:
     """The file for a node: the controller's content without its own paths, and in ``node`` which node it is."""
-    data = _without(config, CONTROLLERS_PATHS)
-    if isinstance(data.get("deploy"), dict):
-        data["deploy"] = _without(data["deploy"], CONTROLLERS_DEPLOY)
+    data = without_controllers_paths(config)
     data["node"] = {
         "name": node.name,
         "role": node.role,
@@ -97,6 +93,14 @@ def node_configuration(config: Mapping[str, Any], node: RayNode) -> str:
         },
     }
     return HEADER + yaml.safe_dump(data, sort_keys=False, allow_unicode=True)
+
+
+def without_controllers_paths(config: Mapping[str, Any]) -> dict[str, Any]:
+    """A copy of a configuration's content without what names files of the controller."""
+    data: dict[str, Any] = _without(config, CONTROLLERS_PATHS)
+    if isinstance(data.get("deploy"), dict):
+        data["deploy"] = _without(data["deploy"], CONTROLLERS_DEPLOY)
+    return data
 
 
 def _without(value: Any, keys: Collection[str]) -> Any:  # noqa: ANN401 - what YAML may hold

@@ -44,6 +44,11 @@ class PackageFile:
     deflated: bool = field(compare=False)
     chunks: Callable[[], Iterable[bytes]] = field(compare=False)
 
+    @classmethod
+    def of(cls, path: str, data: bytes) -> PackageFile:
+        """A file with this content, which is sent as it is."""
+        return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, lambda: [data])
+
 
 @dataclass(frozen=True)
 class Wheel:

@@ -15,15 +15,18 @@ from typing import TypeVar
 
 from sage_cluster.errors import CommandTimeoutError, NodeError
 from sage_cluster.nodes.answers import InputTakenError, WatchStream, answer_of, find_answer, new_nonce, shown
+from sage_cluster.nodes.fingerprint import fingerprint
 from sage_cluster.nodes.program import ANSWER, command_line
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node import private_input, protocol, ray_view
 from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
+from sage_cluster.on_node.record import exchange
 from sage_cluster.on_node.start import plan_start, start, start_head
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
+from sage_cluster.operations.coordination import Coordination
 from sage_cluster.ssh.connection import READY_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.text import printable
@@ -48,8 +51,9 @@ KEPT_SECONDS = 3.0
 class RayNodes:
     """Runs the node-side commands over SSH. Every method raises SshError, or NodeError with the node's message."""
 
-    def __init__(self, pool: SshPool) -> None:
+    def __init__(self, pool: SshPool, coordination: Coordination | None = None) -> None:
         self._pool = pool
+        self._coordination = coordination or Coordination()
 
     def start(
         self,
@@ -101,7 +105,11 @@ class RayNodes:
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.Stopped:
         """Stop Ray there: SIGKILL after ``grace`` seconds. NodeError when a process survives."""
-        spec: protocol.StopSpec = {**node.spec, "grace": grace}
+        spec: protocol.StopSpec = {
+            **node.spec,
+            "grace": grace,
+            "version": self._coordination.version_to_stop(node.name),
+        }
         answer = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
         if answer["remaining"]:
             raise NodeError(
@@ -158,6 +166,31 @@ class RayNodes:
     def client_environ(self, head: RayNode) -> dict[str, str]:
         """The variables by which Ray's programs on the head find its token."""
         return self._call(head, client_environ, head.spec, head.spec["answer_timeout"])["variables"]
+
+    def fetch_token(self, head: RayNode) -> None:
+        """Copy the token of a running head into the configured file, if that is missing. Raises ConfigError too."""
+        if not head.auth_token_path or read(Path(head.auth_token_path)):
+            return
+        try:
+            there = self.client_environ(head).get("RAY_AUTH_TOKEN_PATH")
+        except NodeError:
+            return  # it does not run
+        if there:
+            # Not as an answer of the node's program, which is logged. Login scripts may print before it.
+            done = self._pool.run(head.target, ["sh", "-c", 'echo && cat -- "$0"', there])
+            if not done.returncode:
+                read_or_make(Path(head.auth_token_path), done.stdout.rpartition("\n")[2])
+
+    def exchange(
+        self, node: RayNode, entries: str, lease: protocol.LeaseRequest | None, timeout: float
+    ) -> protocol.Record:
+        """Merge packed entries into the cluster's record on a witness, ask for a lease, and read the record."""
+        spec: protocol.ExchangeSpec = {**node.spec, "entries": entries, "lease": lease}
+        return self._call(node, exchange, spec, timeout)
+
+    def call(self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float) -> Answer:
+        """Run a further function of `sage_cluster.on_node`. Its ``env`` travels by standard input."""
+        return self._call_with_env(node, command, spec, timeout, "")
 
     def kill_raylet(self, node: RayNode) -> int | None:
         """SIGKILL the raylet there, as a crash would. Its pid, or None when none ran."""
@@ -227,6 +260,9 @@ class RayNodes:
             "head_raylet": head_raylet,
             "counts_on": dict(counts_on or {}),
             "token_authentication": node.auth_token_path is not None,
+            "token_fallback": node.auth_fallback,
+            "fingerprint": fingerprint(node),
+            "version": self._coordination.version_to_start(node.name),
         }
 
     def _call_with_env(

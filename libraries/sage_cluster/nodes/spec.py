@@ -32,12 +32,19 @@ class RayNode:
     target: Target
     spec: NodeSpec
     auth_token_path: str | None = None
+    auth_fallback: bool = False
 
 
 def head_node(config: Config) -> RayNode:
     head = config.head
     directory = head.temp_dir.replace("{name}", short_name(head.host))
     return _node(config, "head", head.host, (head.host, head.ssh_port), head, directory)
+
+
+def head_at(config: Config, host: str, port: int) -> RayNode:
+    """The head as it is, or would be, on another machine."""
+    head = config.head.model_copy(update={"host": host, "ssh_port": port, "bind_host": None})
+    return head_node(config.model_copy(update={"head": head}))
 
 
 def peers_of(config: Config) -> list[str]:
@@ -111,7 +118,7 @@ def _node(
     }
     node = "" if name == place[0] else name
     target = Target(*place, user=settings.user, key_path=settings.key_path, node=node)
-    return RayNode(name, role, target, spec, config.cluster.auth_token_path)
+    return RayNode(name, role, target, spec, config.cluster.auth_token_path, config.cluster.auth_fallback)
 
 
 def _former_temp_dir(role: Role, name: str, place: tuple[str, int], settings: NodeSettings) -> str:

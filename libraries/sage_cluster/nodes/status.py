@@ -15,6 +15,8 @@ from sage_cluster.on_node.conditions import FILES_MISSING
 from sage_cluster.on_node.protocol import Probe, RayRow
 from sage_cluster.ssh.pool import fan_out
 
+Probes = list[tuple[RayNode, Probe | SageError]]
+
 
 def probe_or_error(nodes: RayNodes, node: RayNode) -> Probe | SageError:
     """The node's view of itself, or why it does not answer."""
@@ -26,9 +28,17 @@ def probe_or_error(nodes: RayNodes, node: RayNode) -> Probe | SageError:
 
 def query_all(nodes: RayNodes, config: Config) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayRow]]:
     """Query every node at once: the head's status, the workers' in the order of the file, and Ray's rows."""
-    head, workers = head_node(config), worker_nodes(config)
-    answers = fan_out([head, *workers], nodes.probe, config.ssh.max_connections)
-    view = answers[0][1]
+    return statuses_of(probe_all(nodes, config))
+
+
+def probe_all(nodes: RayNodes, config: Config) -> Probes:
+    """Query every node at once: the head first, then the workers in the order of the file."""
+    return fan_out([head_node(config), *worker_nodes(config)], nodes.probe, config.ssh.max_connections)
+
+
+def statuses_of(answers: Probes) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayRow]]:
+    """The head's status, the workers', and Ray's rows."""
+    head, view = answers[0]
     rows = [] if isinstance(view, SageError) else view.get("nodes", [])
     known = RayRows(rows)
     return head_status(head, view), tuple(node_status(node, probe, known) for node, probe in answers[1:]), rows

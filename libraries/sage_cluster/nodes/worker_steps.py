@@ -22,7 +22,7 @@ class WorkerSteps:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._nodes = RayNodes(context.pool)
+        self._nodes = RayNodes(context.pool, context.operations.coordination)
 
     def start(self, nodes: Sequence[RayNode], *, fence: bool = False) -> tuple[NodeResult, ...]:
         """Start the workers that do not run in the head's session, and wait until Ray calls them ALIVE.
@@ -34,6 +34,7 @@ class WorkerSteps:
         config = self._context.config.load()
         head = head_node(config)
         view, head_raylet = self.running_head(versions=config.cluster.version_check)
+        self._nodes.fetch_token(head)
         reached_head = reached(head, head_raylet)
         begun: list[str] = []
         started: dict[str, Started] = {}

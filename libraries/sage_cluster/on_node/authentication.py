@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import state_files
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.sessions import session_processes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -39,6 +40,14 @@ def receive_token() -> str:
     return token
 
 
+def usable_token(environment: RayEnvironment, temp_dir: str, token: str) -> str:
+    """The token; empty where Ray is known to have no token authentication. Any doubt keeps it."""
+    from sage_cluster.on_node.versions import unknown_option
+
+    is_lacking = token and not kept_token(temp_dir) and unknown_option(environment, MODE).endswith(" has not")
+    return "" if is_lacking else token
+
+
 def check_environment(environment: RayEnvironment, environ: Mapping[str, str], token: str) -> None:
     """Raise TokenError when Ray here does not support tokens, or when its ``environ`` needs one and there is none."""
     from sage_cluster.on_node.versions import unknown_option
@@ -56,8 +65,8 @@ def check_running(temp_dir: str, environ: Sequence[str], token: str) -> None:
     """Raise TokenError when the raylet with this ``environ`` was started with another token, or with none."""
     if (f"{MODE}=token" in environ) is not bool(token) or token != kept_token(temp_dir):
         raise TokenError(
-            f"Ray runs here with another authentication than configured ({KEY}); copy the file with the token from the "
-            "controller that started it, or restart the cluster"
+            f"Ray runs here with another authentication than configured ({KEY}); remove this controller's token file, "
+            "so that the next command fetches the head's; or restart the cluster"
         )
 
 
@@ -97,8 +106,8 @@ def ray_environ(temp_dir: str) -> dict[str, str]:
 
 
 def client_environ(spec: NodeSpec) -> Variables:
-    """As `ray_environ`, for a head whose token is configured. Raises TokenError when it has none."""
-    if not kept_token(spec["temp_dir"]):
+    """As `ray_environ`, for a head whose token is configured. Raises TokenError when it was stopped."""
+    if not kept_token(spec["temp_dir"]) and not session_processes(spec["temp_dir"]):
         raise TokenError("the head was stopped, and its token removed; start the head")
     return {"variables": ray_environ(spec["temp_dir"])}
 

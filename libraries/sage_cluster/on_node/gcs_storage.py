@@ -16,6 +16,8 @@ from sage_cluster.on_node.versions import unknown_option
 
 DIRECTORY = "sage_cluster_gcs_storage"
 OPTION = "gcs_storage_path"
+RECONNECT = {"RAY_gcs_rpc_server_reconnect_timeout_s": "600"}
+"""How long workers wait for a head that reboots, as under KubeRay. By Ray's default they end after 60 s."""
 
 
 class StorageNotSupportedError(CannotError):

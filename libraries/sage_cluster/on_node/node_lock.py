@@ -19,6 +19,7 @@ from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
+from sage_cluster.on_node import stop_mark
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import ProcessStat, all_processes, await_end, owner, read_process, send
 
@@ -47,6 +48,19 @@ def alone(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
             return command(spec)
 
     return locked
+
+
+def unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
+    """As `alone`, for a start. One that is older than the node's last stop neither runs nor ends that stop."""
+
+    @wraps(command)
+    def checked(spec: Spec) -> Answer:
+        stop_mark.check(spec)
+        with node_lock(spec["temp_dir"], spec["name"]):
+            stop_mark.check(spec)
+            return command(spec)
+
+    return checked
 
 
 @contextmanager

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
-from sage_cluster.on_node.authentication import check_environment, check_running
+from sage_cluster.on_node.authentication import check_environment, check_running, usable_token
 from sage_cluster.on_node.conditions import has_lost_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
@@ -44,6 +44,7 @@ class Found:
     """The present state: the ``raylet`` that may stay, or else what is ``running`` or left, and has to end first.
 
     ``keep`` are environment variables for a GCS that keeps its tables on disk, ``versions`` those of a head to be.
+    ``token`` is the one that Ray gets.
     """
 
     raylet: Process | None
@@ -51,6 +52,7 @@ class Found:
     environment: RayEnvironment
     keep: dict[str, str]
     versions: Versions
+    token: str = ""
 
 
 def look(spec: StartSpec, token: str) -> Found:
@@ -61,6 +63,8 @@ def look(spec: StartSpec, token: str) -> Found:
     environment = environment_of(spec)
     _refuse_namesake(spec, running)
     raylet = _healthy_raylet(spec, running)
+    if spec.get("token_fallback"):
+        token = usable_token(environment, temp_dir, token)
     if raylet:
         check_running(temp_dir, raylet.environ, token)
         return Found(raylet, running, environment, {}, {})
@@ -75,7 +79,7 @@ def look(spec: StartSpec, token: str) -> Found:
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)
     keep = storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
-    return Found(None, running, environment, keep, versions)
+    return Found(None, running, environment, keep, versions, token)
 
 
 def make_directory(temp_dir: str) -> None:

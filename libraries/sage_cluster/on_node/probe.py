@@ -11,12 +11,14 @@ import signal
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node import cluster_files
 from sage_cluster.on_node.conditions import FILES_MISSING, disk_space, has_lost_files, warnings_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.main import answer, send
 from sage_cluster.on_node.ports import identity_of, listening_ports, listening_sockets
-from sage_cluster.on_node.sessions import find_processes, refuse_foreign
+from sage_cluster.on_node.processes import variable
+from sage_cluster.on_node.sessions import FINGERPRINT, find_processes, refuse_foreign
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, OptionalProbe, Probe, ProbeSpec, RepeatedProbeSpec
@@ -33,8 +35,11 @@ def probe(spec: ProbeSpec) -> Probe:
     raylet = next((p for p in processes if p.role == "raylet"), None)
     gcs = next((p for p in processes if p.role == "gcs"), None)
     sockets = listening_sockets()
+    view = _query_ray(spec, gcs, foreign)
     return {
-        **_query_ray(spec, gcs, foreign),
+        **view,
+        **_shared(spec, raylet if "nodes" in view else None),
+        "fingerprint": variable(raylet.environ, FINGERPRINT) if raylet else "",
         **_versions(spec, raylet),
         "processes": [{"role": p.role, "pid": p.pid, "start": p.start, "state": p.state} for p in processes],
         "raylet": {"pid": raylet.pid, "state": raylet.state, **identity_of(raylet, sockets)} if raylet else None,
@@ -70,6 +75,23 @@ def _query_ray(spec: NodeSpec, gcs: Process | None, foreign: list[Process]) -> O
         return {"nodes": query_ray(spec, gcs.address)}
     except CannotError as error:
         return {"ray_problem": str(error)}
+
+
+def _shared(spec: NodeSpec, head_raylet: Process | None) -> OptionalProbe:
+    """The cluster's record on a witness, and the declared work on a head that answers."""
+    files = cluster_files.names_with(spec, "")
+    found: OptionalProbe = {}
+    with suppress(CannotError):
+        if "leases.json" in files:
+            from sage_cluster.on_node.record import read_record
+
+            if record := read_record(spec):
+                found["record"] = record
+        if head_raylet and spec["dashboard"] and "work.json" in files:
+            from sage_cluster.on_node.work import work_rows
+
+            found["work"] = work_rows(spec, head_raylet)
+    return found
 
 
 def _versions(spec: ProbeSpec, raylet: Process | None) -> OptionalProbe:

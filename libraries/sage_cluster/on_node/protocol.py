@@ -31,6 +31,7 @@ class NodeSpec(TypedDict):
     ``cluster`` is the head as configured, which tells this cluster from another one of the same user.
     ``former_temp_dir`` takes the place of ``temp_dir`` while a session of the node lies there.
     ``env`` is empty in a command line: see `sage_cluster.on_node.private_input`.
+    ``version`` is that of the intent behind a start or a stop: see `sage_cluster.on_node.stop_mark`.
     """
 
     role: Role
@@ -66,6 +67,7 @@ class NodeSpec(TypedDict):
     keep_logs: int
     answer_timeout: float
     heartbeat_interval: float
+    version: NotRequired[list[int]]
 
 
 class ReachedRaylet(TypedDict):
@@ -84,6 +86,7 @@ class StartSpec(NodeSpec):
     A head gets its ``peers``, the hosts of others that have to reach it, and may ``recover`` the GCS's tables; a
     worker the ``head_raylet``, which it has to reach, in ``head_host`` the address of the head, the ``head_versions``,
     without which it is refused, and the raylets that Ray ``counts_on`` by its name: the address of each by its id.
+    Ray keeps the ``fingerprint`` of its settings. With ``token_fallback`` a Ray that has no tokens starts without one.
     """
 
     session: str
@@ -96,6 +99,8 @@ class StartSpec(NodeSpec):
     peers: list[str]
     head_raylet: ReachedRaylet | None
     counts_on: dict[str, str]
+    fingerprint: NotRequired[str]
+    token_fallback: NotRequired[bool]
 
 
 class StopSpec(NodeSpec):
@@ -165,6 +170,112 @@ class DeploySpec(NodeSpec):
     keep: int
     dry_run: bool
     timeout: float
+
+
+class WorkSpec(TimedSpec):
+    """``env`` has the declaration. Whoever ``restores`` work uses the one that the head has kept, if there is one."""
+
+    restores: bool
+
+
+class WorkRow(TypedDict):
+    """A declared "application" or "job", its ``state`` in Ray's words, and Ray's ``message`` if it is not well."""
+
+    kind: str
+    name: str
+    state: str
+    message: str
+
+
+class WorkState(TypedDict):
+    """The declared work."""
+
+    work: Many[WorkRow]
+
+
+class LeaseHolder(TypedDict):
+    """Who holds a lease. ``controller`` stands for a configuration file on a ``machine``, ``id`` for one holding."""
+
+    id: str
+    controller: str
+    machine: str
+    operation: str
+    user: str
+    host: str
+    pid: int
+    start: int
+    since: str
+
+
+class LeaseRequest(TypedDict):
+    """Take or renew a lease for ``seconds``, or release it with 0.
+
+    The holder that it ``replaces`` is known to have ended. A requester that ``waits`` tells the present holder so.
+    """
+
+    name: str
+    holder: LeaseHolder
+    seconds: float
+    clock: int
+    note: str
+    replaces: str
+    waits: bool
+
+
+class LeaseState(TypedDict):
+    """A lease on a node; ``age``: min seconds since its renewal; ``clock``: the highest of earlier holders."""
+
+    holder: LeaseHolder
+    age: float
+    is_live: bool
+    is_released: bool
+    is_awaited: bool
+    clock: int
+    note: str
+
+
+class ExchangeSpec(NodeSpec):
+    """The ``entries`` of the intent that the controller knows, packed."""
+
+    entries: str
+    lease: LeaseRequest | None
+
+
+class Record(TypedDict):
+    """A witness's record, and the ``outcome`` of the request for a lease. ``problem``: why nothing was stored."""
+
+    entries: str
+    leases: Few[LeaseState]
+    outcome: str
+    missed_stop: bool
+    problem: NotRequired[str]
+
+
+class KeySpec(NodeSpec):
+    """The public ``key`` to authorise, if any, and the comments of the keys to ``revoke``."""
+
+    key: str
+    revoke: list[str]
+
+
+class ServiceSpec(NodeSpec):
+    """The name of a supervisor's ``unit``; ``env`` has the files of its directory."""
+
+    unit: str
+
+
+class Service(TypedDict):
+    """The ``directory`` of the supervisor on the head, its public ``key``, and what was ``done``."""
+
+    directory: str
+    key: str
+    done: str
+
+
+class Changed(TypedDict):
+    """Whether anything had to be changed."""
+
+    changed: bool
 
 
 class RayRow(TypedDict):
@@ -252,6 +363,7 @@ class HeadStarted(Started):
 
     nodes: Many[RayRow]
     dashboard: Dashboard | None
+    has_token: NotRequired[bool]
 
 
 class Stopped(TypedDict):
@@ -278,6 +390,9 @@ class OptionalProbe(TypedDict, total=False):
     ray_problem: str
     versions: Versions
     warnings: Many[str]
+    record: Record
+    work: Many[WorkRow]
+    fingerprint: str
 
 
 class Probe(OptionalProbe):

@@ -113,7 +113,7 @@ def dashboard(spec: HeadSpec) -> Dashboard:
 
 def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
     """As `dashboard`, on the head whose own ``address`` is given."""
-    host, port, patience = _dashboard_host(spec, address), spec["dashboard_port"], _patience(spec)
+    host, port, patience = dashboard_host(spec, address), spec["dashboard_port"], _patience(spec)
     url = f"http://{with_port(host, port)}"
     try:
         version = json.loads(http_get(host, port, "/api/version", patience, kept_token(spec["temp_dir"])))
@@ -122,7 +122,7 @@ def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
         return {"url": url, "problem": f"{type(error).__name__}: {error}"}
 
 
-def _dashboard_host(spec: NodeSpec, address: str) -> str:
+def dashboard_host(spec: NodeSpec, address: str) -> str:
     """Where the dashboard listens, as configured: on one address, or on all of IPv4 or IPv6."""
     host = spec["dashboard_host"]
     if host not in LOOPBACK_OF:
@@ -200,7 +200,7 @@ def _patience(spec: NodeSpec) -> float:
 
 
 def _query_state_api(spec: NodeSpec, address: str) -> list[RayRow]:
-    host, token = _dashboard_host(spec, address), kept_token(spec["temp_dir"])
+    host, token = dashboard_host(spec, address), kept_token(spec["temp_dir"])
     answer = http_get(host, spec["dashboard_port"], STATE_API, _patience(spec), token)
     rows = json.loads(answer)["data"]["result"]["result"]
     return [

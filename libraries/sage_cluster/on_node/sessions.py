@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 COOKIE = "SAGE_CLUSTER_TEMP_DIR"
 HEAD = "SAGE_CLUSTER_HEAD"
 """The variable that names the head, as configured, for which Ray was started: another one is another cluster's."""
+FINGERPRINT = "SAGE_CLUSTER_FINGERPRINT"
+"""The variable with a digest of each setting that Ray was started with."""
 DASHBOARD_COMMAND = "sage_cluster_dashboard.json"
 """The state file that says how Ray runs the dashboard."""
 SESSION_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-name")

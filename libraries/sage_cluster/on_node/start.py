@@ -16,19 +16,19 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import agent_ports, default_address, preflight
-from sage_cluster.on_node.authentication import keep_token, ray_environ, receive_token, remove_token
+from sage_cluster.on_node.authentication import keep_token, kept_token, ray_environ, receive_token, remove_token
 from sage_cluster.on_node.conditions import warnings_of
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.gcs_storage import make_room_for_storage, remove_storage
+from sage_cluster.on_node.gcs_storage import RECONNECT, make_room_for_storage, remove_storage
 from sage_cluster.on_node.logind import logout_warnings
-from sage_cluster.on_node.node_lock import alone, has_neighbours
+from sage_cluster.on_node.node_lock import has_neighbours, unless_stopped
 from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner, with_port
 from sage_cluster.on_node.processes import ProcessHandle, is_alive
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
 from sage_cluster.on_node.session_files import remove_sessions, session_logs
-from sage_cluster.on_node.sessions import COOKIE, HEAD, Process, named, session_processes
+from sage_cluster.on_node.sessions import COOKIE, FINGERPRINT, HEAD, Process, named, session_processes
 from sage_cluster.on_node.stop import force_stop
 from sage_cluster.on_node.versions import as_environ
 from sage_cluster.on_node.waiting import wait_until
@@ -56,7 +56,7 @@ class RayStartFailedError(preflight.StartError):
     """`ray start` itself failed; what it left was cleared."""
 
 
-@alone
+@unless_stopped
 def start_head(spec: StartSpec) -> HeadStarted:
     """Start the head, and wait until Ray calls it ALIVE and its dashboard answers, for ``timeout`` seconds in all.
 
@@ -74,10 +74,11 @@ def start_head(spec: StartSpec) -> HeadStarted:
     # `ray start` waits for it, but where the GCS kept its tables the former one's address is enough for it (2.60).
     dashboard = wait_until(partial(query_dashboard, spec, address), deadline, is_over) if spec["dashboard"] else None
     warnings = [*started.get("warnings", ()), *default_address.announce(with_port(address, spec["head_port"]))]
-    return {**started, "warnings": warnings, "nodes": nodes, "dashboard": dashboard}
+    has_token = bool(kept_token(spec["temp_dir"]))
+    return {**started, "warnings": warnings, "nodes": nodes, "dashboard": dashboard, "has_token": has_token}
 
 
-@alone
+@unless_stopped
 def start(spec: StartSpec) -> Started:
     """Start the head or a worker by its ``spec``, unless it runs already.
 
@@ -107,7 +108,7 @@ def _start(spec: StartSpec) -> Started:
     preflight.check_ports(spec, found.environment)
     address = preflight.address_here(spec)
     command = _command(spec, found, address)
-    keep_token(temp_dir, token)
+    keep_token(temp_dir, found.token)
     make_room_for_storage(found.keep)
     # One elsewhere is on the machine that had this node's name before, and has not ended.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
@@ -224,11 +225,12 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec) -> None:
             agent_ports.announce_listen_port(temp_dir, raylet, command)
 
     argv = [*found.environment.shell_state, *found.environment.activate, *command]
-    environ = RETRIES | {**os.environ, **found.environment.environ}
+    environ = RETRIES | (RECONNECT if spec["gcs_storage"] else {}) | {**os.environ, **found.environment.environ}
     environ |= {**found.keep, **as_environ(found.versions)}
     environ |= {
         COOKIE: spec["temp_dir"],
         HEAD: spec["cluster"],
+        FINGERPRINT: spec.get("fingerprint", ""),
         "RAY_USAGE_STATS_ENABLED": "0",
         **ray_environ(spec["temp_dir"]),
     }

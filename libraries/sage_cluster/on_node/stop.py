@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import default_address
+from sage_cluster.on_node import default_address, stop_mark
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
@@ -40,11 +40,13 @@ def stop(spec: StopSpec) -> Stopped:
     deadline = time.monotonic() + float(spec["grace"])
     before = session_processes(temp_dir)
     _refuse_other_cluster(before, spec)
+    stop_mark.mark(spec)
+    orphans = {p.pid for p in before if p.role == "raylet" and _gcs_is_gone(p)}
     for process in before:
         # Without nodes of its own to end it has nothing to do, and takes a second for it (Ray 2.60).
         idle = process.role == "autoscaler" and argument(process.argv, "--autoscaling-config") is None
-        # It would wait for its GCS, to unregister there, until the time is over.
-        if idle or (process.role == "raylet" and _gcs_is_gone(process)):
+        # A raylet and its agents would wait for their GCS until the time is over.
+        if idle or process.pid in orphans or (process.role == "agent" and orphans):
             send(process, signal.SIGKILL)
     # The GCS ends last: the raylet unregisters there, and the autoscaler's monitor hangs when it is gone.
     _end([p for p in before if p.role == "raylet"], deadline)

@@ -7,6 +7,7 @@ import logging
 import os
 import re
 import time
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, BinaryIO, NotRequired
@@ -57,10 +58,14 @@ class Journal(CallableJournal):
         self._former = [paths.former_journal] if paths.former_journal else []
         self._lock = Lock(paths.journal_lock)
         self._warned = False
+        self.observers: list[Callable[[Mapping[str, Any]], None]] = []
+        """Each is called with every event that this object records, and must not block."""
 
     def record(self, event: str, **details: Any) -> None:  # noqa: ANN401
         """Append one event. A failure to write is only a warning: the operation goes on."""
         entry = {"time": now(), "monotonic": time.monotonic(), "pid": os.getpid(), "event": event, **details, **STAMP}
+        for observer in self.observers:
+            observer(entry)
         try:
             if problem := self._newer_format():
                 log.warning("%s: '%s' is not recorded, as %s; upgrade sage-cluster-lab", self.path, event, problem)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -49,6 +49,11 @@ class Membership:
         """These nodes are not to run any more. Raises ConfigError when that cannot be written."""
         gone = set(names)
         self._file.change(lambda starts: {name: start for name, start in starts.items() if name not in gone})
+
+    def adopt(self, wanted: Iterable[str], unwanted: Callable[[str], bool]) -> None:
+        """Follow what another controller has decided. Raises ConfigError when that cannot be written."""
+        started = dict.fromkeys(wanted, Start(0, time.monotonic()))
+        self._file.change(lambda starts: {name: s for name, s in starts.items() if not unwanted(name)} | started)
 
     def unwant_all(self) -> None:
         """No node is to run any more; this needs no room on the disk. Raises ConfigError."""

@@ -12,11 +12,13 @@ from pathlib import Path
 
 from sage_cluster.errors import ClusterBusyError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult
+from sage_cluster.operations.coordination import Coordination
 from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.progress import Report, log_progress
 from sage_cluster.state.holder import Holder, describe, is_here, send_signal
 from sage_cluster.state.lock import Lock, NotFreeError, cannot_open
 from sage_cluster.state.paths import StatePaths
+from sage_cluster.waiting import Deadline
 
 REPAIR = "repair "
 """How the supervisor's own operations begin. They give way to an operator's, at this signal and within this time."""
@@ -29,16 +31,20 @@ class Operations:
 
     The lock is released when its process ends, however that happens. Only an operation of another machine, which shares
     the directory, counts as running as long as the lock's file names it: its end cannot be seen from here.
+    The ``coordination`` excludes controllers with a configuration file of their own.
     """
 
-    def __init__(self, config_path: Path, report: Report = log_progress) -> None:
+    def __init__(
+        self, config_path: Path, report: Report = log_progress, coordination: Coordination | None = None
+    ) -> None:
+        self.coordination = coordination or Coordination()
         self._lock = Lock(StatePaths.beside(config_path).operation_lock, believes_other_hosts=True)
         self.journal = Journal(config_path)
         self._report = report
         self._owners: set[int] = set()
 
     @contextmanager
-    def exclusive(self, operation: str, wait: float = 0.0) -> Iterator[bool]:
+    def exclusive(self, operation: str, wait: float = 0.0, *, dry_run: bool = False) -> Iterator[bool]:
         """Hold the cluster for an operation; yields False when it is part of another one.
 
         Within it the same thread may begin operations that are part of it. Another caller's operation is waited for
@@ -50,7 +56,8 @@ class Operations:
         if thread in self._owners:
             yield False
             return
-        with self._held(operation, wait) as interrupted:
+        deadline, coordination = Deadline(wait), Coordination() if dry_run else self.coordination
+        with self._held(operation, wait) as interrupted, coordination.hold(operation, deadline.left()):
             began = time.monotonic()
             self._owners.add(thread)
             try:
@@ -81,7 +88,7 @@ class Operations:
         began = time.monotonic()
         nodes: list[NodeResult] = []
         errors: list[str] = []
-        with self.exclusive(operation, wait) as is_whole:
+        with self.exclusive(operation, wait, dry_run=dry_run) as is_whole:
             try:
                 for part in work():
                     nodes += part.nodes if isinstance(part, OperationResult) else [part]

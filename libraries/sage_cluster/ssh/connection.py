@@ -76,6 +76,29 @@ class SshConnection:
     def peer_address(self) -> str:
         return str(self._transport.getpeername()[0])
 
+    @property
+    def user(self) -> str:
+        return str(self._transport.get_username())
+
+    @property
+    def host_key(self) -> str:
+        """The key that the node proved to have, as in a known hosts file: its type and its data."""
+        key = self._transport.get_remote_server_key()
+        return f"{key.get_name()} {key.get_base64()}"
+
+    def forward(self, host: str, port: int) -> paramiko.Channel:
+        """A TCP connection from the node to this address. Raises ConnectionLostError."""
+        try:
+            return self._transport.open_channel(
+                "direct-tcpip", (host, port), ("127.0.0.1", 0), timeout=self.answer_timeout
+            )
+        except BROKEN as error:
+            raise ConnectionLostError(
+                f"no connection is forwarded to {host}:{port}: {printable(str(error))}",
+                where=str(self.target),
+                fix="see whether anything listens there, and whether its sshd has AllowTcpForwarding",
+            ) from error
+
     def refuses_others(self, timeout: float) -> bool:
         """Whether its server takes no new connection, though this one lives on; tried for up to ``timeout`` seconds.
 

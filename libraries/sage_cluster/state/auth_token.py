@@ -18,12 +18,15 @@ TOKEN = re.compile(r"[!-~]{16,4096}")
 OTHERS_READ = stat.S_IRWXG | stat.S_IRWXO
 
 
-def read_or_make(path: Path) -> str:
-    """The token in this file, made where there is none. Raises ConfigError, also where other users can read it."""
+def read_or_make(path: Path, known: str = "") -> str:
+    """The token in this file, which gets the ``known`` one or a new one if it has none.
+
+    Raises ConfigError, also where other users can read it.
+    """
     with locked(path, LOCK_SECONDS) as target:
         token = read(target)
         if not token:
-            token = secrets.token_hex(TOKEN_BYTES)
+            token = known if TOKEN.fullmatch(known) else secrets.token_hex(TOKEN_BYTES)
             replace_text(target, token, private=True)
     return token
 

@@ -14,6 +14,7 @@ class StatePaths:
     journal: Path
     journal_lock: Path
     wanted: Path
+    intent: Path
     operation_lock: Path
     supervisor_lock: Path
     supervisor_states: Path
@@ -42,6 +43,7 @@ class StatePaths:
             journal=config.with_name(f"{base}.journal.jsonl"),
             journal_lock=config.with_name(f".{config.name}.journal"),
             wanted=config.with_name(f".{config.name}.wanted"),
+            intent=config.with_name(f".{config.name}.intent"),
             operation_lock=config.with_name(f".{config.name}.operation"),
             supervisor_lock=config.with_name(f".{config.name}.supervisor"),
             supervisor_states=config.with_name(f"{base}.supervisor.json"),

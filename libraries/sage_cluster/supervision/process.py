@@ -14,7 +14,7 @@ from typing import Any, BinaryIO, cast
 
 from sage_cli.formats import FORMAT_VERSION
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.errors import SageError
 from sage_cluster.operations.operations import GIVE_WAY
 from sage_cluster.ssh import key_file
@@ -22,7 +22,9 @@ from sage_cluster.state.holder import Holder, is_alive, is_here, send_signal
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.lock import FILE_MODE, Lock, NotFreeError, cannot_open
 from sage_cluster.state.paths import StatePaths
+from sage_cluster.supervision.leadership import SERVICE_OPERATION
 from sage_cluster.supervision.supervisor import States, Supervisor
+from sage_cluster.supervision.team import Team
 from sage_cluster.waiting import wait_until
 
 START_SECONDS = 60.0
@@ -44,17 +46,22 @@ class SupervisorProcess:
         self._states: JsonFile[States] = JsonFile(paths.supervisor_states, _parse, {}, "its next change is awaited")
         self.log_path = paths.supervisor_log
 
-    def run(self) -> None:
-        """Supervise until SIGTERM, SIGINT or the configuration's end. Raises SageError when another process does."""
+    def run(self, *, is_service: bool = False) -> None:
+        """Supervise until SIGTERM, SIGINT or the configuration's end. Raises SageError when another process does.
+
+        One that ``is_service`` waits for that process to end instead, and outlives a stop of the cluster.
+        """
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # before the lock, whose holder counts as supervising
+        while is_service and not wait_until(lambda: not self.is_running(), START_SECONDS, every=HOLDER_SECONDS):
+            log.warning("%s: another process supervises; this service waits for its end", self._config_path)
         ending = {signal.SIGTERM, signal.SIGINT}
         with ExitStack() as held:
             # The lock's holder may be sent a signal at once: it waits until there is a handler for it.
             signal.pthread_sigmask(signal.SIG_BLOCK, ending)
             held.callback(signal.pthread_sigmask, signal.SIG_UNBLOCK, ending)
             try:
-                held.enter_context(self._lock.held("supervise"))
+                held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else "supervise"))
             except NotFreeError as error:
                 raise SageError(
                     f"process {self.pid()} supervises this cluster already",
@@ -64,7 +71,9 @@ class SupervisorProcess:
             except OSError as error:
                 raise cannot_open("supervisor", self._lock.path, error) from error
             self._states.path.unlink(missing_ok=True)  # the view of one that was killed
-            supervisor = Supervisor(ClusterContext.of(config_manager), self._states.publish, self._lock.reassert)
+            context = shared_context(config_manager, supervises=True)
+            team = Team(context, is_service=is_service)
+            supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
             for number in ending:
                 signal.signal(number, lambda *_: supervisor.stop())
             signal.signal(GIVE_WAY, lambda *_: supervisor.give_way())
@@ -76,6 +85,11 @@ class SupervisorProcess:
 
     def is_running(self) -> bool:
         return self._lock.is_held()
+
+    def is_service(self) -> bool:
+        """Whether the supervisor that runs here is systemd's, which would start it again."""
+        holder = self._lock.current()
+        return holder is not None and holder["operation"] == SERVICE_OPERATION
 
     def is_outdated(self) -> bool:
         """Whether a supervisor that an earlier release started runs on this machine."""

@@ -30,7 +30,7 @@ class Repairer:
     """Starts nodes again, over connections of its own."""
 
     def __init__(self, context: ClusterContext) -> None:
-        self._context = context
+        self.context = self._context = context
         self._operations = context.operations
         self._membership = context.membership
         self._guard = threading.Lock()
@@ -47,7 +47,7 @@ class Repairer:
         """
         before = self._interruptions
         try:
-            with self._one_operation(", ".join(due)), self._operations.reentrant():
+            with self.operation(", ".join(due)):
                 wanted = self._membership.wanted()
                 results = self._start({name: how for name, how in due.items() if name in wanted})
         except ClusterBusyError:
@@ -55,6 +55,12 @@ class Repairer:
         except SageError as error:
             results = {name: str(error) for name in due}
         return Outcome(results, deferred=self._interruptions != before)
+
+    @contextmanager
+    def operation(self, names: str) -> Iterator[None]:
+        """Work as part of the running repair, or as a new one. Raises ClusterBusyError."""
+        with self._one_operation(names), self._operations.reentrant():
+            yield
 
     @contextmanager
     def _one_operation(self, names: str) -> Iterator[None]:

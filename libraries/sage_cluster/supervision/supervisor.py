@@ -33,6 +33,7 @@ from sage_cluster.supervision.health import (
     rays_view,
 )
 from sage_cluster.supervision.repair import Outcome, Repairer
+from sage_cluster.supervision.team import Alone
 from sage_cluster.supervision.watcher import NodeWatcher
 from sage_cluster.waiting import Deadline
 
@@ -59,11 +60,16 @@ class Supervisor:
     """Watches the wanted nodes of one cluster and repairs them. Everything it sees and does goes to the journal."""
 
     def __init__(
-        self, context: ClusterContext, publish: Publish, keeps_lock: Callable[[], bool] = lambda: True
+        self,
+        context: ClusterContext,
+        publish: Publish,
+        keeps_lock: Callable[[], bool] = lambda: True,
+        team: Alone | None = None,
     ) -> None:
         """``keeps_lock``: whether the lock still excludes other supervisors; if not, this one ends."""
         self._context = context
         self._keeps_lock = keeps_lock
+        self._team = team or Alone()
         self._journal = context.journal
         self._nodes = RayNodes(context.pool)
         self._repairer = Repairer(context.with_own_connections())
@@ -101,6 +107,7 @@ class Supervisor:
         self._journal.record("supervisor started")
         self._awake = time.clock_gettime(time.CLOCK_BOOTTIME)
         sys.setswitchinterval(SWITCH_SECONDS)
+        self._team.start(self._repairer)
         while not (reason := self._reason_to_end()):
             if not self._attempt("a cycle", self._tick):
                 self._ended.wait(TICK_SECONDS)
@@ -110,6 +117,7 @@ class Supervisor:
         while any(not repair.done() for _, repair in self._repairs):
             self._repairer.interrupt()
             time.sleep(TICK_SECONDS)
+        self._team.stop()
         self._repairer.interrupt()
         self._context.close()
         self._journal.record("supervisor stopped", reason=reason)
@@ -150,6 +158,7 @@ class Supervisor:
             names = {*ended, head.name} if (head := self._head()) else ended
             records = [record for name in names if (record := self._records.get(name))]
             self._attempt("judging", lambda: self._judge(records, self._settings))
+        self._team.head_is(self._settled_head() if free else "")
         if self._unpublished:
             self._attempt("publishing", self._publish_states)
 
@@ -195,10 +204,12 @@ class Supervisor:
                 self._journal.record("configuration refused", error=self._refused)
             return
         self._refused = ""
-        if self._settings.enabled and not config.recovery.enabled:
+        if self._settings.enabled and not config.recovery.enabled and not self._team.is_service:
             self.stop("recovery.enabled was set to false")
             return
         self._settings = config.recovery
+        if not self._was_busy and (reason := self._team.follow(config.recovery)):
+            self.stop(reason)
         if config is not self._config:
             self._config, self._configured = config, (head_node(config), *worker_nodes(config))
         wanted = self._context.membership.starts()
@@ -258,7 +269,7 @@ class Supervisor:
     def _operator_is_active(self) -> bool:
         """Whether an operator's operation runs: what ends now is meant to end."""
         holder = self._context.operations.current()
-        return holder is not None and holder["pid"] != os.getpid()
+        return (holder is not None and holder["pid"] != os.getpid()) or self._team.other_operator_is_active()
 
     def _judge(self, records: list[NodeRecord], settings: RecoveryConfig) -> None:
         self._finish_repairs(settings)
@@ -284,6 +295,8 @@ class Supervisor:
                 continue
             if not self._attempt(f"judging {record.name}", partial(judge_one, record)):
                 record.forget_signals(now)  # not judged by the same signals again
+        if not self._team.may_repair():
+            return
         if self._refused:
             return  # every repair reads the configuration, and would fail until that is corrected
         head = next((name for name in due if self._records[name].role == "head"), None)
@@ -298,6 +311,11 @@ class Supervisor:
         """Whether the head is known not to work. A worker cannot start without it, so each has to wait for it."""
         head = self._head()
         return head is not None and head.state in (Health.LOST, Health.RECOVERING, Health.QUARANTINED)
+
+    def _settled_head(self) -> str:
+        """Ray's id of the head, if it runs and no repair is under way."""
+        head = None if self._repairs else self._head()
+        return head.heartbeat.get("node_id", "") if head and head.heartbeat and head.state is Health.RUNNING else ""
 
     def _head(self) -> NodeRecord | None:
         """The head's record, if it is watched; the first in the configuration, so nearly always here."""
@@ -326,7 +344,9 @@ class Supervisor:
 
     def _publish_states(self) -> None:
         known = [r for r in self._records.values() if r.state]
-        self._publish({r.name: {"state": str(r.state), "reason": r.reason, "tried": r.tried} for r in known})
+        states: States = {r.name: {"state": str(r.state), "reason": r.reason, "tried": r.tried} for r in known}
+        self._team.show(states)
+        self._publish(states)
         self._unpublished = False  # only now, so that a failed write is retried
 
     def _begin_repair(self, due: dict[str, Repair], settings: RecoveryConfig) -> None:
@@ -348,7 +368,7 @@ class Supervisor:
 
     def _respawn_dashboard(self, record: NodeRecord, now: float, settings: RecoveryConfig) -> None:
         """Run the dashboard again. Without one the node still works, so after the last attempt it is only reported."""
-        if now < record.next_respawn or record.respawns > settings.attempts:
+        if now < record.next_respawn or record.respawns > settings.attempts or not self._team.may_repair():
             return
         record.respawns += 1
         if record.respawns > settings.attempts:
@@ -370,6 +390,8 @@ class Supervisor:
 
     def _update_after(self, done: dict[str, Repair], outcome: Outcome, settings: RecoveryConfig) -> None:
         now = time.monotonic()
+        if outcome.deferred:
+            self._team.repair_was_deferred()
         for name, how in done.items():
             record = self._records.get(name)
             if record is None:

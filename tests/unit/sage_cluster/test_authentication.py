@@ -59,7 +59,7 @@ def test_ray_runs_with_the_token_that_came_and_with_no_other(
     send_token(monkeypatch, TOKEN)
     assert start(spec)["already_running"]
     send_token(monkeypatch, TOKEN[::-1])
-    with pytest.raises(TokenError, match=r"copy the file with the token from the controller .* restart the cluster"):
+    with pytest.raises(TokenError, match=r"remove this controller's token file, .* restart the cluster"):
         start(spec)
     with pytest.raises(TokenError, match="restart the cluster"):
         start({**spec, "token_authentication": False})

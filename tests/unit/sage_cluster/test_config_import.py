@@ -123,7 +123,7 @@ def test_the_template_of_sage_is_read_as_it_is(tmp_path: Path) -> None:
     (tmp_path / "cluster.yaml").write_text(SAGE)
     output = call("--config", tmp_path / "cluster.yaml", "config", "check").output
     assert f"{tmp_path}/cluster.yaml: good, 2 workers" in output
-    assert "warning" not in output.lower()
+    assert output.count("warning") == output.count("warning: Ray requires no token") == 1
     rows = {line.split()[0]: line for line in output.splitlines()}
     assert "conda_env sage" in rows["node-2"]
     assert "num_cpus 8, num_gpus 0" in rows["node-3"]

@@ -105,7 +105,7 @@ def test_ports_that_differ_are_good(head: dict[str, Any]) -> None:
 def test_the_dashboard_is_reached_from_the_head_alone_unless_said_otherwise(tmp_path: Path) -> None:
     assert Config().head.dashboard_host == "127.0.0.1"
     for host in ("127.0.0.1", "localhost", "'::1'"):
-        assert "warning" not in check(tmp_path, f"head: {{dashboard_host: {host}}}\n")
+        assert "head.dashboard_host is" not in check(tmp_path, f"head: {{dashboard_host: {host}}}\n")
     for host in ("0.0.0.0", "10.0.0.1", "'::'", "head-1"):
         output = check(tmp_path, f"head: {{dashboard_host: {host}}}\n")
         assert GOOD in output

@@ -17,7 +17,13 @@ def test_every_key_has_a_row_with_a_meaning() -> None:
     rows = re.findall(r"^\| `(\w+)` \| (.*) \| (.*) \| (.+) \|$", reference(), re.MULTILINE)
     sections = [value for _, value in Config() if isinstance(value, Section)]
     keys = {key for section in (*sections, Worker(host="a"), WorkerGroup()) for key in type(section).model_fields}
-    assert {row[0] for row in rows} == keys | {"format_version", "workers_ssh_hosts", "worker_groups"}
+    assert {row[0] for row in rows} == keys | {
+        "format_version",
+        "workers_ssh_hosts",
+        "worker_groups",
+        "entrypoint",
+        "runtime_env",
+    }
     assert all(row[3].endswith(".") for row in rows)
 
 

@@ -243,10 +243,10 @@ def operations(key: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[tupl
 def test_an_operation_ends_in_time_and_does_not_succeed(
     operations: dict[tuple[str, str], Ending], kind: str, operation: str
 ) -> None:
-    """The longest is a stop: all workers, then the head, each with its own time to end and two to answer."""
+    """The longest is a stop: the lease, then the workers and the head, each with time to end and two to answer."""
     ending = operations[kind, operation]
     assert ending.answer is False
-    assert ending.seconds < 2 * (2 * CONNECT + 1 + 2 + MARGIN) + SLACK
+    assert ending.seconds < (CONNECT + 1) + 2 * (2 * CONNECT + 1 + 2 + MARGIN) + SLACK
 
 
 def test_a_name_that_the_resolver_does_not_answer_for(

@@ -73,12 +73,15 @@ class Draft:
             if key not in taken and value not in (None, "", [], {}):
                 self.leave_out(f"{prefix}{key}", _REASONS.get(str(key), "the configuration has no such setting"))
 
-    def text(self, source: str) -> str:
-        """The configuration file, beginning with comments that have the notes and everything left out."""
+    def text(self, source: str, cluster: Data | None = None) -> str:
+        """The configuration file, beginning with comments that have the notes and everything left out.
+
+        ``cluster`` is the section of that name, if it is to have one.
+        """
         left_out = ["Left out:", *dict.fromkeys(self.left_out)] if self.left_out else []
         lines = [f"Imported from {source} by 'sage-cluster config import'.", *self.notes, *left_out]
         # A line break in a name would end the comment.
         header = "".join(f"# {''.join(filter(str.isprintable, line))}\n" for line in lines)
         sections = {name: section for name, section in self.sections.items() if section}
-        content = {**STAMP, **sections, "workers_ssh_hosts": self.workers}
+        content = {**STAMP, **sections, **({"cluster": cluster} if cluster else {}), "workers_ssh_hosts": self.workers}
         return header + "\n" + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)

@@ -1,0 +1,172 @@
+"""The status of the cluster as a whole: its nodes, who supervises, the declared work, and warnings."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import coordinator_of
+from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, WORK, Intent
+from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, controller_of, has_ended, this_author
+from sage_cluster.coordination.lease import describe as describe_holder
+from sage_cluster.coordination.witnesses import entries_in, latest_lease
+from sage_cluster.errors import ConfigError, SageError
+from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.fingerprint import changed_settings
+from sage_cluster.nodes.status import probe_all, statuses_of, unknown_nodes
+from sage_cluster.on_node.intent import ALL, merged
+from sage_cluster.on_node.protocol import LeaseState
+from sage_cluster.state.holder import describe, is_here
+from sage_cluster.supervision.incidents import JOURNAL_EVENTS, last_incidents
+from sage_cluster.supervision.leadership import SERVICE_OPERATION
+from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.work_manager import declaration, digest_of
+
+NAMED_NODES = 5
+
+
+class ClusterReport:
+    """One query of all nodes. It takes no lock and changes nothing."""
+
+    def __init__(self, context: ClusterContext, supervision: SupervisorProcess) -> None:
+        self._began = time.monotonic()
+        self._context = context
+        self._supervision = supervision
+        self._config = context.config.load()
+        self._answers = probe_all(RayNodes(context.pool), self._config)
+        self._probes = [(node, probe) for node, probe in self._answers if not isinstance(probe, SageError)]
+        self._records = [probe["record"] for _, probe in self._probes if "record" in probe]
+        self._intent = Intent(merged(coordinator_of(context).intent.entries, entries_in(self._records)))
+        self._controller = controller_of(context.config.path)
+        self._leader = self._lease(SUPERVISOR)
+
+    def status(self) -> ClusterStatus:
+        head, workers, rows = statuses_of(self._answers)
+        since = self._intent.value(PAUSED)
+        return ClusterStatus(
+            head=head,
+            workers=workers,
+            unknown_nodes=tuple(node.name for node in unknown_nodes(rows, [head, *workers])),
+            problem=head.problem,
+            supervisor=self._views(),
+            incidents=last_incidents(self._context.journal.last(JOURNAL_EVENTS)),
+            warnings=tuple(self._warnings({n.name for n in (head, *workers) if n.state is NodeState.STOPPED})),
+            supervised_by=self._supervised_by(),
+            paused=f"by {self._intent.author(PAUSED)} since {since}" if since else "",
+            work=self._work(),
+            elapsed=time.monotonic() - self._began,
+        )
+
+    def _lease(self, name: str) -> LeaseState | None:
+        """The lease, live or run out; None when it was released, or its holder is known to have ended."""
+        lease = latest_lease(self._records, name)
+        return None if lease is None or lease["is_released"] or has_ended(lease["holder"]) else lease
+
+    def _is_of_another(self, lease: LeaseState | None) -> bool:
+        return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
+
+    def _wanted(self) -> set[str]:
+        local = {name for name in self._context.membership.wanted() if not self._intent.is_stopped(name)}
+        return local | self._intent.wanted
+
+    def _supervised_by(self) -> SupervisedBy | None:
+        if self._leader is None:
+            return None
+        holder, age = self._leader["holder"], round(self._leader["age"], 1)
+        is_service = holder["operation"] == SERVICE_OPERATION
+        return SupervisedBy(holder["user"], holder["host"], holder["pid"], is_service, age, self._leader["is_live"])
+
+    def _views(self) -> dict[str, SupervisorView]:
+        """The leader's view; none that is out of date."""
+        if self._leader is None or not self._is_of_another(self._leader):
+            return {} if self._leader and not self._leader["is_live"] else self._supervision.states()
+        views: dict[str, SupervisorView] = {n: {"state": "running", "reason": "", "tried": []} for n in self._wanted()}
+        with suppress(ValueError, TypeError, AttributeError):  # it has judged no node yet
+            for name, (state, reason) in json.loads(self._leader["note"]).items():
+                views[name] = {"state": str(state), "reason": str(reason), "tried": []}
+            return views
+        return {}
+
+    def _work(self) -> tuple[WorkStatus, ...]:
+        head = self._answers[0][1]
+        if not isinstance(head, SageError) and "work" in head and self._intent.value(WORK):
+            return tuple(WorkStatus(**row) for row in head["work"])
+        state = "NOT_STARTED" if not isinstance(head, SageError) and not self._intent.value(WORK) else "UNKNOWN"
+        with suppress(ConfigError):  # reported as a warning
+            declared = declaration(self._context.config)
+            names = [
+                ("application", a.get("name", "default")) for a in (declared["serve"] or {}).get("applications", ())
+            ]
+            return tuple(
+                WorkStatus(kind, name, state) for kind, name in (*names, *(("job", j) for j in declared["jobs"]))
+            )
+        return ()
+
+    def _warnings(self, stopped: set[str]) -> Iterator[str]:
+        """What is wrong with the managing itself. Nothing while an operation of this controller runs."""
+        operations = self._context.operations
+        holder = operations.current()
+        if holder and is_here(holder):
+            return
+        if holder:
+            yield f"{describe(holder)} counts as running, as far as can be seen from here"
+        elif (running := self._lease(OPERATION)) and self._is_of_another(running):
+            yield f"'{running['holder']['operation']}' by {describe_holder(running['holder'])} is under way"
+        if interrupted := operations.interrupted():
+            by = f"'{interrupted['operation']}' of process {interrupted['pid']}, begun {interrupted['since']}"
+            yield f"{by}, did not end: start or stop again"
+        yield from self._about_supervisor()
+        yield from self._about_intent(stopped)
+        yield from self._about_drift()
+
+    def _about_supervisor(self) -> Iterator[str]:
+        if not (self._wanted() and self._config.recovery.enabled) or self._is_of_another(self._leader):
+            return
+        if self._leader and not self._leader["is_live"]:
+            silent = f"the supervisor, {describe_holder(self._leader['holder'])}, has been silent"
+            fix = "'sage-cluster supervisor install --on head' makes it independent of that machine"
+            yield f"{silent} for {self._leader['age']:.0f} s, so nothing is repaired; {fix}"
+        elif not self._supervision.is_running():
+            killed = f" (process {died} was killed)" if (died := self._supervision.died()) else ""
+            yield f"no supervisor, though recovery is on{killed}: sage-cluster start begins one"
+        elif self._supervision.is_outdated():
+            yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
+
+    def _about_intent(self, stopped: set[str]) -> Iterator[str]:
+        intent = self._intent
+        if successor := intent.value(MOVED):
+            yield f"{intent.author(MOVED)} moved the head to {successor}: sage-cluster head move {successor} follows it"
+        for host in intent.values_below(FORMER_HEAD):
+            fix = f"if it is gone for good: sage-cluster scale remove {host}"
+            yield f"the former head {host} may still run, and is stopped when it answers; {fix}"
+        by_author: dict[str, list[str]] = {}
+        for name in sorted(filter(intent.is_stopped, stopped)):
+            by_author.setdefault(intent.of_node(name)[3], []).append(name)
+        for author, names in by_author.items():
+            if author != this_author():
+                whole = intent.value(ALL) and not intent.wanted
+                yield f"{author} stopped or removed {'all nodes' if whole else _some(names)}"
+
+    def _about_drift(self) -> Iterator[str]:
+        by_change: dict[str, list[str]] = {}
+        for node, probe in self._probes:
+            if changed := changed_settings(node, probe.get("fingerprint", "")):
+                by_change.setdefault(", ".join(changed), []).append(node.name)
+        for settings, names in by_change.items():
+            yield f"this configuration differs from the running one in {settings} ({_some(names)}): restart applies it"
+        try:
+            digest = digest_of(declaration(self._context.config))
+        except ConfigError as error:
+            yield str(error)
+            return
+        if self._config.head.host in self._wanted() and digest != self._intent.value(WORK):
+            yield "this configuration declares other work than the cluster has: sage-cluster reconcile applies it"
+
+
+def _some(names: list[str]) -> str:
+    more = f" and {len(names) - NAMED_NODES} more" if len(names) > NAMED_NODES else ""
+    return ", ".join(names[:NAMED_NODES]) + more

@@ -1,0 +1,35 @@
+"""The warning about a cluster without a token, and where a new configuration keeps its token."""
+
+from __future__ import annotations
+
+import secrets
+import shlex
+from pathlib import Path
+
+from sage_cluster.config.schema import Config
+from sage_cluster.on_node.ray_arguments import AGENT_PORT, CLIENT_PORT, RAYS_PORTS, given_port
+
+TOKENS = "~/.sage/tokens"
+
+
+def new_token_path() -> str:
+    """A path for one cluster's token: outside any repository, and the same text for every member of a team."""
+    return f"{TOKENS}/{secrets.token_hex(6)}"
+
+
+def open_ports_warning(config: Config, path: Path) -> str:
+    """Which ports let anybody run code, and how to close them."""
+    head = config.head
+    client = given_port(head.ray_args, CLIENT_PORT, head.ray_client_server_port or RAYS_PORTS[CLIENT_PORT])
+    ports = [f"{head.head_port} (GCS)", f"{client} (Ray Client)"]
+    ports += [f"{head.dashboard_port} (dashboard, on {head.dashboard_host})"] if head.dashboard else []
+    agent = given_port(head.ray_args, AGENT_PORT, RAYS_PORTS[AGENT_PORT])
+    fix = (
+        "install Ray 2.52 or newer, which has tokens, and restart"
+        if config.cluster.auth_token_path
+        else f"close them: sage-cluster --config {shlex.quote(str(path))} restart --auth"
+    )
+    return (
+        f"Ray requires no token, so anyone who reaches its ports can run code as the cluster's user: "
+        f"{', '.join(ports)} on the head, and on every node {agent} (agent), the raylet's and the workers'; {fix}"
+    )

@@ -1,0 +1,56 @@
+"""The section `work`: Serve applications and jobs that the cluster is to run."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, BeforeValidator, Field
+
+from sage_cluster.config import values
+from sage_cluster.config.node_settings import Section
+
+EXPECTED_SERVE = "a Serve config: a mapping with a list 'applications', each with an 'import_path'"
+
+
+def check_serve_config(config: object) -> object:
+    """Return a Serve config, or the path of one; raise ValueError with what is expected. Ray checks the rest."""
+    if config is None or isinstance(config, str):
+        return config
+    applications = config.get("applications") if isinstance(config, dict) else None
+    if not isinstance(applications, list) or not all(isinstance(a, dict) and "import_path" in a for a in applications):
+        raise ValueError(EXPECTED_SERVE)
+    return config
+
+
+class DeclaredJob(Section):
+    """A job of `work.jobs`. Its driver runs on the head. One with another definition is another job."""
+
+    entrypoint: values.Line
+    """The shell command, such as `python -m ingest`."""
+    runtime_env: Annotated[dict[str, Any], Field(description="a runtime environment of Ray")] = {}  # noqa: RUF012
+    """As in Ray's Jobs API: `working_dir` and `py_modules` are URIs that the nodes reach."""
+
+
+JobName = Annotated[
+    str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$", description="up to 63 letters, digits, '.', '-', '_'")
+]
+_COMMAND_ALONE = BeforeValidator(lambda job: {"entrypoint": job} if isinstance(job, str) else job)
+
+
+class WorkConfig(Section):
+    """What the cluster runs: `start`, `reconcile` and every repair of the head restore it. It needs the dashboard."""
+
+    serve: Annotated[
+        Any, AfterValidator(check_serve_config), Field(description="a Serve config, or the path of one")
+    ] = None
+    """Serve applications, as for `serve deploy`. A relative path begins at this file's directory."""
+    jobs: Annotated[
+        dict[JobName, Annotated[DeclaredJob, _COMMAND_ALONE]], Field(description="names, each with a command or a job")
+    ] = {}  # noqa: RUF012 - pydantic copies it
+    """Long-running jobs by name: `{ingest: python -m ingest}`. One that has succeeded is not run again."""
+    timeout: values.Seconds = 300.0
+    """How many seconds `start` and `reconcile` wait until the work runs."""
+
+    @property
+    def is_declared(self) -> bool:
+        return bool(self.serve or self.jobs)

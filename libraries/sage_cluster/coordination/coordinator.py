@@ -1,0 +1,255 @@
+"""Lets the operations of this controller hold the cluster's lease, and records what they decide."""
+
+from __future__ import annotations
+
+import itertools
+import logging
+import random
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from sage_cluster.config.schema import Config
+from sage_cluster.config_manager import ConfigManager
+from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.intent import MOVED, PAUSED, Intent, IntentCache
+from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, Lease, describe, this_author
+from sage_cluster.coordination.witnesses import latest_lease
+from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.on_node.intent import ALL, NODE, RUN, STOPPED
+from sage_cluster.on_node.protocol import LeaseHolder
+from sage_cluster.operations.coordination import Coordination
+from sage_cluster.operations.membership import Membership
+from sage_cluster.operations.operations import REPAIR, Operations
+from sage_cluster.operations.progress import Report, log_progress
+from sage_cluster.ssh.pool import SshPool
+from sage_cluster.waiting import Deadline
+
+MOVE = "move head"
+AFTER_A_MOVE = (MOVE, REPAIR, "uninstall")
+"""The operations that a configuration with a replaced head still allows. A repair finds no node wanted."""
+RETRY_SECONDS = 0.5
+TRIES_AFTER_A_TIE = 4
+"""Two controllers that ask at the same moment may each get some of the witnesses, and both step back."""
+log = logging.getLogger(__name__)
+
+
+def shared_context(
+    config_manager: ConfigManager | None = None, report: Report = log_progress, *, supervises: bool = False
+) -> ClusterContext:
+    """The context of a configuration, coordinated with the cluster's other controllers.
+
+    One that ``supervises`` reaches the witnesses by further connections, as its own are taken by the watches.
+    """
+    config = config_manager or ConfigManager()
+    pool = SshPool(lambda: config.load().ssh)
+    coordinator = Coordinator(config, SshPool(lambda: config.load().ssh) if supervises else pool, report)
+    operations = Operations(config.path, report, coordinator)
+    return ClusterContext(config, pool, operations, SharedMembership(config.path, coordinator), report)
+
+
+def coordinator_of(context: ClusterContext) -> Coordinator:
+    """The context's coordinator. For a context without one, one that holds no lease."""
+    found = context.operations.coordination
+    return found if isinstance(found, Coordinator) else Coordinator(context.config, context.pool, context.report)
+
+
+class Coordinator(Coordination):
+    """The coordination of one controller by the witnesses. One operation at a time uses it."""
+
+    def __init__(self, config: ConfigManager, pool: SshPool, report: Report) -> None:
+        self.pool = pool
+        self.give_way: Callable[[], None] = lambda: None
+        """Called when a repair has to end for another controller."""
+        self._config = config
+        self._report = report
+        self._cache = IntentCache(config.path)
+        self._lease: Lease | None = None
+        self._ended = threading.Event()
+        self._lost = ""
+        self._steps = itertools.count(1)
+        self._minority: Deadline | None = None
+
+    @property
+    def intent(self) -> Intent:
+        """The intent as far as it is known here; within an operation, that includes the witnesses' copies."""
+        lease = self._lease
+        return self._cache.read((lease.config if lease else self._config.load()).head.host)
+
+    @property
+    def answering(self) -> set[str]:
+        """The witnesses that answered the running operation last."""
+        return set(self._lease.records) if self._lease else set()
+
+    def new_lease(self, name: str, operation: str, config: Config | None = None) -> Lease:
+        config = config or self._config.load()
+        # An operator's requests share a connection with starts, which a request that gives up would break.
+        is_supervisor = name == SUPERVISOR or operation.startswith(REPAIR)
+        timeout = config.cluster.answer_timeout if is_supervisor else config.cluster.start_timeout
+        return Lease(name, operation, config, self._config.path, RayNodes(self.pool), self._cache, timeout)
+
+    @contextmanager
+    def hold(self, operation: str, wait: float) -> Iterator[None]:
+        try:
+            self._begin(operation, wait)
+            yield
+        finally:
+            self._end()
+
+    def follow_head(self, config: Config) -> None:
+        """Go on with the running operation under the lease of this configuration's head. Raises ClusterBusyError."""
+        if lease := self._lease:
+            self._end()
+            self._begin(lease.holder["operation"], 2 * config.cluster.lease_timeout, config, lease.clock + 1)
+
+    def confirm(self) -> None:
+        if self._lease and self._lost:
+            raise NodeError(
+                f"this operation was given up, as {self._lost}",
+                where="cluster",
+                fix="see 'sage-cluster status', then try again",
+            )
+
+    def version_to_start(self, node: str) -> list[int]:
+        if self._lease is None:
+            return []
+        return list(self.intent.of_node(node)[:2]) if self._repairs else [self._lease.clock, next(self._steps)]
+
+    def version_to_stop(self, node: str) -> list[int]:
+        intent = self.intent
+        return list(intent.of_node(node)[:2]) if intent.is_stopped(node) else []
+
+    def decide(self, values: Mapping[str, str], *, at_once: bool = False) -> bool:
+        """Record decisions of the running operation. The witnesses learn them at its end, or ``at_once``.
+
+        Returns whether a witness has stored them by now.
+        """
+        lease = self._lease
+        if lease is None or not values:
+            return False
+        step, author = next(self._steps), this_author()
+        entries = {key: (lease.clock, step, value, author) for key, value in values.items()}
+        self._cache.add(lease.config.head.host, entries)
+        if at_once:
+            self._renew(lease)
+        return at_once and lease.is_stored
+
+    def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
+        """Record that nodes are to RUN or be STOPPED. A repair decides nothing: it follows earlier decisions."""
+        if not self._repairs:
+            self.decide({f"{NODE}{node}": value for node in nodes}, at_once=value == STOPPED)
+
+    def check_head(self) -> None:
+        """Raise ConfigError when the configured head was replaced: a start would make a second one, a stop miss it."""
+        intent = self.intent
+        if successor := intent.value(MOVED):
+            raise ConfigError(
+                f"{intent.author(MOVED)} moved the head of this cluster to {successor}",
+                where=str(self._config.path),
+                fix=f"let this configuration follow, which touches no node: sage-cluster head move {successor}",
+            )
+
+    def note_majority(self, lease: Lease) -> None:
+        """Keep track of how long most witnesses have been silent."""
+        self._minority = None if lease.has_majority else self._minority or Deadline(lease.config.cluster.lease_timeout)
+
+    @property
+    def _repairs(self) -> bool:
+        return self._lease is not None and self._lease.holder["operation"].startswith(REPAIR)
+
+    def _begin(self, operation: str, wait: float, config: Config | None = None, earliest: int = 0) -> None:
+        self._lease, self._lost = (lease := self.new_lease(OPERATION, operation, config)), ""
+        lease.clock = earliest
+        self._take(lease, wait)
+        if not operation.startswith(AFTER_A_MOVE):
+            self.check_head()
+        if self._repairs and (reason := self._why_not_repair(lease)):
+            raise ClusterBusyError(f"cannot {operation}: {reason}", where="cluster", fix="it is tried again")
+        self._ended = threading.Event()
+        threading.Thread(target=self._keep, args=(lease, self._ended), name="lease", daemon=True).start()
+
+    def _end(self) -> None:
+        lease, self._lease = self._lease, None
+        self._ended.set()
+        if lease:
+            with suppress(SageError):  # as for a state file that is unusable by now; the lease runs out
+                lease.release()
+
+    def _take(self, lease: Lease, wait: float) -> None:
+        deadline, ties, awaited = Deadline(wait), 0, ""
+        while rival := lease.take(waits=not self._repairs):
+            is_tie = any(record["outcome"] == "released" for record in lease.records.values())
+            ties += is_tie
+            if rival["id"] != awaited and rival["operation"].startswith(REPAIR) and not self._repairs:
+                deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # it gives way
+            if deadline.passed() and not (is_tie and ties <= TRIES_AFTER_A_TIE):
+                raise _busy(lease, rival)
+            if rival["id"] != awaited and not deadline.passed():
+                self._report("cluster", f"waiting for '{rival['operation']}' by {describe(rival)}")
+            awaited = rival["id"]
+            time.sleep(RETRY_SECONDS * random.uniform(0.5, 1.5))  # noqa: S311 - breaks ties, no secret
+
+    def _why_not_repair(self, lease: Lease) -> str:
+        self.note_majority(lease)
+        supervisor = latest_lease(lease.records.values(), SUPERVISOR)
+        if supervisor and supervisor["is_live"] and supervisor["holder"]["controller"] != lease.holder["controller"]:
+            return f"{describe(supervisor['holder'])} supervises"
+        if self._minority and not self._minority.passed():
+            return "most witnesses are silent, and may know of a stop"
+        return "repairs are paused" if self.intent.value(PAUSED) else ""
+
+    def _keep(self, lease: Lease, ended: threading.Event) -> None:
+        while not ended.wait(lease.period):
+            try:
+                self._renew(lease)
+            except SageError as error:
+                log.debug("the lease was not renewed: %s", error)
+
+    def _renew(self, lease: Lease) -> None:
+        if self._lost:
+            return
+        is_kept, seen = lease.renew(), latest_lease(lease.records.values(), OPERATION)
+        if lease is not self._lease:
+            return
+        if not is_kept:
+            self._lost = "another controller took the cluster over while this one was cut off or asleep"
+        elif self._repairs and seen and seen["is_awaited"]:
+            self._lost = "an operator waits for the cluster"
+        if self._lost and self._repairs:
+            self.give_way()
+
+
+class SharedMembership(Membership):
+    """The wanted nodes, whose changes also become the cluster's intent."""
+
+    def __init__(self, config_path: Path, coordinator: Coordinator) -> None:
+        super().__init__(config_path)
+        self._coordinator = coordinator
+
+    def want(self, names: Iterable[str]) -> None:
+        names = list(names)
+        self._coordinator.decide_for_nodes(names, RUN)
+        intent = self._coordinator.intent  # an operation that lost its lease may have been overruled
+        super().want(name for name in names if not intent.is_stopped(name))
+
+    def unwant(self, names: Iterable[str]) -> None:
+        names = list(names)
+        super().unwant(names)
+        self._coordinator.decide_for_nodes(names, STOPPED)
+
+    def unwant_all(self) -> None:
+        super().unwant_all()
+        self._coordinator.decide({ALL: STOPPED}, at_once=True)
+
+
+def _busy(lease: Lease, rival: LeaseHolder) -> ClusterBusyError:
+    return ClusterBusyError(
+        f"cannot {lease.holder['operation']}: the cluster is busy with '{rival['operation']}' by {describe(rival)} "
+        f"since {rival['since']}",
+        where=lease.config.head.host,
+        fix="wait for it (--wait SECONDS, or wait= in Python); the lease of a controller that is gone ends after "
+        f"{lease.config.cluster.lease_timeout:g} s",
+    )

@@ -1,0 +1,119 @@
+"""The operators' intent as this controller knows it, and the wanted nodes that follow from it."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from sage_cluster.errors import ConfigError, NewerFormatError
+from sage_cluster.on_node.intent import ALL, NEVER, NODE, RUN, STOPPED, entry_of, merged, parsed
+from sage_cluster.operations.membership import Membership
+from sage_cluster.state.json_file import JsonFile
+from sage_cluster.state.paths import StatePaths
+
+Entry = tuple[int, int, str, str]
+PAUSED = "paused"
+"""Since when repairs are paused."""
+MOVED = "moved to"
+"""The host that has replaced this cluster's head."""
+FORMER_HEAD = "former head "
+"""With a host: the SSH port of a replaced head that has not been stopped yet."""
+WORK = "work"
+SERVICE = "service"
+"""The digests of the declared work, and of the configuration that the supervisor on the head has."""
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Intent:
+    """A copy of the entries. An empty value means the same as no entry."""
+
+    entries: Mapping[str, Entry] = field(default_factory=dict)
+
+    def value(self, key: str) -> str:
+        return self.entries.get(key, NEVER)[2]
+
+    def version(self, key: str) -> tuple[int, int]:
+        return self.entries.get(key, NEVER)[:2]
+
+    def author(self, key: str) -> str:
+        return self.entries.get(key, NEVER)[3]
+
+    def values_below(self, prefix: str) -> dict[str, str]:
+        """The values whose keys have this prefix, by the rest of the key."""
+        return {key.removeprefix(prefix): e[2] for key, e in self.entries.items() if key.startswith(prefix) and e[2]}
+
+    def of_node(self, node: str) -> Entry:
+        return entry_of(self.entries, node)
+
+    def is_stopped(self, node: str) -> bool:
+        return self.of_node(node)[2] == STOPPED
+
+    @property
+    def wanted(self) -> set[str]:
+        return {node for node, value in self.values_below(NODE).items() if value == RUN}
+
+    @property
+    def clock(self) -> int:
+        return max((entry[0] for entry in self.entries.values()), default=0)
+
+
+class IntentCache:
+    """The copy beside the configuration file, by which all processes of a controller agree on what is new.
+
+    It also carries what no witness could be told yet. When the file cannot be written, this process remembers.
+    """
+
+    def __init__(self, config_path: Path) -> None:
+        path = StatePaths.beside(config_path).intent
+        self._file: JsonFile[dict[str, dict[str, Entry]]] = JsonFile(path, _parse, {}, "the nodes' copies count")
+        self._membership = Membership(config_path)
+        self._unsaved: dict[str, dict[str, Entry]] = {}
+        self._guard = threading.Lock()
+
+    def read(self, cluster: str) -> Intent:
+        """The intent for the cluster of this head."""
+        return Intent(merged(self._file.read().get(cluster, {}), self._unsaved.get(cluster, {})))
+
+    def add(self, cluster: str, entries: Mapping[str, Entry]) -> None:
+        """Keep this controller's own decisions."""
+        self._merge(cluster, entries, lambda _before, _now: None)
+
+    def learn(self, cluster: str, entries: Mapping[str, Entry]) -> None:
+        """Keep what witnesses know, and let the wanted nodes follow whatever of it is new."""
+        known = self.read(cluster).entries
+        if merged(known, entries) != known:
+            self._merge(cluster, entries, self._follow)
+
+    def _follow(self, before: Intent, now: Intent) -> None:
+        def is_new(node: str) -> bool:
+            return now.of_node(node) != before.of_node(node)
+
+        if any(key == ALL or key.startswith(NODE) for key, _ in now.entries.items() - before.entries.items()):
+            self._membership.adopt(filter(is_new, now.wanted), lambda node: is_new(node) and now.is_stopped(node))
+
+    def _merge(self, cluster: str, entries: Mapping[str, Entry], changed: Callable[[Intent, Intent], None]) -> None:
+        def change(stored: dict[str, dict[str, Entry]]) -> dict[str, dict[str, Entry]]:
+            before = merged(stored.get(cluster, {}), self._unsaved.get(cluster, {}))
+            now = merged(before, entries)
+            changed(Intent(before), Intent(now))
+            return {**stored, cluster: now}
+
+        with self._guard:
+            try:
+                self._file.change(change)
+            except NewerFormatError:
+                raise
+            except ConfigError as error:
+                log.debug("the intent is not saved: %s", error)
+                self._unsaved[cluster] = merged(self._unsaved.get(cluster, {}), entries)
+
+
+def _parse(content: Any) -> dict[str, dict[str, Entry]]:  # noqa: ANN401 - whatever a file says
+    if not isinstance(content, dict):
+        raise ValueError("it does not have the operators' intent")  # noqa: TRY004 - a wrong content
+    return {cluster: parsed(entries) for cluster, entries in content.items()}

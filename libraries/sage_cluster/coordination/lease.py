@@ -1,0 +1,201 @@
+"""One holding of a lease on the witnesses: take it, renew it, release it. Every request also exchanges the intent."""
+
+from __future__ import annotations
+
+import getpass
+import hashlib
+import os
+import secrets
+import socket
+import threading
+import time
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+from sage_cluster.config.schema import Config
+from sage_cluster.coordination.intent import IntentCache
+from sage_cluster.coordination.witnesses import Rounds, entries_in, is_majority, weight, witnesses_of
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node.intent import packed
+from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
+from sage_cluster.state.holder import now, start_of
+
+OPERATION = "operation"
+SUPERVISOR = "supervisor"
+RENEWALS = 4
+"""Within ``cluster.lease_timeout``."""
+RELEASE_SECONDS = 3.0
+
+
+def this_machine() -> str:
+    """Equal for processes that see each other's pids. Host names are not unique enough for that."""
+    boot = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
+    return _digest(f"{boot} {Path('/proc/self/ns/pid').readlink()}")
+
+
+def controller_of(config_path: Path) -> str:
+    """Equal for the processes that share the locks of this configuration file."""
+    return _digest(f"{this_machine()} {os.path.realpath(config_path)}")
+
+
+def this_user() -> str:
+    with suppress(KeyError, OSError):
+        return getpass.getuser()
+    return str(os.geteuid())
+
+
+def this_author() -> str:
+    """Who decides, as the intent records it."""
+    return f"{this_user()}@{socket.gethostname()}"
+
+
+def describe(holder: LeaseHolder) -> str:
+    """Its user, host and process, for a message."""
+    return f"process {holder['pid']} on {holder['host']} (user {holder['user']})"
+
+
+def has_ended(holder: LeaseHolder) -> bool:
+    """Whether it was a process of this machine, and is gone."""
+    return holder["machine"] == this_machine() and holder["start"] != start_of(holder["pid"])
+
+
+class Lease:
+    """A lease of the cluster that a configuration describes. ``timeout``: seconds that one request may take.
+
+    A witness that does not answer has no say, so that a stop works on whatever can be reached.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        operation: str,
+        config: Config,
+        config_path: Path,
+        nodes: RayNodes,
+        cache: IntentCache,
+        timeout: float,
+    ) -> None:
+        self.config = config
+        self.holder: LeaseHolder = {
+            "id": secrets.token_hex(8),
+            "controller": controller_of(config_path),
+            "machine": this_machine(),
+            "operation": operation,
+            "user": this_user(),
+            "host": socket.gethostname(),
+            "pid": os.getpid(),
+            "start": start_of(os.getpid()),
+            "since": now(),
+        }
+        self.clock = 0
+        """Above the clock of every earlier holder and entry, once the lease is taken. Unless set, from wall time."""
+        self.note = ""
+        """Shown to whoever reads the lease."""
+        self.records: dict[str, Record] = {}
+        """The last answers, by witness."""
+        self._name = name
+        self._nodes = nodes
+        self._cache = cache
+        self._timeout = timeout
+        self._rounds = Rounds()
+        self._guard = threading.RLock()
+        self._granted: set[str] = set()
+        self._is_released = False
+
+    @property
+    def period(self) -> float:
+        """Seconds between renewals."""
+        return self.config.cluster.lease_timeout / RENEWALS
+
+    @property
+    def has_majority(self) -> bool:
+        """Whether most witnesses answered the last request."""
+        return is_majority(witnesses_of(self.config), self.records)
+
+    @property
+    def is_stored(self) -> bool:
+        """Whether a witness stored the last request."""
+        return any("problem" not in record for record in self.records.values())
+
+    def take(self, *, waits: bool = False) -> LeaseHolder | None:
+        """Try to take the lease. Returns the holder in the way, who learns whether this one ``waits``; else None."""
+        with self._guard:
+            self._is_released = False
+            self.clock = max(self.clock or time.time_ns() // 1_000_000, self._known_clock() + 1)
+            self._ask(waits=waits)
+            if (rival := self._rival()) and has_ended(rival):
+                self._ask(replaces=rival["id"])
+            self._granted = self._with_outcome("taken", "kept")
+            if rival := self._rival():
+                if self._granted:
+                    self.release()
+                return rival
+            seen = max([self._known_clock(), *(r["leases"][self._name]["clock"] for r in self._granting())])
+            if seen >= self.clock:  # another controller's clock is ahead
+                self.clock = seen + 1
+                self._ask(awaited=self._granted)
+            return None
+
+    def renew(self, *, awaits_all: bool = False) -> bool:
+        """Renew the lease. False when another holder has had it meanwhile, by most of the witnesses that answer."""
+        with self._guard:
+            self._ask(awaited=None if awaits_all else set(self.records))
+            kept, refused = self._with_outcome("kept"), self._with_outcome("refused")
+            lost = refused | (self._with_outcome("taken") & self._granted)
+            self._granted |= self._with_outcome("taken", "kept")
+            witnesses = witnesses_of(self.config)
+            return not lost or weight(n for n in witnesses if n.name in kept) > weight(
+                n for n in witnesses if n.name in lost
+            )
+
+    def release(self) -> None:
+        """Give the lease up. On a witness that does not hear this, it runs out."""
+        self._is_released = True
+        self._ask(awaited=self._granted & set(self.records), releases=True)
+        self._granted = set()
+
+    def _ask(
+        self, *, awaited: Collection[str] | None = None, releases: bool = False, replaces: str = "", waits: bool = False
+    ) -> None:
+        config, cluster = self.config, self.config.head.host
+        entries = packed(self._cache.read(cluster).entries)
+
+        def question(node: RayNode) -> Record:
+            request: LeaseRequest = {
+                "name": self._name,
+                "holder": self.holder,
+                # A request that had to wait for its turn must not bring back a released lease.
+                "seconds": 0.0 if self._is_released else config.cluster.lease_timeout,
+                "clock": self.clock,
+                "note": self.note,
+                "replaces": replaces,
+                "waits": waits,
+            }
+            return self._nodes.exchange(node, entries, request, self._timeout)
+
+        seconds = config.ssh.connect_timeout + config.cluster.answer_timeout
+        self.records = self._rounds.ask(
+            witnesses_of(config), question, min(seconds, RELEASE_SECONDS) if releases else seconds, awaited
+        )
+        self._cache.learn(cluster, entries_in(self.records.values()))
+
+    def _granting(self) -> list[Record]:
+        return [
+            record for name, record in self.records.items() if name in self._granted and self._name in record["leases"]
+        ]
+
+    def _known_clock(self) -> int:
+        return self._cache.read(self.config.head.host).clock
+
+    def _with_outcome(self, *outcomes: str) -> set[str]:
+        return {name for name, record in self.records.items() if record["outcome"] in outcomes}
+
+    def _rival(self) -> LeaseHolder | None:
+        refusing = (self.records[name]["leases"].get(self._name) for name in sorted(self._with_outcome("refused")))
+        return next((lease["holder"] for lease in refusing if lease), None)
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(os.fsencode(text)).hexdigest()[:16]

@@ -1,0 +1,78 @@
+"""`sage-cluster` itself as a package for a node, with the dependencies that the node's Python lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from importlib.metadata import requires
+from pathlib import Path
+
+from packaging.requirements import Requirement
+from packaging.version import Version
+
+import sage_cli
+import sage_cluster
+from sage_cluster.config.schema import DeployConfig
+from sage_cluster.deployment.package import Package, make_package
+from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.deployment.requirements import Requirements
+from sage_cluster.deployment.wheel import PackageFile, Wheel, read_wheel
+from sage_cluster.deployment.wheel_cache import WheelCache
+from sage_cluster.errors import DeploymentError
+
+OLDEST_PYTHON = "3.11"
+NEEDED = frozenset(
+    [
+        "click",
+        "cryptography",
+        "lazy-loader",
+        "packaging",
+        "paramiko",
+        "pathspec",
+        "prometheus-client",
+        "pydantic",
+        "pyyaml",
+        "rich",
+        "tenacity",
+        "tree-sitter",
+        "tree-sitter-bash",
+        "typing-extensions",
+    ]
+)
+"""Of the distribution's dependencies, those of `sage_cluster` and `sage_cli`."""
+ENTRY_POINT = "sage_cluster.cli:main"
+SUFFIXES = (".py", ".pyi", ".yaml")
+
+
+def own_package(platform: NodePlatform, settings: DeployConfig) -> Package:
+    """The package for a platform. Raises DeploymentError."""
+    if Version(platform.python) < Version(OLDEST_PYTHON):
+        raise DeploymentError(
+            f"the supervisor needs Python {OLDEST_PYTHON} or newer, and Ray's on the head is {platform.python}",
+            fix="install it on a machine that stays on instead: sage-cluster supervisor install",
+        )
+    files = tuple(_own_files())
+    imports = ("sage_cluster.supervision.process",)
+    wheel = Wheel(
+        Path(), "sage-cluster", sage_cli.VERSION, (), files, imports, (ENTRY_POINT,), {"sage-cluster": ENTRY_POINT}
+    )
+    return make_package(wheel, [read_wheel(path) for path in own_wheels(platform, settings)], ())
+
+
+def own_wheels(platform: NodePlatform, settings: DeployConfig) -> list[Path]:
+    """No wheel where all dependencies are installed; else all of them, so that Ray's own versions do not matter."""
+    declared = map(Requirement, requires(sage_cli.DISTRIBUTION) or ())
+    needed = [one for one in declared if normal(one.name) in NEEDED and not one.marker]
+    installed = dict(platform.installed)
+    if all(normal(one.name) in installed and one.specifier.contains(installed[normal(one.name)]) for one in needed):
+        return []
+    cache = WheelCache(Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None)
+    return cache.needed_by(None, replace(platform, installed=()), Requirements(tuple(map(str, needed))))
+
+
+def _own_files() -> Iterator[PackageFile]:
+    for package in (sage_cli, sage_cluster):
+        root = Path(str(package.__file__)).parent
+        for path in sorted(root.rglob("*")):
+            if path.suffix in SUFFIXES and "shipped" not in path.relative_to(root).parts:
+                yield PackageFile.of(f"site/{path.relative_to(root.parent)}", path.read_bytes())

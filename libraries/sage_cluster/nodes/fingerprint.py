@@ -1,0 +1,30 @@
+"""A fingerprint of the settings that Ray is started with, by which a status finds that a configuration differs."""
+
+from __future__ import annotations
+
+import json
+import zlib
+from typing import Any
+
+from sage_cluster.nodes.spec import RayNode
+
+OF_EVERY_NODE = (
+    *("ray_command", "python_path", "conda_env", "setup_commands", "bind_host", "ray_args", "env"),
+    *("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels"),
+)
+OF_THE_HEAD = ("head_port", "ray_client_server_port", "dashboard", "dashboard_host", "dashboard_port")
+
+
+def fingerprint(node: RayNode) -> str:
+    """Sixteen bits for each setting: enough to notice a change, too few to reveal a secret in ``env``."""
+    spec: Any = node.spec
+    settings = {key: spec[key] for key in (*OF_EVERY_NODE, *(OF_THE_HEAD if node.role == "head" else ()))}
+    settings |= {"keep_workers": spec["gcs_storage"], "auth_token_path": node.auth_token_path is not None}
+    digests = {key: zlib.crc32(json.dumps(value, sort_keys=True).encode()) & 0xFFFF for key, value in settings.items()}
+    return ",".join(f"{key}:{digest:x}" for key, digest in digests.items())
+
+
+def changed_settings(node: RayNode, running: str) -> list[str]:
+    """The settings in which a node's configuration differs from the fingerprint of its ``running`` Ray."""
+    before, now = (dict(part.partition(":")[::2] for part in text.split(",")) for text in (running, fingerprint(node)))
+    return [key for key, digest in now.items() if before.get(key, digest) != digest]

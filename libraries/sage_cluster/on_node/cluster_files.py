@@ -1,0 +1,92 @@
+"""The files that a node keeps about its cluster. They outlive a stop and a reboot, unlike those of `state_files`."""
+
+from __future__ import annotations
+
+import json
+import os
+import zlib
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node import state_files
+from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.former_directory import CONFIGURED
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from sage_cluster.on_node.protocol import NodeSpec
+
+FORMAT_VERSION = 3
+
+
+class NewerRecordError(CannotError):
+    """A newer release of sage-cluster-lab wrote the cluster's record on this node; it was left as it is."""
+
+
+def directory_of(spec: NodeSpec) -> str:
+    """The directory for this node in the cluster of this head. It may not exist."""
+    configured: Any = spec
+    node = state_files.directory_of(configured.get(CONFIGURED, spec["temp_dir"]))
+    return f"{node}-cluster-{zlib.crc32(spec.get('cluster', '').encode()):08x}"
+
+
+def read(spec: NodeSpec, name: str) -> dict[str, Any]:
+    """The content of a file; empty when it is missing or damaged. Raises NewerRecordError."""
+    path = f"{directory_of(spec)}/{name}.json"
+    try:
+        with open(path, encoding="utf-8") as file:
+            content = json.load(file)
+        is_newer = content.pop("format_version") > FORMAT_VERSION
+    except (OSError, ValueError, AttributeError, KeyError, TypeError):
+        return {}
+    if is_newer:
+        raise NewerRecordError(f"a newer release wrote {path}; upgrade sage-cluster-lab")
+    return dict(content)
+
+
+def write(spec: NodeSpec, name: str, content: dict[str, Any], *, durable: bool = True) -> None:
+    """Replace a file atomically. A ``durable`` one survives a power cut from now on. Raises OSError."""
+    text = json.dumps({**content, "format_version": FORMAT_VERSION})
+    replace_private(f"{make_directory(spec)}/{name}.json", text, durable=durable)
+
+
+def make_directory(spec: NodeSpec) -> str:
+    """Make the directory, for this user alone; its path. Raises OSError."""
+    directory = directory_of(spec)
+    os.makedirs(directory, mode=0o700, exist_ok=True)
+    return directory
+
+
+def replace_private(path: str, text: str, *, durable: bool = True) -> None:
+    """Replace a file atomically by one that only this user can read. Raises OSError."""
+    draft = f"{path}.{os.getpid()}"
+    try:
+        with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+            file.write(text.encode(errors="surrogateescape"))
+            if durable:
+                file.flush()
+                os.fsync(file.fileno())
+        os.replace(draft, path)
+    finally:
+        if os.path.lexists(draft):
+            os.unlink(draft)
+    if durable:
+        sync(os.path.dirname(path))
+
+
+def sync(directory: str) -> None:
+    """Write a directory's entries to its disk. Raises OSError."""
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def names_with(spec: NodeSpec, prefix: str) -> list[str]:
+    """What follows the prefix in the names of the files that have it."""
+    try:
+        names = os.listdir(directory_of(spec))
+    except OSError:
+        return []
+    return [name[len(prefix) :] for name in names if name.startswith(prefix)]

@@ -1,0 +1,66 @@
+"""The operators' intent for a cluster: a mapping that every copy merges in the same way, the latest entry winning.
+
+An entry is ``[clock, step, value, author]``. The clock is a hybrid logical one: each operation takes a value above all
+that it has seen, and at least its wall time, so that order does not depend on synchronised clocks.
+"""
+
+from __future__ import annotations
+
+import binascii
+import json
+import zlib
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    Entry = tuple[int, int, str, str]
+    Entries = dict[str, Entry]
+
+RUN = "run"
+STOPPED = "stopped"
+ALL = "all nodes"
+"""The key of the last stop of the whole cluster."""
+NODE = "node "
+FINISHED = "finished "
+"""Prefixes of the keys of nodes, and of declared jobs that have succeeded."""
+NEVER = (0, 0, "", "")
+UNPACKED_BYTES = 10_000_000
+
+
+def merged(*copies: Mapping[str, Entry]) -> Entries:
+    """The latest entry of each key, without those of nodes that a later stop of all nodes overrides."""
+    latest: Entries = {}
+    for copy in copies:
+        for key, entry in copy.items():
+            latest[key] = max(entry, latest.get(key, NEVER))
+    last_stop = latest.get(ALL, NEVER)
+    return {key: entry for key, entry in latest.items() if not key.startswith(NODE) or entry > last_stop}
+
+
+def entry_of(entries: Mapping[str, Entry], node: str) -> Entry:
+    """The entry that decides whether a node is to run; NEVER when nothing is recorded."""
+    return max(entries.get(f"{NODE}{node}", NEVER), entries.get(ALL, NEVER))
+
+
+def parsed(content: object) -> Entries:
+    """The entries in what JSON gave. Raises ValueError for anything else."""
+    if not isinstance(content, dict):
+        raise ValueError("it is not a mapping")  # noqa: TRY004 - a wrong content, not a wrong call
+    for entry in content.values():
+        if not isinstance(entry, list) or [type(part) for part in entry] != [int, int, str, str]:
+            raise ValueError("it has a wrong entry")
+    return {key: tuple(entry) for key, entry in content.items()}
+
+
+def packed(entries: Mapping[str, Entry]) -> str:
+    """The entries as a short text: those of a thousand nodes have to fit into a command line."""
+    return binascii.b2a_base64(zlib.compress(json.dumps(entries).encode()), newline=False).decode()
+
+
+def unpacked(text: str) -> Entries:
+    """The reverse of `packed`. Raises ValueError."""
+    try:
+        return parsed(json.loads(zlib.decompressobj().decompress(binascii.a2b_base64(text), UNPACKED_BYTES)))
+    except (zlib.error, RecursionError) as error:
+        raise ValueError(str(error)) from error

@@ -1,0 +1,55 @@
+"""The mark that an intended stop leaves on a node. It refuses every start that was decided before that stop.
+
+It is an empty file whose name has the stop's version, so that a full disk can take it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node import cluster_files
+from sage_cluster.on_node.errors import CannotError
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import NodeSpec
+
+PREFIX = "stopped-"
+
+
+class StoppedMeanwhileError(CannotError):
+    """An operator stopped this node after this start was decided, so nothing was started."""
+
+
+def versions(spec: NodeSpec) -> list[list[int]]:
+    """The versions of the marks here: one, or none."""
+    names = cluster_files.names_with(spec, PREFIX)
+    return [[int(part) for part in name.split("-")] for name in names if re.fullmatch(r"[0-9]+-[0-9]+", name)]
+
+
+def mark(spec: NodeSpec) -> None:
+    """Record the stop of this specification, if it is an intended one. A disk that refuses does not hinder the stop."""
+    if version := spec.get("version"):
+        earlier = [other for other in versions(spec) if other != version]
+        with suppress(OSError):
+            directory = cluster_files.make_directory(spec)
+            os.close(os.open(_path(spec, version), os.O_WRONLY | os.O_CREAT, 0o600))
+            for other in earlier:
+                os.unlink(_path(spec, other))
+            cluster_files.sync(directory)
+
+
+def check(spec: NodeSpec) -> None:
+    """Raise StoppedMeanwhileError when the start of this specification is older than the last stop."""
+    version = spec.get("version")
+    if version and any(stop > version for stop in versions(spec)):
+        raise StoppedMeanwhileError(
+            "an operator stopped this node after this start was decided, so nothing was started; to start it anyway, "
+            "stop it once more, then start it"
+        )
+
+
+def _path(spec: NodeSpec, version: list[int]) -> str:
+    return f"{cluster_files.directory_of(spec)}/{PREFIX}{version[0]}-{version[1]}"

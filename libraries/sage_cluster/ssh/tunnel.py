@@ -1,0 +1,86 @@
+"""A port on this machine's loopback address that leads to a port on a node, as `ssh -L` makes one."""
+
+from __future__ import annotations
+
+import logging
+import select
+import socket
+import socketserver
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+
+from sage_cluster.errors import SageError, SshError
+from sage_cluster.ssh.pool import SshPool
+from sage_cluster.ssh.target import Target
+from sage_cluster.ssh.transport import BROKEN
+
+LOOPBACK = "127.0.0.1"
+CHUNK_BYTES = 65536
+log = logging.getLogger(__name__)
+
+
+class _Server(socketserver.ThreadingTCPServer):
+    daemon_threads = True
+    allow_reuse_address = True
+    request_queue_size = 64
+
+
+@contextmanager
+def tunnel(
+    pool: SshPool,
+    target: Target,
+    remote: tuple[str, int],
+    port: int = 0,
+    answer: Callable[[bytes], bytes] = lambda _: b"",
+) -> Iterator[int]:
+    """Forward ``port``, or any free one, to ``remote`` as the node sees it; yields the port. Raises SshError.
+
+    ``answer`` gets the first bytes of each connection. What it returns is sent back in place of forwarding.
+    """
+    pool.connection(target).forward(*remote).close()  # fails here rather than in a client
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            try:
+                with suppress(*BROKEN):
+                    first = self.request.recv(CHUNK_BYTES)
+                    if own := answer(first):
+                        self.request.sendall(own)
+                    elif first:
+                        with closing(pool.connection(target).forward(*remote)) as channel:
+                            channel.sendall(first)
+                            _relay(self.request, channel)  # type: ignore[arg-type]  # a channel is used as a socket
+            except SageError as error:
+                log.warning("%s", error)
+
+    try:
+        server = _Server((LOOPBACK, port), Handler)
+    except OSError as error:
+        raise SshError(
+            f"port {port} cannot be used: {error.strerror}", where=LOOPBACK, fix="choose another with --port"
+        ) from error
+    with server:
+        threading.Thread(target=server.serve_forever, args=(0.1,), name="tunnel", daemon=True).start()
+        try:
+            yield server.server_address[1]
+        finally:
+            server.shutdown()
+
+
+def _relay(client: socket.socket, node: socket.socket) -> None:
+    """Copy in both directions until the node's side ends."""
+    ends = {client.fileno(): (client, node), node.fileno(): (node, client)}
+    poll = select.poll()
+    for descriptor in ends:
+        poll.register(descriptor, select.POLLIN)
+    while True:
+        for descriptor, _ in poll.poll():
+            source, sink = ends[descriptor]
+            if data := source.recv(CHUNK_BYTES):
+                sink.sendall(data)
+            elif source is node:
+                return
+            else:
+                poll.unregister(descriptor)
+                node.shutdown(socket.SHUT_WR)

@@ -1,0 +1,99 @@
+"""Turns the supervisor's journal events into alerts: an incident, its repair or quarantine, and its end."""
+
+from __future__ import annotations
+
+import logging
+import queue
+import socket
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import SageError
+from sage_cluster.supervision.leadership import Leadership
+from sage_cluster.waiting import Deadline
+
+Event = Mapping[str, Any]
+NAMES = {"repaired": "repaired", "repair failed": "repair_failed", "quarantined": "quarantined"}
+"""The alerts that are journal events, by their names there."""
+DETAILS = ("reason", "action", "seconds", "error", "tried")
+LOOK_SECONDS = 0.5
+SETTLE_HEARTBEATS = 3
+"""After an operator's operation, the nodes that it restarted have this long to be seen running."""
+log = logging.getLogger(__name__)
+
+
+class Alerts:
+    """Passes alerts to ``receivers``, in a thread of its own.
+
+    A lost node is an incident only once the witnesses confirm that no operator has stopped it or works on it, and that
+    this supervisor is the one in charge.
+    """
+
+    def __init__(
+        self, context: ClusterContext, leadership: Leadership, receivers: Sequence[Callable[[Event], None]]
+    ) -> None:
+        self._context = context
+        self._leadership = leadership
+        self._receivers = receivers
+        self._events: queue.SimpleQueue[Event | None] = queue.SimpleQueue()
+        self._unconfirmed: dict[str, Event] = {}
+        self._open: set[str] = set()
+        self._settled = Deadline(0)
+
+    def start(self) -> None:
+        self._context.journal.observers.append(self._events.put)
+        threading.Thread(target=self._run, name="alerts", daemon=True).start()
+
+    def stop(self) -> None:
+        self._events.put(None)
+
+    def _run(self) -> None:
+        while True:
+            try:
+                with suppress(queue.Empty):
+                    if (event := self._events.get(timeout=LOOK_SECONDS if self._unconfirmed else None)) is None:
+                        return
+                    self._follow(event)
+                if self._unconfirmed and self._events.empty():
+                    self._confirm()
+            except SageError as error:
+                log.warning("an alert is lost: %s", error)
+
+    def _follow(self, event: Event) -> None:
+        node, kind = event.get("node", ""), event.get("state") or event["event"]
+        if kind == "lost" and node not in self._open and node not in self._unconfirmed:
+            if not self._unconfirmed:
+                self._leadership.refresh()
+            self._unconfirmed[node] = event
+        elif kind == "repairing":
+            self._announce(node)
+        elif kind in ("running", "let go"):
+            self._unconfirmed.pop(node, None)
+            if kind == "running" and node in self._open:
+                self._send("recovered", event)
+            self._open.discard(node)
+        elif event["event"] in NAMES and (event.get("action") != "rejoin" or kind == "repair failed"):
+            self._announce(node)
+            self._send(NAMES[kind], event)
+
+    def _confirm(self) -> None:
+        leadership = self._leadership
+        if leadership.other_operator_is_active or leadership.is_paused or not leadership.is_leader:
+            self._settled = Deadline(SETTLE_HEARTBEATS * self._context.config.load().recovery.heartbeat_interval)
+        elif self._settled.passed():
+            for node in self._unconfirmed.keys() & self._context.membership.wanted():
+                self._announce(node)
+
+    def _announce(self, node: str) -> None:
+        if event := self._unconfirmed.pop(node, None):
+            self._open.add(node)
+            self._send("incident", event)
+
+    def _send(self, name: str, event: Event) -> None:
+        where = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}
+        details = {key: event[key] for key in DETAILS if event.get(key)}
+        for receiver in self._receivers:
+            receiver({"event": name, "node": event.get("node", ""), "time": event["time"], **where, **details})

@@ -1,0 +1,103 @@
+"""What the leading supervisor does besides starting nodes: restore work, and stop heads that must not run."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable
+from functools import partial
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import coordinator_of
+from sage_cluster.coordination.former_heads import FormerHeads
+from sage_cluster.coordination.intent import WORK
+from sage_cluster.errors import ClusterBusyError, SageError
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.spec import head_node
+from sage_cluster.supervision.leadership import Leadership
+from sage_cluster.supervision.repair import Repairer
+from sage_cluster.work_manager import WorkManager
+
+LOOK_SECONDS = 1.0
+log = logging.getLogger(__name__)
+
+
+class Chores:
+    """Each runs in a thread of its own, as a repair, and is retried with backoff until it succeeds."""
+
+    def __init__(self, repairer: Repairer, leadership: Leadership, may_repair: Callable[[], bool]) -> None:
+        self._context: ClusterContext = repairer.context
+        self._repairer = repairer
+        self._leadership = leadership
+        self._may_repair = may_repair
+        self._coordinator = coordinator_of(self._context)
+        self._head = self._restored_on = ""
+        self._head_changed = threading.Event()
+        self._ended = threading.Event()
+
+    def start(self) -> None:
+        for name, chore, wake in (
+            ("work", self._restore_work, self._head_changed),
+            ("heads", self._stop_heads, self._ended),
+        ):
+            threading.Thread(target=self._repeat, args=(name, chore, wake), name=f"chore-{name}", daemon=True).start()
+
+    def stop(self) -> None:
+        self._ended.set()
+        self._head_changed.set()
+
+    def head_is(self, node_id: str) -> None:
+        """Note Ray's id of the head while it runs and no repair is under way; else an empty one."""
+        if node_id != self._head:
+            self._head = node_id
+            self._head_changed.set()
+
+    def _repeat(self, name: str, chore: Callable[[], None], wake: threading.Event) -> None:
+        pause, reported = LOOK_SECONDS, ""
+        while not self._ended.is_set():
+            try:
+                if self._may_repair():
+                    chore()
+                pause, reported = LOOK_SECONDS, ""
+            except ClusterBusyError:
+                pause = 2 * LOOK_SECONDS  # an operator who waits gets a turn
+            except Exception as error:
+                pause = min(2 * pause, 60 * LOOK_SECONDS)
+                if str(error) != reported and not self._ended.is_set():
+                    reported = str(error)
+                    self._context.journal.record("repair failed", node=name, action="restore", error=reported)
+                    log.warning("%s: %s", name, error, exc_info=not isinstance(error, SageError))
+            if wake.wait(pause) and wake is self._head_changed:
+                wake.clear()
+
+    def _restore_work(self) -> None:
+        head = self._head
+        if head and head != self._restored_on and self._coordinator.intent.value(WORK):
+            with self._repairer.operation("work"):
+                is_wanted = self._context.config.load().head.host in self._context.membership.wanted()
+                if (
+                    is_wanted
+                    and self._coordinator.intent.value(WORK)
+                    and (work := WorkManager(self._context).restore())
+                ):
+                    self._context.journal.record("work restored", work=[f"{part.kind} {part.name}" for part in work])
+            self._restored_on = head
+
+    def _stop_heads(self) -> None:
+        if self._leadership.head_missed_stop:
+            self._as_repair("stop", self._complete_stop)
+            self._leadership.refresh()
+        former = FormerHeads(self._context)
+        for head in former.pending():
+            if former.answers(head):
+                self._as_repair(head.name, partial(former.retire, head))
+
+    def _as_repair(self, name: str, work: Callable[[], None]) -> None:
+        with self._repairer.operation(name):
+            work()
+
+    def _complete_stop(self) -> None:
+        config = self._context.config.load()
+        if self._coordinator.intent.is_stopped(config.head.host):
+            RayNodes(self._context.pool, self._coordinator).stop(head_node(config), grace=config.cluster.stop_timeout)
+            self._context.journal.record("stop completed", node=config.head.host)

@@ -1,0 +1,66 @@
+"""Runs ``recovery.on_event`` for each alert, in order, in a thread that nothing waits for."""
+
+from __future__ import annotations
+
+import json
+import os
+import queue
+import signal
+import subprocess
+import threading
+from contextlib import suppress
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import ConfigError
+from sage_cluster.supervision.alerts import Event
+
+WAITING_EVENTS = 1000
+
+
+class EventCommand:
+    """The configured command. Its output goes to the supervisor's log, and a failure into the journal."""
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._events: queue.Queue[Event] = queue.Queue(WAITING_EVENTS)
+        self._process: subprocess.Popen[bytes] | None = None
+        threading.Thread(target=self._run, name="event-command", daemon=True).start()
+
+    def __call__(self, event: Event) -> None:
+        try:
+            self._events.put_nowait(event)
+        except queue.Full:
+            self._record_failure(event, f"{WAITING_EVENTS} events are waiting for it, so this one was dropped")
+
+    def stop(self) -> None:
+        """End a command that still runs, with its children."""
+        if (process := self._process) and process.poll() is None:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+
+    def _run(self) -> None:
+        while True:
+            event = self._events.get()
+            try:
+                problem = self._execute(event)
+            except (ConfigError, OSError) as error:
+                problem = str(error)
+            if problem:
+                self._record_failure(event, problem)
+
+    def _execute(self, event: Event) -> str:
+        settings = self._context.config.load().recovery
+        if not settings.on_event:
+            return ""
+        directory = self._context.config.path.resolve().parent
+        argv = ["sh", "-c", settings.on_event]
+        with subprocess.Popen(argv, cwd=directory, stdin=subprocess.PIPE, start_new_session=True) as self._process:
+            try:
+                self._process.communicate(f"{json.dumps(event)}\n".encode(), timeout=settings.on_event_timeout)
+            except subprocess.TimeoutExpired:
+                self.stop()
+                return f"it was killed after {settings.on_event_timeout:g} s (recovery.on_event_timeout)"
+        return f"it ended with status {self._process.returncode}" if self._process.returncode else ""
+
+    def _record_failure(self, event: Event, problem: str) -> None:
+        self._context.journal.record("event command failed", node=event["node"], action=event["event"], error=problem)

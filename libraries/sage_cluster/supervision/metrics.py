@@ -1,0 +1,91 @@
+"""The supervisor's Prometheus metrics, served while ``recovery.metrics_port`` is set."""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.model import SupervisorView
+from sage_cluster.supervision.alerts import Event
+from sage_cluster.supervision.health import Health
+from sage_cluster.supervision.leadership import Leadership
+
+if TYPE_CHECKING:
+    from wsgiref.simple_server import WSGIServer
+
+    from prometheus_client import Metric
+
+COUNTERS = {
+    "incident": ("incidents", "Times that a node was lost."),
+    "repaired": ("repairs", "Repairs that succeeded."),
+    "repair_failed": ("failed_repairs", "Repairs that failed."),
+    "quarantined": ("quarantines", "Times that a node was left to an operator."),
+}
+
+
+class Metrics:
+    """A collector for `prometheus_client`, which is imported only when metrics are wanted."""
+
+    def __init__(self, context: ClusterContext, leadership: Leadership) -> None:
+        self.states: Mapping[str, SupervisorView] = {}
+        self._context = context
+        self._leadership = leadership
+        self._counts: Counter[tuple[str, str]] = Counter()
+        self._guard = threading.Lock()
+        self._server: WSGIServer | None = None
+        self._place: tuple[str, int | None] | None = None
+        self._problem = ""
+
+    def __call__(self, event: Event) -> None:
+        with self._guard:
+            self._counts[event["event"], event["node"]] += 1
+
+    def serve(self, host: str, port: int | None) -> None:
+        """Listen there from now on, or nowhere without a port. A failure is recorded once, and retried."""
+        if (host, port) == self._place:
+            return
+        self.stop()
+        try:
+            if port:
+                from prometheus_client import CollectorRegistry, ProcessCollector, start_http_server  # noqa: PLC0415
+
+                registry = CollectorRegistry()
+                registry.register(self)
+                ProcessCollector(registry=registry)
+                self._server, _ = start_http_server(port, host, registry)
+        except OSError as error:
+            problem = f"{host}:{port} cannot be used: {error.strerror}; change recovery.metrics_port or metrics_host"
+            if problem != self._problem:
+                self._problem = problem
+                self._context.journal.record("supervisor error", part="metrics", error=problem)
+            return
+        self._place, self._problem = (host, port), ""
+
+    def stop(self) -> None:
+        server, self._server, self._place = self._server, None, None
+        if server:
+            server.shutdown()
+            server.server_close()
+
+    def collect(self) -> Iterator[Metric]:
+        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily  # noqa: PLC0415
+
+        leads, is_paused, states = self._leadership.is_leader, self._leadership.is_paused, self.states
+        yield GaugeMetricFamily("sage_cluster_supervisor_leader", "1 if this supervisor repairs, else 0.", leads)
+        yield GaugeMetricFamily("sage_cluster_repairs_paused", "1 between pause and resume, else 0.", is_paused)
+        gauge = GaugeMetricFamily("sage_cluster_node_state", "1 for the state of a node.", labels=["node", "state"])
+        for node, view in states.items():
+            for state in Health:
+                gauge.add_metric([node, state.value], view["state"] == state.value)
+        yield gauge
+        with self._guard:
+            counts = self._counts.copy()
+        for event, (name, meaning) in COUNTERS.items():
+            counter = CounterMetricFamily(f"sage_cluster_{name}", meaning, labels=["node"])
+            # From zero, so that rate() sees the first one.
+            for node in sorted({*states, *(node for kind, node in counts if kind == event)}):
+                counter.add_metric([node], counts[event, node])
+            yield counter

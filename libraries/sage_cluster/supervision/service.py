@@ -1,0 +1,242 @@
+"""`supervisor install` and `uninstall`: the supervisor as a systemd service, on this machine or on the head."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import subprocess
+import sys
+import time
+import zlib
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, TypeVar
+
+import yaml
+
+from sage_cluster.config.workers import short_name
+from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import coordinator_of
+from sage_cluster.coordination.intent import FORMER_HEAD, SERVICE
+from sage_cluster.deployment.own_package import own_package
+from sage_cluster.deployment.package import without_controllers_paths
+from sage_cluster.deployment.platform import NodePlatform
+from sage_cluster.deployment.session import DeploymentNodes
+from sage_cluster.errors import NodeError, SageError
+from sage_cluster.model import NodeResult, NodeState
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.parallel import on_all
+from sage_cluster.nodes.spec import RayNode, head_at, head_node, worker_nodes
+from sage_cluster.on_node import supervisor_home as home
+from sage_cluster.on_node import systemd
+from sage_cluster.on_node.authorized_keys import authorize
+from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.protocol import KeySpec, Service, ServiceSpec
+from sage_cluster.state.auth_token import read_or_make
+from sage_cluster.supervision.process import START_SECONDS, SupervisorProcess
+from sage_cluster.waiting import wait_until
+from sage_cluster.work_manager import declaration
+
+HERE = "this machine"
+KEPT_RELEASES = 2
+SILENT = (NodeState.UNREACHABLE, NodeState.CUT_OFF)
+Answer = TypeVar("Answer")
+
+
+class LocalService:
+    """The service on this machine. It uses the operator's configuration and key where they are."""
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._config = context.config
+        path = context.config.path.resolve()
+        found_by = ["env", f"PYTHONPATH={os.environ['PYTHONPATH']}"] if os.environ.get("PYTHONPATH") else []
+        self._command = [*found_by, sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(path)]
+        self._unit = _unit_name(path.stem, str(path))
+
+    def install(self) -> list[NodeResult]:
+        """Raises NodeError."""
+        began, process = time.monotonic(), SupervisorProcess(self._config.path)
+        _here(systemd.prepare)
+        environ = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
+        argv = [*self._command, "status", "--json"]
+        done = subprocess.run(argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        _check_reach(
+            done.stdout,
+            done.stderr,
+            HERE,
+            "a service has no SSH agent: set ssh.key_path to a key without a passphrase, or use --on head",
+            [self._config.load().head.host],
+        )
+        log = _here(lambda: systemd.install(self._unit, [*self._command, "supervise", "--service"]))
+        if not process.is_service():
+            process.end()
+        if not wait_until(process.is_service, START_SECONDS):
+            raise NodeError("the service was installed, but does not supervise", where=HERE, fix=f"see why: {log}")
+        return [NodeResult(HERE, True, "installed", time.monotonic() - began, details={"unit": self._unit, "log": log})]
+
+    def uninstall(self) -> list[NodeResult]:
+        """Nothing where there is none. Raises NodeError."""
+        return [NodeResult(HERE, True, "uninstalled")] if _here(lambda: systemd.remove(self._unit)) else []
+
+
+class HeadService:
+    """The service on the head, with a key of its own and copies of the program and the configuration.
+
+    Its methods are parts of an operation, and raise NodeError, SshError and DeploymentError.
+    """
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._coordinator = coordinator_of(context)
+        self._nodes = RayNodes(context.pool)
+
+    def install(self) -> list[NodeResult]:
+        """Install or upgrade it. A first installation that fails leaves no key behind."""
+        was_installed, began = bool(self._coordinator.intent.value(SERVICE)), time.monotonic()
+        service = self._call(home.prepare_home)
+        try:
+            self._send_program(service["directory"])
+            results = self._configure(service)
+            self._check(service["directory"], [result.name for result in results if result.success])
+            log = self._call(home.start_service)["done"]
+        except SageError:
+            if not was_installed:
+                self.uninstall()
+            raise
+        details = {"unit": _unit_of(self._head), "log": log, "directory": service["directory"]}
+        return [replace(results[0], phase="installed", elapsed=time.monotonic() - began, details=details), *results[1:]]
+
+    def refresh(self) -> list[NodeResult]:
+        """Give an installed service this configuration, if it has another; the nodes on which that failed."""
+        if self._coordinator.intent.value(SERVICE) in ("", self._digest()):
+            return []
+        return [result for result in self._configure(self._call(home.prepare_home)) if not result.success]
+
+    def revoke_on(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+        """Revoke its key on these nodes."""
+        return self._authorize(nodes, "", "revoking its key", "key revoked")
+
+    def uninstall(self) -> list[NodeResult]:
+        """Remove it, and revoke its key on every node."""
+        config = self._context.config.load()
+        remove = on_all(
+            self._context,
+            [self._head],
+            lambda _: self._call(home.remove_service),
+            doing="uninstalling",
+            done="uninstalled",
+        )
+        head, *workers = self.revoke_on([self._head, *worker_nodes(config)])
+        if remove[0].success:
+            self._coordinator.decide({SERVICE: ""})
+        return [remove[0] if head.success else head, *workers]
+
+    @property
+    def _head(self) -> RayNode:
+        return head_node(self._context.config.load())
+
+    def _call(self, command: Callable[[ServiceSpec], Answer], files: Mapping[str, str] | None = None) -> Answer:
+        head = self._head
+        spec: ServiceSpec = {**head.spec, "env": dict(files or {}), "unit": _unit_of(head)}
+        return self._nodes.call(head, command, spec, 2 * systemd.SECONDS + head.spec["answer_timeout"])
+
+    def _send_program(self, directory: str) -> None:
+        head, settings, nodes = self._head, self._context.config.load().deploy, DeploymentNodes(self._context.pool)
+        self._context.report(head.name, "packaging the supervisor")
+        package = own_package(NodePlatform.of(nodes.facts(head)), settings)
+        there = replace(head, spec={**head.spec, "sage_home": directory})
+        with nodes.begin(there, keep=KEPT_RELEASES, timeout=settings.timeout) as session:
+            nodes.deploy(
+                session, package, timeout=settings.timeout, report=lambda text: self._context.report(head.name, text)
+            )
+
+    def _configure(self, service: Service) -> tuple[NodeResult, ...]:
+        config, directory = self._context.config.load(), service["directory"]
+        nodes = [self._head, *worker_nodes(config)]
+        results = self._authorize(nodes, service["key"], "authorising its key", "key authorised")
+        if not results[0].success:
+            raise NodeError(results[0].error)
+        content = self._content()
+        own = {"key_path": f"{directory}/{home.KEY}", "known_hosts": f"{directory}/{home.KNOWN_HOSTS}"}
+        user = self._context.pool.connection(self._head.target).user
+        content["ssh"] = {"user": user, **(content.get("ssh") or {}), **own, "host_keys": "strict"}
+        if config.cluster.auth_token_path:
+            content["cluster"] = {**content["cluster"], "auth_token_path": f"{directory}/{home.TOKEN}"}
+        host_keys = "".join(result.details["known_host"] for result in results if result.success)
+        files = {
+            home.CONFIG: yaml.safe_dump(content, sort_keys=False),
+            home.KNOWN_HOSTS: host_keys,
+            home.TOKEN: self._token(),
+        }
+        self._call(home.configure_home, files)
+        is_complete = all(result.success for result in results)
+        self._coordinator.decide({SERVICE: self._digest() if is_complete else "incomplete"})
+        return results
+
+    def _authorize(self, nodes: Sequence[RayNode], key: str, doing: str, done: str) -> tuple[NodeResult, ...]:
+        config = self._context.config.load()
+        former = [
+            name.removeprefix(FORMER_HEAD) for name in self._coordinator.intent.entries if name.startswith(FORMER_HEAD)
+        ]
+        units = [
+            _unit_of(head) for head in (self._head, *(head_at(config, host, config.head.ssh_port) for host in former))
+        ]
+
+        def change(node: RayNode) -> Mapping[str, object]:
+            spec: KeySpec = {**node.spec, "env": {}, "key": key, "revoke": units}
+            self._nodes.call(node, authorize, spec, node.spec["answer_timeout"])
+            return {"known_host": f"{node.target} {self._context.pool.connection(node.target).host_key}\n"}
+
+        return on_all(self._context, nodes, change, doing=doing, done=done)
+
+    def _check(self, directory: str, nodes: Iterable[str]) -> None:
+        head = self._head
+        argv = [f"{directory}/{home.PROGRAM}", "--config", f"{directory}/{home.CONFIG}", "status", "--json"]
+        done = self._context.pool.run(head.target, argv, timeout=START_SECONDS + 2 * head.spec["answer_timeout"])
+        fix = "name the nodes as the head knows them (your ~/.ssh/config is not copied), and let it reach their sshd"
+        _check_reach(done.stdout, done.stderr, head.name, fix, nodes)
+
+    def _content(self) -> dict[str, Any]:
+        manager = self._context.config
+        content = without_controllers_paths(manager.load_config())
+        if manager.load().work.is_declared:
+            content["work"] = {**declaration(manager), "timeout": manager.load().work.timeout}
+        return content
+
+    def _token(self) -> str:
+        head = self._head
+        self._nodes.fetch_token(head)
+        return read_or_make(Path(head.auth_token_path)) if head.auth_token_path else ""
+
+    def _digest(self) -> str:
+        return hashlib.sha256(json.dumps([self._content(), self._token()], default=str).encode()).hexdigest()[:8]
+
+
+def _unit_of(head: RayNode) -> str:
+    return _unit_name(head.name, f"{head.name} {head.spec['temp_dir']}")
+
+
+def _unit_name(label: str, identity: str) -> str:
+    plain = "".join(letter if letter.isascii() and letter.isalnum() else "-" for letter in short_name(label))
+    return f"sage-supervisor-{plain}-{zlib.crc32(os.fsencode(identity)):08x}.service"
+
+
+def _here(work: Callable[[], Answer]) -> Answer:
+    try:
+        return work()
+    except CannotError as error:
+        raise NodeError(str(error), where=HERE) from error
+
+
+def _check_reach(output: str, errors: str, where: str, fix: str, nodes: Iterable[str]) -> None:
+    """Raise NodeError unless the output of `status --json`, run as the service would run, has reached these nodes."""
+    try:
+        status = json.JSONDecoder().raw_decode(output[output.index("{") :])[0]
+        silent = {n["name"]: n["problem"] for n in (status["head"], *status["workers"]) if n["state"] in SILENT}
+    except (ValueError, KeyError, TypeError) as error:
+        reason = (errors or output).strip()[-1000:]
+        raise NodeError(f"sage-cluster does not work as a service: {reason}", where=where, fix=fix) from error
+    if problem := next((silent[name] for name in nodes if name in silent), ""):
+        raise NodeError(f"the service would not reach {problem.splitlines()[0]}", where=where, fix=fix)

@@ -1,0 +1,117 @@
+"""Declared work: the Serve applications and jobs of the section `work`, brought to their state on the head."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import time
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from sage_cluster.config.work import check_serve_config
+from sage_cluster.config_manager import ConfigManager
+from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.coordinator import coordinator_of
+from sage_cluster.coordination.intent import WORK
+from sage_cluster.errors import ConfigError, NodeError, SshError
+from sage_cluster.model import NodeResult, OperationResult, WorkStatus
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.spec import head_node
+from sage_cluster.on_node.protocol import WorkSpec
+from sage_cluster.on_node.work import FILE, apply_work
+
+OPERATION = "start work"
+ADVICE = {
+    "application": "see 'sage-cluster dashboard'; its code has to be on the nodes, as by 'sage-cluster deploy'",
+    "job": "correct it, then start again; 'sage-cluster dashboard' has its output",
+}
+
+
+def declaration(config: ConfigManager) -> dict[str, Any]:
+    """The declared work as JSON values, with a Serve config in place of its path. Raises ConfigError."""
+    work = config.load().work
+    serve = _read_serve_config(config.path, work.serve) if isinstance(work.serve, str) else work.serve
+    jobs = {name: {"entrypoint": job.entrypoint, "runtime_env": job.runtime_env} for name, job in work.jobs.items()}
+    declared: dict[str, Any] = json.loads(json.dumps({"serve": serve, "jobs": jobs}, default=str))
+    return declared
+
+
+def digest_of(declared: dict[str, Any]) -> str:
+    """What tells two declarations apart; empty for one without work."""
+    text = json.dumps(declared, sort_keys=True).encode()
+    return hashlib.sha256(text).hexdigest()[:8] if any(declared.values()) else ""
+
+
+class WorkManager:
+    """Applies the declared work of one cluster. Its methods are parts of an operation."""
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._coordinator = coordinator_of(context)
+        self._nodes = RayNodes(context.pool)
+
+    def apply(self, *, removes_all: bool) -> OperationResult:
+        """Make what the configuration declares the cluster's work, and wait until it runs: a result for each part.
+
+        A configuration without any work leaves that of the cluster alone, unless it ``removes_all``.
+        """
+        declared, began = declaration(self._context.config), time.monotonic()
+        digest = digest_of(declared)
+        if not digest and not (removes_all and self._coordinator.intent.value(WORK)):
+            return OperationResult(OPERATION)
+        self._context.report("work", "starting")
+        try:
+            if digest:  # first, so that a supervisor completes it when this controller dies
+                self._coordinator.decide({WORK: digest})
+            parts = self._apply(declared, restores=False) if self._context.config.load().head.dashboard else []
+        except (NodeError, SshError) as error:
+            self._context.report("work", "starting failed")
+            return OperationResult(OPERATION, error=str(error))
+        self._coordinator.decide({WORK: digest})
+        self._context.report("work", "running" if all(part.is_well for part in parts) else "starting failed")
+        return OperationResult(OPERATION, tuple(_result(part, time.monotonic() - began) for part in parts))
+
+    def restore(self) -> list[WorkStatus]:
+        """Give a repaired head the work that was declared last, without waiting for it. Raises NodeError, SshError.
+
+        Returns that work; nothing when this head has got it before.
+        """
+        try:
+            fallback = declaration(self._context.config)
+        except ConfigError:  # the head has its own copy, unless its disk was replaced
+            fallback = {"serve": None, "jobs": {}}
+        return self._apply(fallback, restores=True)
+
+    def _apply(self, declared: dict[str, Any], *, restores: bool) -> list[WorkStatus]:
+        config = self._context.config.load()
+        head, timeout = head_node(config), config.work.timeout
+        spec: WorkSpec = {**head.spec, "env": {FILE: json.dumps(declared)}, "timeout": timeout, "restores": restores}
+        self._coordinator.confirm()
+        answer = self._nodes.call(head, apply_work, spec, timeout + 2 * config.cluster.answer_timeout)
+        return [WorkStatus(**row) for row in answer["work"]]
+
+
+def _result(part: WorkStatus, seconds: float) -> NodeResult:
+    name = f"{part.kind} {part.name}"
+    if part.is_well:
+        return NodeResult(name, True, part.state.lower(), seconds)
+    problem = NodeError(
+        f"Ray calls it {part.state}: {part.message or 'no reason given'}", where=name, fix=ADVICE[part.kind]
+    )
+    return NodeResult(name, False, "starting", seconds, str(problem))
+
+
+def _read_serve_config(config_path: Path, name: str) -> object:
+    path = config_path.resolve().parent / Path(name).expanduser()
+    fix = "let work.serve name a file such as 'serve build' writes"
+    try:
+        content = yaml.safe_load(path.read_bytes())
+    except (OSError, yaml.YAMLError) as error:
+        reason = error.strerror if isinstance(error, OSError) else " ".join(str(error).split())
+        raise ConfigError(f"the Serve config cannot be read: {reason}", where=str(path), fix=fix) from error
+    try:
+        return check_serve_config(content if isinstance(content, dict) else {})
+    except ValueError as error:
+        raise ConfigError(f"expected {error}", where=str(path), fix=fix) from error

@@ -1,0 +1,36 @@
+"""Witnesses for clusters whose nodes are played: the nodes' own code for the record runs in this process."""
+
+from __future__ import annotations
+
+import json
+from uuid import uuid4
+
+from sage_cluster.config.schema import is_loopback
+from sage_cluster.errors import ConnectTimeoutError
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.answers import answer_of
+from sage_cluster.on_node import main, record
+
+
+class Witnesses:
+    """Each has a directory of its own. Those that are ``away`` do not answer."""
+
+    def __init__(self, monkeypatch):
+        self.away = set()
+        self._cluster = uuid4().hex
+        real = RayNodes.exchange
+
+        def exchange(nodes, node, *arguments):
+            is_served = is_loopback(node.target.host)  # by an SSH server of the test
+            return real(nodes, node, *arguments) if is_served else self.exchange(node, *arguments[:2])
+
+        monkeypatch.setattr(RayNodes, "exchange", exchange)
+
+    def spec(self, node):
+        return {**node.spec, "temp_dir": f"/tmp/{self._cluster}/{node.name}", "former_temp_dir": ""}
+
+    def exchange(self, node, entries, lease):
+        if node.name in self.away:
+            raise ConnectTimeoutError("it does not answer", where=node.name)
+        spec = json.loads(json.dumps({**self.spec(node), "entries": entries, "lease": lease}))
+        return answer_of(record.exchange, json.dumps(main.answer(record.exchange, spec)), node.name)

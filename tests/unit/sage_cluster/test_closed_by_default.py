@@ -1,0 +1,66 @@
+"""New configurations require a token, others are warned of, and the token stays out of sight."""
+
+from __future__ import annotations
+
+import pytest
+from click.testing import CliRunner
+
+from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.cli import main
+from sage_cluster.cli.access import OneTimeLogin
+from sage_cluster.on_node import authentication, versions
+from tests.support.played_nodes import play_nodes
+
+
+def run(path, *arguments):
+    return CliRunner().invoke(main, ["--config", str(path), *map(str, arguments)])
+
+
+@pytest.mark.parametrize("command", ["init", "import"])
+@pytest.mark.parametrize("flags", [[], ["--no-auth"]])
+def test_a_new_configuration_has_a_token_of_its_own_unless_told_otherwise(tmp_path, command, flags):
+    (tmp_path / "ray.yaml").write_text("provider: {type: local, head_ip: 192.0.2.1, worker_ips: []}\n")
+    tokens = set()
+    for path in (tmp_path / "one.yaml", tmp_path / "two.yaml"):
+        assert (
+            run(path, "config", command, *flags, *([tmp_path / "ray.yaml"] if command == "import" else [])).exit_code
+            == 0
+        )
+        tokens.add(ConfigManager(path).load().cluster.auth_token_path)
+        assert ("Ray requires no token" in run(path, "config", "check").output) is bool(flags)
+    assert tokens == {None} if flags else len(tokens) == 2
+
+
+def test_the_warning_names_the_configured_ports_and_the_command(tmp_path):
+    path = tmp_path / "my cluster.yaml"
+    path.write_text("head: {head_port: 7000, ray_client_server_port: 7001, dashboard: false}\n")
+    output = run(path, "config", "check").output
+    assert "7000 (GCS), 7001 (Ray Client) on the head" in output
+    assert f"sage-cluster --config '{path}' restart --auth" in output
+
+
+@pytest.mark.parametrize("can_start", [True, False])
+def test_the_command_changes_the_file_only_if_the_head_can_start(tmp_path, monkeypatch, can_start):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr("sage_cluster.nodes.agent.RayNodes.fetch_token", lambda *_: None)
+    play_nodes(monkeypatch).will_not_start |= set() if can_start else {"head"}
+    (path := tmp_path / "config.yaml").write_text("head: {host: head}\nrecovery: {enabled: false}\n")
+    assert ClusterManager(ConfigManager(path)).restart_cluster(auth=True).success is can_start
+    assert bool(ConfigManager(path).load().cluster.auth_token_path) is can_start
+    assert run(path, "restart", "--auth", "--rolling").exit_code == 2
+
+
+@pytest.mark.parametrize(
+    ("lacking", "token"), [("", "secret"), ("Ray 2.49.2 has not", ""), ("cannot be found: x", "secret")]
+)
+def test_only_a_ray_that_is_known_to_have_no_tokens_starts_without(tmp_path, monkeypatch, lacking, token):
+    monkeypatch.setattr(versions, "unknown_option", lambda *_: lacking)
+    assert authentication.usable_token(None, str(tmp_path), "secret") == token
+
+
+def test_the_link_gives_the_token_to_its_first_visitor_only():
+    login = OneTimeLogin("secret")
+    request = f"GET {login.path} HTTP/1.1\r\n\r\n".encode()
+    assert "secret" not in login.path
+    assert login.answer(b"GET /login/guess HTTP/1.1\r\n\r\n") == b""
+    assert [b"=secret;" in login.answer(request) for _ in range(2)] == [True, False]

@@ -1,0 +1,151 @@
+"""Declared work on the head, against a server that answers as Ray's Serve and Jobs APIs do."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
+
+import pytest
+
+from sage_cluster import ConfigManager
+from sage_cluster.errors import ConfigError
+from sage_cluster.nodes.spec import head_node
+from sage_cluster.on_node import work
+from sage_cluster.work_manager import declaration
+
+SERVE = {"applications": [{"name": "shop", "import_path": "shop:app"}]}
+
+
+class Head(BaseHTTPRequestHandler):
+    def answer(self):
+        ray, length = self.server, int(self.headers.get("Content-Length") or 0)
+        given, content = json.loads(self.rfile.read(length) or "null"), None
+        if self.command == "PUT":
+            ray.applications = {one["name"]: {"status": "RUNNING"} for one in given["applications"]}
+        elif self.path.endswith("/stop"):
+            next(job for job in ray.jobs if job["submission_id"] in self.path)["status"] = "STOPPED"
+        elif self.command == "POST":
+            ray.jobs.append({**given, "status": "RUNNING"})
+        else:
+            content = {"applications": ray.applications} if self.path == work.SERVE else ray.jobs
+        self.send_response(ray.status)
+        self.end_headers()
+        self.wfile.write(json.dumps(content).encode())
+
+    do_GET = do_PUT = do_POST = answer  # noqa: N815
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def ray(tmp_path, monkeypatch):
+    with HTTPServer(("127.0.0.1", 0), Head) as server:
+        server.jobs, server.applications, server.status = [], {}, 200
+        server.raylet = SimpleNamespace(role="raylet", node_id="first", address="127.0.0.1")
+        monkeypatch.setattr(work, "session_processes", lambda _: [server.raylet])
+        (tmp_path / "config.yaml").write_text(
+            f"head: {{dashboard_port: {server.server_port}, ray_args: [--max-worker-port=10003]}}"
+        )
+        spec = {**head_node(ConfigManager(tmp_path / "config.yaml").load()).spec, "temp_dir": str(tmp_path)}
+
+        def apply(*, serve=None, restores=False, **commands):
+            jobs = {name: {"entrypoint": command, "runtime_env": {}} for name, command in commands.items()}
+            env = {work.FILE: json.dumps({"serve": serve, "jobs": jobs})}
+            rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores})["work"]
+            return {row["name"]: row["state"] for row in rows}
+
+        server.apply = apply
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def states(ray):
+    return [job["status"] for job in ray.jobs]
+
+
+def test_what_runs_as_declared_is_left_alone(ray):
+    for _ in range(2):
+        assert ray.apply(serve=SERVE, ingest="sleep 9") == {"shop": "RUNNING", "ingest": "RUNNING"}
+    assert states(ray) == ["RUNNING"]
+
+
+def test_a_changed_job_is_stopped_before_its_successor_starts(ray):
+    ray.apply(ingest="sleep 8")
+    ray.apply(ingest="sleep 9")
+    assert states(ray) == ["STOPPED", "RUNNING"]
+
+
+def test_what_is_no_longer_declared_ends_and_other_work_stays(ray):
+    ray.jobs.append({"submission_id": "theirs", "status": "RUNNING", "metadata": None})
+    ray.applications = {"theirs": {"status": "RUNNING"}}
+    ray.apply(ingest="sleep 9")
+    assert list(ray.applications) == ["theirs"]
+    ray.apply(serve=SERVE)
+    assert ray.apply() == {}
+    assert (states(ray), ray.applications) == (["RUNNING", "STOPPED"], {})
+
+
+def test_a_new_head_gets_the_last_declaration_once_whoever_repairs_it(ray):
+    ray.apply(serve=SERVE, ingest="sleep 9")
+    ray.raylet.node_id, ray.applications = "second", {}  # Ray's kept tables still call the old job RUNNING
+    assert ray.apply(restores=True, outdated="true") == {"shop": "RUNNING", "ingest": "RUNNING"}
+    assert ray.apply(restores=True) == {}
+    assert len(ray.jobs) == 2
+
+
+@pytest.mark.parametrize(("command", "status", "runs"), [("true # it's done", 0, 0), ("echo a; exit 3", 3, 1)])
+def test_only_a_job_that_succeeded_is_not_run_on_the_next_head(ray, command, status, runs):
+    ray.apply(once=command)
+    assert subprocess.run(["sh", "-c", ray.jobs.pop()["entrypoint"]], check=False).returncode == status
+    ray.raylet.node_id = "second"
+    assert ray.apply(restores=True) == {"once": "RUNNING" if runs else "SUCCEEDED"}
+    assert len(ray.jobs) == runs
+
+
+def test_a_failed_job_is_run_again_by_an_operator(ray):
+    ray.apply(ingest="false")
+    ray.jobs[0]["status"] = "FAILED"
+    assert ray.apply(restores=True) == {}
+    assert ray.apply(ingest="false") == {"ingest": "RUNNING"}
+    assert len({job["submission_id"] for job in ray.jobs}) == 2
+
+
+@pytest.mark.parametrize(("status", "message"), [(501, r"install 'ray\[serve\]'"), (400, "Ray refused PUT")])
+def test_rays_refusal_is_reported(ray, status, message):
+    ray.status = status
+    with pytest.raises(work.WorkError, match=message):
+        ray.apply(serve=SERVE)
+
+
+def declared(tmp_path, text):
+    (tmp_path / "config.yaml").write_text(text)
+    return declaration(ConfigManager(tmp_path / "config.yaml"))
+
+
+def test_a_serve_config_is_read_beside_the_configuration(tmp_path):
+    (tmp_path / "serve.yaml").write_text(json.dumps(SERVE))
+    assert declared(tmp_path, "work: {serve: serve.yaml, jobs: {a: python a.py}}") == {
+        "serve": SERVE,
+        "jobs": {"a": {"entrypoint": "python a.py", "runtime_env": {}}},
+    }
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("work: {serve: missing.yaml}", "missing.yaml: the Serve config cannot be read"),
+        ("work: {serve: config.yaml}", "expected a Serve config"),
+        ("work: {serve: {applications: [shop]}}", "work.serve is .* each with an 'import_path'"),
+        ("work: {jobs: {a: {command: x}}}", "work.jobs.a.entrypoint is missing"),
+        ("work: {jobs: {../a: x}}", "up to 63 letters"),
+        ("work: {jobs: {a: x}}\nhead: {dashboard: false}", "head.dashboard to be true"),
+    ],
+)
+def test_a_wrong_declaration_is_refused(tmp_path, text, message):
+    with pytest.raises(ConfigError, match=message):
+        declared(tmp_path, text)

@@ -1,0 +1,73 @@
+"""The parts of `supervisor install` that need no systemd: keys, units and the package."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from importlib.metadata import distributions, packages_distributions
+
+import grimp
+import pytest
+
+from sage_cluster.config.schema import DeployConfig
+from sage_cluster.deployment.own_package import NEEDED, own_package
+from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.errors import DeploymentError
+from sage_cluster.on_node import authorized_keys, systemd
+
+
+def platform(python="3.11.2"):
+    installed = tuple(sorted({normal(one.name): one.version for one in distributions()}.items()))
+    return NodePlatform(python, "cp", "x86_64", "glibc 2.36", installed)
+
+
+def test_a_key_is_added_once_and_revoked_and_other_lines_stay(tmp_path, monkeypatch):
+    path, others = tmp_path / "keys", b"# caf\xe9\r\nssh-ed25519 AAAA me@laptop\n\nssh-ed25519 CCCC other.service"
+    path.write_bytes(others)
+    monkeypatch.setattr(authorized_keys, "PATH", str(path))
+    for key, changed in (
+        ("ssh-ed25519 OLD unit", True),
+        ("ssh-ed25519 NEW unit", True),
+        ("ssh-ed25519 NEW unit", False),
+    ):
+        assert authorized_keys.authorize({"key": key, "revoke": ["unit"]}) == {"changed": changed}
+    assert path.read_bytes() == others + b"\nrestrict,pty ssh-ed25519 NEW unit\n"
+    authorized_keys.authorize({"key": "", "revoke": ["unit"]})
+    assert (path.read_bytes(), path.stat().st_mode & 0o777) == (others + b"\n", 0o600)
+
+
+def test_an_argument_of_a_unit_means_itself():
+    assert systemd.quoted('/a b/100%/$HOME/"x"\\\n') == r'"/a b/100%%/$$HOME/\"x\"\\\n"'
+
+
+def test_without_systemd_the_error_names_the_alternative(tmp_path, monkeypatch):
+    monkeypatch.setattr(systemd, "BOOTED", str(tmp_path / "none"))
+    with pytest.raises(systemd.SystemdError, match="supervise --service"):
+        systemd.prepare()
+
+
+def test_the_package_names_every_dependency_that_the_managers_import():
+    graph = grimp.build_graph("sage_cluster", "sage_cli", include_external_packages=True, cache_dir=None)
+    outside = {name for name in graph.modules if "." not in name} - {
+        "sage_cluster",
+        "sage_cli",
+        *sys.stdlib_module_names,
+    }
+    owners = packages_distributions()
+    assert {normal(owners[name][0]) for name in outside} - {"pydantic-core"} == NEEDED
+
+
+def test_the_package_runs_by_itself(tmp_path):
+    for file in own_package(platform(), DeployConfig()).files:
+        (tmp_path / file.path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / file.path).write_bytes(b"".join(file.chunks()))
+    program = "import sage_cluster as s; s.ConfigManager('c.yaml').create_default_config(); print(s.__file__)"
+    done = subprocess.run(
+        [sys.executable, "-c", program], cwd=tmp_path / "site", capture_output=True, text=True, check=True
+    )
+    assert done.stdout.startswith(str(tmp_path))
+
+
+def test_a_head_with_an_old_python_is_refused():
+    with pytest.raises(DeploymentError, match=r"needs Python 3\.11"):
+        own_package(platform("3.10.12"), DeployConfig())
