@@ -1,7 +1,7 @@
 # Two commands: `make lifecycle` (the main job) and `make test` (what proves the project).
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help lifecycle lifecycle-compose lifecycle-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work applications deployment scaling stress reliability
+.PHONY: help lifecycle lifecycle-compose lifecycle-uml team-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work applications deployment scaling stress reliability
 .PHONY: test nightly wheel fresh trends lint unit mutants bench docs constraints release clean
 
 help:           ## This list
@@ -27,6 +27,10 @@ uml-box:        ## Make the kernel and the disk of machines by User Mode Linux, 
 lifecycle-uml: uml-box ## Lifecycle and machine faults on full machines with kernels of their own, without a hypervisor
 	@SAGE_LAB_PROVIDER=uml SAGE_LAB_TOPOLOGY=resources/topologies/default.yaml scripts/acceptance.sh \
 	    lifecycle-uml robot/lifecycle.robot robot/machines.robot
+
+team-uml: uml-box ## The team suite's tests that need systemd, on full machines
+	@SAGE_LAB_PROVIDER=uml LAB_OPTIONS="--workers 1" scripts/acceptance.sh team-uml --include systemd \
+	    --variable WORKER_COUNT:1 robot/team.robot
 
 lifecycle-vm:   ## Lifecycle and machine faults on virtual machines, beside a libvirtd of their own; needs root
 	@provision/controller/install.sh vm
@@ -72,14 +76,14 @@ applications:   ## Unchanged applications on Ray Serve, Data, Train and Tune und
 
 stress:         ## Many workers, OPERATIONS (100) at random from a SEED, eight callers at once, a SOAK (15m) of random faults
 	@provision/controller/install.sh
-	@LAB_WORKERS=$(LAB_WORKERS) SEED=$(SEED) OPERATIONS=$(OPERATIONS) ROUNDS=$(ROUNDS) SOAK=$(SOAK) scripts/stress.sh
+	@LAB_WORKERS=$(LAB_WORKERS) SEED=$(SEED) OPERATIONS=$(OPERATIONS) ROUNDS=$(ROUNDS) STEPS=$(STEPS) SOAK=$(SOAK) scripts/stress.sh
 
 test:           ## Lint, types, unit tests, coverage, and the smoke tests on real nodes
 	@provision/controller/install.sh dev
 	@scripts/test.sh
 
 nightly:        ## As test, with all tests on real nodes that take less than minutes each (an hour)
-	@provision/controller/install.sh dev
+	@NIGHTLY=1 provision/controller/install.sh dev
 	@scripts/test.sh all
 
 wheel:          ## Install the wheel outside of the checkout, start a project there, and run its tests

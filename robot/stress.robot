@@ -1,7 +1,7 @@
 *** Settings ***
 Documentation     Many workers, a hundred operations at random, eight callers at once, a quarter of an hour of faults.
 ...               LAB_WORKERS: how many workers the lab has; 0 means as many as the memory has room for.
-...               SEED: the number of an earlier run repeats what it did. OPERATIONS, ROUNDS and SOAK say how much.
+...               SEED: the number of an earlier run repeats what it did. OPERATIONS, ROUNDS, STEPS, SOAK: how much.
 
 Resource          ../resources/stress.resource
 
@@ -17,6 +17,7 @@ ${SEED}           ${EMPTY}
 ${LAB_WORKERS}    0
 ${OPERATIONS}     100
 ${ROUNDS}         4
+${STEPS}          20
 ${SOAK}           15m
 
 
@@ -38,6 +39,11 @@ Operations At Random
 Eight Callers At Once
     [Setup]    The Cluster Has Ten Workers And Runs
     Callers At Once Should Agree With The Model    8    ${ROUNDS}    ${SEED}
+
+Two Controllers, Killed And Cut Off At Random
+    [Documentation]    No stop is undone, and no two heads stay up.
+    [Setup]    The Cluster Has Ten Workers And Is Stopped
+    Two Controllers Should Agree With The Model    ${STEPS}    ${SEED}
 
 Nothing Grows In A Soak
     [Setup]    The Cluster Has Ten Workers And Is Supervised

@@ -4,6 +4,7 @@
 # dev: with what tests need; bench: with the benchmarks' peers too; mutation: with the tools of `make mutants` too; vm: with
 # Vagrant, libvirt and QEMU too; uml: with what makes the disk of machines by User Mode Linux too; fresh: only what makes bare
 # roots, and no Python environment
+# With NIGHTLY=1, also what only `make nightly` needs.
 # Python packages have the versions of constraints.txt; with NEWEST=1, the newest that pyproject.toml allows.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -127,5 +128,14 @@ if [[ -n "$no_vagrant" ]]; then
     echo "Vagrant with its libvirt plugin cannot be installed from this distribution's packages." >&2
     echo "  -> '.venv/bin/sage-lab doctor' prints the steps for HashiCorp's Vagrant" >&2
     exit 1
+fi
+# Unpacked, not installed: the package would start a Prometheus that listens on all of this machine's addresses.
+if [[ -n "${NIGHTLY:-}" ]] && ! PATH="$PWD/.venv/bin:$PATH" command -v prometheus >/dev/null; then
+    say "unpacking Debian's prometheus into .venv"
+    scratch=$(mktemp -d)
+    (cd "$scratch" && apt-get -qq download prometheus promtool 2>/dev/null) || (cd "$scratch" && apt-get -qq download prometheus)
+    for package in "$scratch"/*.deb; do dpkg-deb -x "$package" "$scratch/root"; done
+    cp "$scratch"/root/usr/bin/{prometheus,promtool} .venv/bin/
+    rm -r "$scratch"
 fi
 say "everything that is needed is installed"

@@ -176,6 +176,7 @@ Ray Should Be As Recorded: [Ray 应与记录一致, 在新的实验环境里复�
 Callers At Once Should Agree With The Model: [同时的调用者应与模型一致, 每一轮有这么多调用者同时操作，一半是线程，一半是进程。]
 Nothing Should Grow In A Soak: [长时间运行中不应增长, 在这段时间里按种子注入故障；每次之后全部治愈，结束时任何东西都没有增长。]
 Operations At Random Should Agree With The Model: [随机操作应与模型一致, 按种子进行这么多操作；每次之后集群都与模型所说的一样。]
+Two Controllers Should Agree With The Model: [两个控制端应与模型一致, 两个控制端按种子操作同一个集群，同时被随机杀死或断网；停止不会被撤销，也不会有两个头节点并存。]
 Workers That Fit In Memory: [内存容得下的工作节点, 这台机器的空闲内存容得下多少工作节点；指定了数量则用指定的。]
 # 已弃用
 Port Is Taken By Another Program: [端口被其他程序占用, "*DEPRECATED* 请改用“注入故障”和故障“端口被占用”。"]

@@ -8,17 +8,21 @@ import time
 from robot.api import logger
 from robot.api.deco import keyword
 
+from sage_lab import Capability
 from sage_results.report.log import Row, table
-from SageLibrary.arguments.spare import SPARE
+from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import alive_nodes
 from SageLibrary.stress.callers import Round, run_round
 from SageLibrary.stress.capacity import workers_that_fit
+from SageLibrary.stress.controller import Controller
 from SageLibrary.stress.machine import operate
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import INTERVAL
 from SageLibrary.stress.performer import Outcome, RealCluster
 from SageLibrary.stress.seed import the_seed
+from SageLibrary.stress.team import CONTROLLERS, LEASE_SECONDS, WORKERS, TeamRun
+from SageLibrary.tags import breaks
 from SageLibrary.waiting import patient
 
 ANSWER_SECONDS = 10.0
@@ -84,6 +88,41 @@ class StressKeywords(Component):
                     raise AssertionError(f"after round {number}:\n" + "\n".join(wrong))
         finally:
             logger.info(table(("round", "waits", "caller", "operation", "ended"), rows), html=True)
+
+    @keyword(tags=breaks("controller killed or cut off"))
+    def two_controllers_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
+        """Runs this many random steps in which two controllers operate one cluster and are killed or cut off.
+
+        Fails when a stop is undone, or two heads stay up. It needs five workers, two of which play the controllers,
+        and begins with nothing running.
+
+        | Two Controllers Should Agree With The Model | 20 |
+        """
+        lab, config = self.context.lab, self.context.cluster.config.load_config()
+        self.need(Capability.UNPLUG)
+        self.need(Capability.POWER)
+        need_nodes(lab, CONTROLLERS, CONTROLLERS)
+        config["ssh"] |= {"workers": list(WORKERS), "connect_timeout": patient(3)}
+        config["cluster"] = {
+            **config.get("cluster", {}),
+            "lease_timeout": patient(LEASE_SECONDS),
+            "start_timeout": patient(60),
+        }
+        config["recovery"] = {**config.get("recovery", {}), "enabled": True}
+        controllers = [Controller(lab, node, config) for node in CONTROLLERS]
+        run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated
+        try:
+            for controller in controllers:
+                controller.install()
+            for step in range(1, number + 1):
+                rows.append((step, run.step()))
+                logger.console(f"  {step:3} {rows[-1][1]}")
+            run.finish()
+        finally:
+            logger.info(table(("", "what happened"), rows), html=True)
+            for controller in controllers:
+                logger.info(f"the journal of {controller.node}:\n{controller.journal()}")
+                controller.remove()
 
     def _real_cluster(self) -> RealCluster:
         lab, cluster = self.context.lab, self.context.cluster

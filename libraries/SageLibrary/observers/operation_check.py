@@ -44,8 +44,8 @@ def wrong_on_nodes(result: OperationResult, before: Looks | None, after: Looks) 
     names = [node.name for node in result.nodes]
     if result.operation in HEAD_AT and names and names[HEAD_AT[result.operation]] != "head":
         yield f"its nodes were done in the order {names}, should have the head at place {HEAD_AT[result.operation]}"
-    # Ray opens the directory again with each process for a job (2.60), and a new head has none yet.
-    head_is_new = any(
+    # Ray opens the directory again with each process for a job (2.60), and a new head has none but declared work.
+    head_is_new = not any(name.startswith(("job ", "application ")) for name in names) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
     )

@@ -1,0 +1,97 @@
+"""A controller on a node of the lab, with a configuration of its own, so that it can be cut off and lose power."""
+
+from __future__ import annotations
+
+import base64
+import io
+import json
+import shlex
+import tarfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+import sage_cli
+import sage_cluster
+from sage_lab import Lab
+
+DIRECTORY = "/home/sage/controller"
+CONFIG = f"{DIRECTORY}/config.yaml"
+SECONDS = 60.0
+
+
+class Controller:
+    """`sage-cluster` on the lab's ``node``. One operation at a time runs there, in the background."""
+
+    def __init__(self, lab: Lab, node: str, config: Mapping[str, Any]) -> None:
+        self.node = node
+        self.machine = lab.node(node)
+        self._lab = lab
+        self._config = config
+        self._program = f"{shlex.quote(config['head']['python_path'])} -m sage_cluster.cli --config {CONFIG}"
+
+    def install(self) -> None:
+        """Copy the managers, the configuration and the lab's key there."""
+        ssh = self._config["ssh"]
+        own = {"key_path": f"{DIRECTORY}/key", "known_hosts": f"{DIRECTORY}/known_hosts"}
+        archive = io.BytesIO()
+        with tarfile.open(fileobj=archive, mode="w:gz") as tar:
+            for package in (sage_cli, sage_cluster):
+                tar.add(Path(str(package.__file__)).parent, f"site/{package.__name__}")
+            tar.add(ssh["key_path"], "key")
+            tar.add(ssh["known_hosts"], "known_hosts")
+        self._shell("base64 -d | tar xz", base64.b64encode(archive.getvalue()).decode())
+        self._shell(f"cat > {CONFIG}", yaml.safe_dump({**self._config, "ssh": {**ssh, **own}}))
+
+    def remove(self) -> None:
+        """Remove its files, at which its supervisor ends."""
+        self.kill()
+        self._shell(f"rm -rf {DIRECTORY}")
+
+    @property
+    def head(self) -> str:
+        """The head that its configuration names."""
+        return str(yaml.safe_load(self._shell(f"cat {CONFIG}"))["head"]["host"])
+
+    def begin(self, command: str, wait: float) -> None:
+        """Begin an operation, which waits for another controller's for this many seconds."""
+        run = f"PYTHONPATH={DIRECTORY}/site {self._program} --json --wait {wait:g} {command}"
+        run += " & echo $! > pid; wait; rm pid"
+        self._shell(f"touch pid; setsid sh -c {shlex.quote(run)} < /dev/null > result 2> progress &")
+
+    def is_busy(self) -> bool:
+        return bool(self._shell("test -e pid && echo busy || true"))
+
+    def progress(self) -> str:
+        return self._shell("cat progress")
+
+    def result(self) -> dict[str, Any]:
+        """What the last operation printed; nothing for one that was killed."""
+        try:
+            return dict(json.loads(self._shell("cat result")))
+        except ValueError:
+            return {}
+
+    def kill(self) -> None:
+        """SIGKILL the operation, if one runs."""
+        self._shell('kill -KILL "$(cat pid 2> /dev/null)" 2> /dev/null || true')
+
+    def power_cycle(self) -> None:
+        """End its operation and its supervisor at once."""
+        self.machine.power_off()
+        self.machine.power_on()
+        self._shell("rm -f pid")
+
+    def journal(self) -> str:
+        return self._shell(f"PYTHONPATH={DIRECTORY}/site {self._program} journal --last 200 2>&1 || true")
+
+    def _shell(self, line: str, stdin: str | None = None) -> str:
+        argv = ["sh", "-c", f"mkdir -p {DIRECTORY}; cd {DIRECTORY}; {line}"]
+        done = self._lab.run(self.node, argv, user="sage", timeout=SECONDS, stdin=stdin)
+        if done.returncode:
+            raise AssertionError(
+                f"'{line}' on {self.node} ended with status {done.returncode}, should be 0: {done.stderr}"
+            )
+        return done.stdout

@@ -1,0 +1,162 @@
+"""Two controllers operate one cluster at random, while they are killed and cut off and Ray's servers die."""
+
+from __future__ import annotations
+
+import random
+import re
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+from sage_lab import Lab
+from SageLibrary.stress.controller import Controller
+from SageLibrary.waiting import patient, stays, stretched, wait_until
+
+HEADS = ("head", "worker-3")
+WORKERS = ("worker-1", "worker-2")
+CONTROLLERS = ("worker-4", "worker-5")
+LEASE_SECONDS = 6.0
+LATEST_DISTURBANCE_SECONDS = 8.0
+OPERATION = timedelta(minutes=5)
+SETTLING = timedelta(minutes=2)
+AT_WORK = re.compile(r": (starting|stopping)")
+"""In the progress of an operation that holds the lease."""
+
+
+@dataclass
+class TeamModel:
+    """``stopped`` are the nodes on which a stop has succeeded since the last start was begun."""
+
+    stopped: set[str] = field(default_factory=set)
+    head: str = HEADS[0]
+
+    def begin(self, command: str) -> None:
+        if "stop" not in command:
+            self.stopped.clear()
+
+    def end(self, command: str, nodes: Sequence[str]) -> None:
+        """The operation has succeeded on these nodes."""
+        if "stop" in command:
+            self.stopped |= set(nodes)
+
+
+class TeamRun:
+    """The steps follow from ``rng``. After each, everything is healed and the model's two promises are checked."""
+
+    def __init__(self, lab: Lab, controllers: Sequence[Controller], rng: random.Random) -> None:
+        self._lab = lab
+        self._controllers = controllers
+        self._rng = rng
+        self._model = TeamModel()
+
+    def step(self) -> str:
+        """Do one, and describe it. Raises AssertionError when a stop is undone or two heads stay up."""
+        first, second = self._rng.sample(list(self._controllers), 2)
+        if not self._running("gcs_server"):
+            return f"{self._operate(first, 'start')}; {self._settle()}"
+        steps: list[Callable[[Controller, Controller], str]] = [self._overtake] * 3
+        steps += [self._stop_during_a_repair] * 2 + [self._stop_behind_a_cut, self._move_from_a_lost_head]
+        return f"{self._rng.choice(steps)(first, second)}; {self._settle()}"
+
+    def finish(self) -> None:
+        """Whatever happened, one start makes the cluster whole, and one stop ends it. Raises AssertionError."""
+        for command, wanted in (("start", {*WORKERS}), ("stop", set())):
+            outcome = self._operate(self._controllers[0], command)
+            if not self._controllers[0].result().get("success") or self._running("raylet") - {*HEADS} != wanted:
+                raise AssertionError(f"the last {outcome}, should succeed: {self._controllers[0].result()}")
+
+    def _overtake(self, first: Controller, second: Controller) -> str:
+        """One controller fails in the middle of an operation, and the other carries out its own."""
+        command = self._rng.choice(["restart", "worker restart", "stop", f"head move {self._other_head()}"])
+        self._begin(first, command)
+        wait_until(
+            f"{first.node} at work",
+            lambda: bool(AT_WORK.search(first.progress())) or not first.is_busy(),
+            bool,
+            OPERATION,
+            "True",
+        )
+        delay = self._rng.uniform(0, patient(LATEST_DISTURBANCE_SECONDS))
+        time.sleep(delay)  # the moment of the fault, not a wait
+        failures = {"killed": first.kill, "cut off": first.machine.unplug, "without power": first.power_cycle}
+        failure = self._rng.choice(sorted(failures))
+        failures[failure]()
+        other = self._operate(second, self._rng.choice(["stop", "stop", "start"]))
+        return f"{first.node}: {command}, {failure} after {delay:.1f} s; {other}"
+
+    def _stop_during_a_repair(self, first: Controller, second: Controller) -> str:
+        self._operate(first, "start")
+        victim = self._rng.choice([self._model.head, *WORKERS])
+        self._lab.run(victim, ["sh", "-c", "kill -KILL $(ps -C raylet,gcs_server -o pid=)"])
+        delay = self._rng.uniform(0, patient(LATEST_DISTURBANCE_SECONDS))
+        time.sleep(delay)  # as above
+        if is_cut := self._rng.choice([True, False]):
+            first.machine.unplug()
+        cut = f", {first.node} cut off" if is_cut else ""
+        return f"Ray killed on {victim}; after {delay:.1f} s{cut}; {self._operate(second, 'stop')}"
+
+    def _stop_behind_a_cut(self, first: Controller, second: Controller) -> str:
+        """A supervisor misses a stop, which in turn misses a node."""
+        self._operate(first, "start")
+        node = self._rng.choice([self._model.head, *WORKERS])
+        first.machine.unplug()
+        self._lab.node(node).unplug()
+        return f"{first.node} and {node} cut off; {self._operate(second, 'stop')}"
+
+    def _move_from_a_lost_head(self, first: Controller, second: Controller) -> str:
+        self._operate(first, "start")
+        self._lab.node(old := self._model.head).unplug()
+        return f"{old} cut off; {self._operate(second, f'head move {self._other_head()}')}"
+
+    def _other_head(self) -> str:
+        return next(head for head in HEADS if head != self._model.head)
+
+    def _begin(self, controller: Controller, command: str) -> None:
+        self._model.begin(command)
+        controller.begin(command, stretched(OPERATION).total_seconds() / 2)
+
+    def _operate(self, controller: Controller, command: str) -> str:
+        """Run an operation to its end. A controller that is told of a move follows it first, as an operator would."""
+        for _ in range(len(HEADS) + 1):
+            self._begin(controller, command)
+            self._await_end(controller)
+            if not (moved := re.search(r"head move (\S+)$", controller.result().get("fix", ""))):
+                break
+            controller.begin(f"head move {moved[1]}", stretched(OPERATION).total_seconds() / 2)
+            self._await_end(controller)
+        result = controller.result()
+        if not result.get("nodes"):
+            raise AssertionError(f"'{command}' on {controller.node} reached no node, should reach some: {result}")
+        self._model.end(command, [node["name"] for node in result.get("nodes", ()) if node["success"]])
+        self._model.head = controller.head
+        return f"{controller.node}: {command} {'succeeded' if result.get('success') else 'failed'}"
+
+    def _await_end(self, controller: Controller) -> None:
+        wait_until(f"{controller.node} busy", controller.is_busy, lambda busy: not busy, OPERATION, "False")
+
+    def _settle(self) -> str:
+        for name in (*HEADS, *WORKERS, *CONTROLLERS):
+            self._lab.node(name).plug()
+
+        def undone() -> list[str]:
+            return sorted(self._model.stopped & self._running("raylet,gcs_server"))
+
+        def is_quiet() -> bool:
+            stays("the stopped nodes that run Ray", undone, [], timedelta(0))
+            return not any(controller.is_busy() for controller in self._controllers)
+
+        wait_until("all operations ended", is_quiet, bool, OPERATION, "True")
+        if self._model.stopped:  # long enough for any lease to run out, and for a repair to begin
+            stays("the stopped nodes that run Ray", undone, [], stretched(timedelta(seconds=2.5 * LEASE_SECONDS)))
+        heads = wait_until(
+            "the heads", lambda: sorted(self._running("gcs_server")), lambda up: len(up) <= 1, SETTLING, "one at most"
+        )
+        return f"heads up: {', '.join(heads) or 'none'}"
+
+    def _running(self, programs: str) -> set[str]:
+        """The cluster's machines on which one of these programs runs."""
+        states = {
+            name: self._lab.run(name, ["ps", "-C", programs, "-o", "state="]).stdout for name in (*HEADS, *WORKERS)
+        }
+        return {name for name, found in states.items() if set(found.split()) - {"Z"}}

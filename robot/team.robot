@@ -1,0 +1,180 @@
+*** Settings ***
+Documentation     A cluster that a team can leave alone: operators do not undo each other's decisions, supervision and
+...               work survive, strangers are refused, and someone is told what happened.
+
+Resource          ../resources/team.resource
+
+Suite Setup       Bring The Lab Up
+Suite Teardown    Leave The Lab
+Test Setup        The Team's Cluster Runs
+Test Teardown     End The Team's Story
+Test Timeout      6 minutes
+
+Test Tags         team    orchestration    destructive
+
+
+*** Test Cases ***
+A Colleague's Stop Is Not Undone By Your Supervisor
+    [Tags]    smoke
+    When The Colleague Runs    worker stop worker-2
+    Then Node Should Stay Without Ray    worker-2    4 s
+    When The Colleague Runs    stop
+    Then Your Supervisor Should End    stopped the cluster
+    And Every Node Should Be Clean
+
+A Removal Binds Your Supervisor, Also After A Reboot
+    When The Colleague Runs    scale remove worker-2
+    And Cut The Power    worker-2
+    And Restore The Power    worker-2
+    Then Node Should Stay Without Ray    worker-2    15 s
+
+A Stop Works While The Head Is Down, And Holds When It Returns
+    Given Cut The Power    head
+    When The Colleague Is Told    stop    worker-1: stopped    worker-2: stopped    FAILED
+    And Restore The Power    head
+    Then Node Should Stay Without Ray    head    15 s
+    And Every Node Should Be    stopped
+
+Operations Of Two Operators Exclude Each Other
+    Given Begin Operation    restart
+    And Operation Should Say    head: starting
+    Then The Colleague Is Told    stop    busy with 'restart cluster' by process
+    And The Colleague Runs    --wait 120 worker start    waiting for 'restart cluster'    already running
+    And Operation Should End
+    And The Operation Should Succeed
+
+One Supervisor Repairs, And Another Takes Over
+    Given The Colleague Runs    start
+    And The Colleague Runs    status    supervisor: process
+    And Wait Until Keyword Succeeds    20 s    0.5 s    The Colleague Runs    journal    standing by
+    When Kill The Supervisor
+    And Simulate Failure    worker-1
+    Then Worker Should Be Back Without Help    worker-1    within=60 s
+    And The Colleague Runs    journal --last 50    taking over
+
+Status Shows A Configuration That Differs From The Running One
+    When The Colleague Runs    config set worker.num_cpus 7
+    Then The Colleague Runs    status    differs from the running one in num_cpus (worker-1, worker-2)
+
+A Pause Holds Repairs Until Someone Resumes
+    When The Colleague Runs    pause
+    And Simulate Failure    worker-1
+    Then Node Should Stay Without Ray    worker-1    8 s
+    And Command Should End With    1    status    repairs are paused by
+    When The Colleague Runs    resume
+    Then Worker Should Be Back Without Help    worker-1    within=60 s
+
+Declared Jobs Come Back With The Head, Once
+    [Documentation]    The endless job never runs twice at once; the finished one is not run again.
+    Given The Jobs Are Declared
+    And Command Should End With    0    reconcile    job endless
+    And Work Should Be    1    SUCCEEDED
+    When Command Should End With    0    start
+    Then Runs Of Job Should Be    endless    head    1
+    When Inject Fault    gcs killed    the head
+    Then Runs Of Job Should Be    endless    head    2
+    And Work Should Be    0    RUNNING
+    And Copies Of The Endless Job Should Be    head    1
+    And Runs Of Job Should Be    once    head    1
+    When Command Should End With    0    config unset work
+    And Command Should End With    0    --wait 60 reconcile
+    Then Copies Of The Endless Job Should Be    head    0
+
+A Declared Service Comes Back With The Head
+    Given The Shop Is Declared
+    And Command Should End With    0    --wait 60 reconcile    application shop
+    And The Shop Should Answer On    head    within=1 s
+    When Cut The Power    head
+    And Restore The Power    head
+    Then The Shop Should Answer On    head
+    And Work Should Be    0    RUNNING
+
+Workers Outlive A Head That Is Off For Over A Minute
+    Given Configure    recovery.keep_workers    true
+    And Command Should End With    0    restart
+    And Everything Should Run
+    ${raylet}=    The Raylet Of    worker-1
+    When The Head Is Off For    80 s
+    Then Everything Should Run
+    And Raylet Should Be The One Before    worker-1    ${raylet}
+    And A Task Should Run On Nodes    @{NODES}
+
+A Lost Head Is Replaced, And Stopped When It Returns
+    Given The Jobs Are Declared
+    And Command Should End With    0    reconcile
+    And Work Should Be    1    SUCCEEDED
+    And The Colleague Runs    pause
+    And The Colleague Runs    resume
+    And Unplug    head
+    When Command Should End With    0    --wait 60 head move worker-2    head may still run its jobs
+    Then The Active Workers Should Be    worker-1
+    And Copies Of The Endless Job Should Be    worker-2    1
+    And Runs Of Job Should Be    once    worker-2    0
+    And The Colleague Is Told    start    moved the head of this cluster to worker-2
+    When Plug In    head
+    Then Wait Until Keyword Succeeds    1 minute    1 s    Node Should Be Clean    head
+    [Teardown]    Run Keywords    Plug In    head    AND    Command Should End With    0    --wait 60 head move head
+    ...    AND    End The Team's Story
+
+The Cluster Comes Back By Itself After A Power Failure
+    [Documentation]    The supervisor is a service on the head, and no controller is left.
+    [Tags]    systemd
+    [Timeout]    12 minutes
+    [Setup]    Run Keywords    The Head Has Systemd    AND    The Team's Cluster Runs
+    Given The Jobs Are Declared
+    And Command Should End With    0    reconcile
+    And Command Should End With    0    supervisor install --on head    installed
+    And Keys Of The Supervisor Should Be    1
+    When All Nodes Lose Power
+    Then Every Node Should Be    running    within=2 minutes
+    And Work Should Be    0    RUNNING
+    And Answer In Json Should Have    status    supervised_by.host    head
+    When The Colleague Runs    --wait 60 stop
+    And All Nodes Lose Power
+    Then Node Should Stay Without Ray    head    15 s
+    When Command Should End With    0    supervisor uninstall
+    Then Keys Of The Supervisor Should Be    0
+
+One Command Closes The Cluster To Strangers
+    [Documentation]    Another user of the head and a machine outside the cluster are served before, and refused after.
+    [Tags]    smoke
+    Given Command Should End With    0    start    Ray requires no token    restart --auth
+    And Stranger Should Be Served    new-worker    sage
+    And Configure    cluster.auth_token_path    ${TEAM}/token
+    When Command Should End With    0    restart --auth
+    Then Stranger Should Be Refused On Every Port    head    nobody
+    And Stranger Should Be Refused On Every Port    new-worker    sage
+
+The Team Gets In Without Handling The Token
+    [Setup]    Remove File    ${TEAM}/token
+    Given Configure    cluster.auth_token_path    ${TEAM}/token
+    And Everything Runs
+    And Remove File    ${TEAM}/token
+    And Create File    ${TEAM}/job/job.py    import ray; print("answer", ray.get(ray.put(6 * 7)))
+    ${output}=    You Run    submit -- python job.py    ${TEAM}/job
+    Should Contain    ${output}    answer 42
+    ${ray}=    The Configured    remote.ray_command
+    ${output}=    You Run    ssh worker-1 ${ray} status
+    Should Contain    ${output}    Node status
+    And The Dashboard Link Should Log One Browser In
+
+Someone Is Told Of Incidents, Repairs And Quarantines
+    Given Create File    ${EVENT FILE}
+    And Configure    recovery.on_event    cat >> '${EVENT FILE}'
+    And Configure    recovery.metrics_port    9265
+    And Repairs Are Given Up After    1
+    And Metrics Should Contain    sage_cluster_incidents_total{node="worker-1"} 0.0
+    When The Colleague Runs    worker stop worker-2
+    And Simulate Failure    worker-1
+    Then Events Should Have Been    worker-1    incident    repaired    recovered
+    When Simulate Failure    worker-1
+    Then Events Should Have Been    worker-1    incident    repaired    recovered    incident    quarantined
+    And Events Should Have Been    worker-2
+    And Metrics Should Contain    sage_cluster_node_state{node="worker-1",state="quarantined"} 1.0
+    And Metrics Should Contain    sage_cluster_repairs_total{node="worker-1"} 1.0
+
+An Event Command That Hangs Delays No Repair
+    Given Configure    recovery.on_event    sleep 600
+    And Configure    recovery.on_event_timeout    600
+    When Simulate Failure    worker-1
+    Then Worker Should Be Back Without Help    worker-1    within=30 s
