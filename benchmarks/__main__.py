@@ -16,6 +16,7 @@ from benchmarks.command_starts import measure_command_starts
 from benchmarks.controller.campaign import run_campaign
 from benchmarks.errors import BenchmarkError
 from benchmarks.full_machines import SIZES, measure_machines
+from benchmarks.power_on import measure_power_on
 from benchmarks.run import KINDS, run
 from sage_cluster import SageError
 from sage_lab import LabError
@@ -114,6 +115,15 @@ def lab_command(lab: str, workers: tuple[int, ...], repeat: int) -> None:
 def machines_command(lab: str, machines: tuple[int, ...]) -> None:
     """Bring up ever more full machines by User Mode Linux."""
     _print({"rows": measure_machines(lab, machines)})
+
+
+@main.command("power-on")
+@lab_option
+@workers_option
+@repeat_option
+def power_on_command(lab: str, workers: int, repeat: int) -> None:
+    """Power full machines on, and wait for a service: unattended, and started by hand."""
+    _print(measure_power_on(lab, workers, repeat))
 
 
 @main.command("commands")

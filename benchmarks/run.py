@@ -14,7 +14,7 @@ from benchmarks.machine import describe
 from sage_lab import sweep
 from sage_lab.machine.commands import killed_with_parent
 
-KINDS = ("start", "status", "fanout", "lab", "ray-up", "deployment", "scale", "commands")
+KINDS = ("start", "status", "fanout", "lab", "ray-up", "deployment", "scale", "commands", "power-on")
 SIZES, QUICK_SIZES = (1, 3, 6, 10), (1,)
 SIZES_OF_TODAY = (1, 3)
 MANY = 10
@@ -68,6 +68,8 @@ def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iter
         if kind in kinds:
             size, lab = QUICK_SIZES[0] if quick else PEER_SIZE, f"{LAB}-{kind}"
             yield kind, [lab], [kind, "--lab", lab, "--workers", str(size), *times]
+    if "power-on" in kinds:  # two machines, so that each has a core
+        yield "power-on", [f"{LAB}-power"], ["power-on", "--lab", f"{LAB}-power", "--workers", "1", *times]
     if "commands" in kinds:
         yield "commands", [], ["commands"]
     if "scale" in kinds:

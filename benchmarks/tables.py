@@ -9,7 +9,7 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks import peers
+from benchmarks import peers, power_on
 from benchmarks.fanout import NAMES
 from benchmarks.samples import Sample, shown_ratio, shown_seconds, valid
 from benchmarks.start import FLOOR, MANAGER, TODAY
@@ -20,7 +20,17 @@ AIM = 1.15
 
 def print_tables(results: dict[str, Any], console: Console, *, markdown: bool = False) -> None:
     """Print one table for each measurement that the results hold, and the errors of those that failed."""
-    for make in (_start, _status, _fanout, _lab, peers.ray_up, peers.deployments, peers.scale, peers.command_starts):
+    for make in (
+        _start,
+        _status,
+        _fanout,
+        _lab,
+        _power_on,
+        peers.ray_up,
+        peers.deployments,
+        peers.scale,
+        peers.command_starts,
+    ):
         table = make(results["measurements"])
         if table.row_count:
             table.box = box.MARKDOWN if markdown else box.SIMPLE_HEAD
@@ -93,6 +103,19 @@ def _lab(measurements: dict[str, Any]) -> Table:
         samples = _samples(measured)
         for nodes in measured["nodes"]:
             table.add_row(str(nodes), shown_seconds(samples, f"up {nodes}"), shown_seconds(samples, f"down {nodes}"))
+    return table
+
+
+def _power_on(measurements: dict[str, Any]) -> Table:
+    ways = (power_on.UNATTENDED, power_on.BY_HAND)
+    table = _table(
+        "power on until a service answers: median seconds (all values)", "workers", *ways, "ratio; aim 1.3 x"
+    )
+    for measured in _of(measurements, "power-on"):
+        samples = _samples(measured)
+        table.add_row(
+            str(measured["workers"]), *(shown_seconds(samples, way) for way in ways), shown_ratio(samples, *ways)
+        )
     return table
 
 

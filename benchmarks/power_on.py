@@ -1,0 +1,117 @@
+"""From power on until a Serve application answers: by the supervisor on the head, and by an operator's commands."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from benchmarks.errors import BenchmarkError
+from benchmarks.lab import log
+from benchmarks.samples import in_turn, measure
+from sage_cli.data import find
+from sage_cluster import ClusterManager, ConfigManager, OperationResult
+from sage_cluster.on_node.http_get import http_get
+from sage_cluster.waiting import wait_until
+from sage_lab import Lab, Topology
+
+UNATTENDED, BY_HAND = "unattended", "by hand"
+SECONDS = 900.0
+CODE = "/home/sage/shop"
+SERVE = {
+    "http_options": {"host": "0.0.0.0"},
+    "applications": [
+        {
+            "name": "shop",
+            "import_path": "shop:app",
+            "runtime_env": {"env_vars": {"PYTHONPATH": f"{CODE}:${{PYTHONPATH}}"}},
+        }
+    ],
+}
+LINGER = "systemctl unmask systemd-logind && systemctl start systemd-logind && loginctl enable-linger sage"
+
+
+def measure_power_on(name: str, workers: int, repeat: int) -> dict[str, Any]:
+    """Both ways in turn, on full machines that lose power while the application runs. Raises BenchmarkError."""
+    lab = Lab.up(Topology.of(workers=workers), name, log, provider="uml")
+    try:
+        with closing(ClusterManager(ConfigManager(lab.config_path))) as manager:
+            _prepare(lab, manager)
+            samples = []
+            for number in range(repeat):
+                for way in in_turn((UNATTENDED, BY_HAND), number):
+                    with lab.entered():
+                        _serve(lab, manager, way)
+                        for node in lab.nodes:
+                            node.power_off()
+                        samples.append(measure(way, number, partial(_come_back, lab, manager, way), name))
+                    log(f"{way}: {samples[-1].seconds:.1f} s {samples[-1].error}")
+    finally:
+        lab.down()
+    return {"workers": workers, "samples": [sample.to_dict() for sample in samples]}
+
+
+def _prepare(lab: Lab, manager: ClusterManager) -> None:
+    manager.config.set("deploy.requirements", ["ray[serve]"])
+    manager.config.set("deploy.timeout", SECONDS)
+    with lab.entered():
+        platforms = manager.deployment.platforms()
+    for platform in platforms:
+        manager.deployment.fetch(platform)
+    source = find("resources/applications/shop", "shop.py", ".py").read_text(encoding="utf-8")
+    with lab.entered():
+        _succeed(manager.deploy_cluster())
+    for node in lab.nodes:
+        _run(lab, node.name, ["sh", "-c", f"mkdir {CODE} && cat > {CODE}/shop.py"], stdin=source)
+    _run(lab, "head", ["sh", "-c", f"cat > {CODE}/serve.yaml"], stdin=json.dumps(SERVE))
+    _run(lab, "head", ["sh", "-c", LINGER], user="root")
+
+
+def _serve(lab: Lab, manager: ClusterManager, way: str) -> None:
+    """Let the application run, as it would under this way."""
+    manager.config.set("recovery.enabled", way == UNATTENDED)
+    manager.config.set("work.serve", SERVE if way == UNATTENDED else None)
+    if way == UNATTENDED:
+        _succeed(manager.start_cluster(wait=SECONDS))
+        _succeed(manager.install_supervisor(on_head=True, wait=SECONDS))
+    else:
+        _succeed(manager.uninstall_supervisor(wait=SECONDS))
+        _succeed(manager.start_cluster(wait=SECONDS))
+    for node in lab.nodes:
+        _run(lab, node.name, ["sync"])
+    manager.close()
+
+
+def _come_back(lab: Lab, manager: ClusterManager, way: str) -> dict[str, Any]:
+    with ThreadPoolExecutor(len(lab.nodes)) as executor:
+        list(executor.map(lambda node: node.power_on(), lab.nodes))
+    if way == BY_HAND:
+        _succeed(manager.start_cluster())
+        release = "/home/sage/.sage/deploy/current"
+        serve = f"{manager.config.get('head.python_path')} -c 'from ray.serve.scripts import cli; cli()'"
+        environ = f"PYTHONPATH={release}/site RAY_AUTH_MODE=disabled"
+        _run(lab, "head", ["sh", "-c", f"{environ} {serve} deploy {CODE}/serve.yaml"])
+    if not wait_until(partial(_answers, lab.node("head").control_address), SECONDS, every=0.25):
+        raise BenchmarkError(f"no answer within {SECONDS:g} s", where=way, fix="run robot/team.robot on such a lab")
+    return {}
+
+
+def _answers(address: str) -> bool:
+    try:
+        return b"42" in http_get(address, 8000, "/?item=3", 5.0)
+    except (OSError, ValueError):
+        return False
+
+
+def _run(lab: Lab, node: str, argv: Sequence[str], user: str = "sage", stdin: str | None = None) -> None:
+    done = lab.run(node, argv, user=user, timeout=SECONDS, stdin=stdin)
+    if done.returncode:
+        raise BenchmarkError(done.stderr.strip()[-2000:], where=node, fix="run it alone")
+
+
+def _succeed(result: OperationResult) -> None:
+    if not result.success:
+        raise BenchmarkError(result.message, where=result.operation, fix="run it alone")
