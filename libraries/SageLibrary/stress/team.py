@@ -54,7 +54,7 @@ class TeamRun:
         """Do one, and describe it. Raises AssertionError when a stop is undone or two heads stay up."""
         first, second = self._rng.sample(list(self._controllers), 2)
         if not self._running("gcs_server"):
-            return f"{self._operate(first, 'start')}; {self._settle()}"
+            self._operate(first, "start")
         steps: list[Callable[[Controller, Controller], str]] = [self._overtake] * 3
         steps += [self._stop_during_a_repair] * 2 + [self._stop_behind_a_cut, self._move_from_a_lost_head]
         return f"{self._rng.choice(steps)(first, second)}; {self._settle()}"
