@@ -14,6 +14,7 @@ from benchmarks.lab import log
 from benchmarks.samples import in_turn, measure
 from sage_cli.data import find
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
+from sage_cluster.deployment.own_package import own_wheels
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.waiting import wait_until
 from sage_lab import Lab, Topology
@@ -61,6 +62,7 @@ def _prepare(lab: Lab, manager: ClusterManager) -> None:
         platforms = manager.deployment.platforms()
     for platform in platforms:
         manager.deployment.fetch(platform)
+        own_wheels(platform, manager.config.load().deploy)
     source = find("resources/applications/shop", "shop.py", ".py").read_text(encoding="utf-8")
     with lab.entered():
         _succeed(manager.deploy_cluster())

@@ -178,6 +178,15 @@ The Head Has Systemd
     Skip If    not $init    this lab's machines have no systemd; 'make team-uml' has full machines
     Run On Node    head    systemctl unmask systemd-logind && systemctl start systemd-logind
     Run On Node    head    loginctl enable-linger sage
+    Fetch Wheels    sage-cluster
+
+The Head Is As Before
+    [Documentation]    No service of the cluster's user is left.
+    Command Should End With    0    --wait 60 supervisor uninstall
+    Run On Node    head    test ! -d /run/systemd/system || loginctl disable-linger sage
+    Run On Node
+    ...    head
+    ...    test ! -d /run/systemd/system || systemctl stop user@$(id -u sage) user-runtime-dir@$(id -u sage)
 
 Keys Of The Supervisor Should Be
     [Documentation]    Every node accepts this many keys of a supervisor, and none has your private key.

@@ -134,6 +134,7 @@ The Cluster Comes Back By Itself After A Power Failure
     Then Node Should Stay Without Ray    head    15 s
     When Command Should End With    0    supervisor uninstall
     Then Keys Of The Supervisor Should Be    0
+    [Teardown]    Run Keywords    The Head Is As Before    AND    End The Team's Story
 
 One Command Closes The Cluster To Strangers
     [Documentation]    Another user of the head and a machine outside the cluster are served before, and refused after.

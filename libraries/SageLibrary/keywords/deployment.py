@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+from functools import partial
 from pathlib import Path
 
 from robot.api import logger
@@ -12,11 +13,12 @@ from robot.api.deco import keyword
 
 from sage_cli.data import find
 from sage_cluster import OperationResult
+from sage_cluster.deployment.own_package import own_wheels
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.waiting import as_text
-from SageLibrary.wheels import fetch
+from SageLibrary.wheels import fetch, outside
 
 DEPLOY = "/home/sage/.sage/deploy"
 CURRENT = f"{DEPLOY}/current"
@@ -39,7 +41,12 @@ class DeploymentKeywords(Component):
         """Fetch these and what they need from pip's package index, once for a results directory.
 
         This machine does it; the nodes have no internet. Deployments then take wheels from there and nowhere else.
+        ``sage-cluster`` alone stands for what ``supervisor install --on head`` needs; it only fills the cache.
         """
+        if requirements == ("sage-cluster",):
+            for platform in self.context.deployment.platforms():
+                outside(partial(own_wheels, platform, self.context.cluster.config.load().deploy))
+            return
         directory = self.context.results().absolute() / "wheels"
         logger.info(f"wheels: {', '.join(wheel.name for wheel in fetch(directory, *requirements))}")
         cache = directory.parent / "deploy-cache"

@@ -61,8 +61,10 @@ def own_package(platform: NodePlatform, settings: DeployConfig) -> Package:
 
 def own_wheels(platform: NodePlatform, settings: DeployConfig) -> list[Path]:
     """No wheel where all dependencies are installed; else all of them, so that Ray's own versions do not matter."""
-    declared = map(Requirement, requires(sage_cli.DISTRIBUTION) or ())
-    needed = [one for one in declared if normal(one.name) in NEEDED and not one.marker]
+    declared = {
+        normal(one.name): one for one in map(Requirement, requires(sage_cli.DISTRIBUTION) or ()) if not one.marker
+    }
+    needed = [declared.get(name) or Requirement(name) for name in sorted(NEEDED)]  # a checkout's metadata may be old
     installed = dict(platform.installed)
     if all(normal(one.name) in installed and one.specifier.contains(installed[normal(one.name)]) for one in needed):
         return []
