@@ -70,7 +70,11 @@ class ClusterReport:
         return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
 
     def _wanted(self) -> set[str]:
-        local = {name for name in self._context.membership.wanted() if not self._intent.is_stopped(name)}
+        """A node that runs in spite of a recorded stop still counts: an earlier release records no start."""
+        running = {node.name for node, probe in self._probes if probe["raylet"]}
+        local = {
+            name for name in self._context.membership.wanted() if name in running or not self._intent.is_stopped(name)
+        }
         return local | self._intent.wanted
 
     def _supervised_by(self) -> SupervisedBy | None:
