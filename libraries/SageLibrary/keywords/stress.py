@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import random
 import time
+from functools import partial
 
 from robot.api import logger
 from robot.api.deco import keyword
 
+from sage_cluster.deployment.own_package import own_package
 from sage_lab import Capability
 from sage_results.report.log import Row, table
 from SageLibrary.arguments.spare import SPARE, need_nodes
@@ -24,6 +26,7 @@ from SageLibrary.stress.seed import the_seed
 from SageLibrary.stress.team import CONTROLLERS, LEASE_SECONDS, WORKERS, TeamRun
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import patient
+from SageLibrary.wheels import outside
 
 ANSWER_SECONDS = 10.0
 """How long Ray may take to name its nodes: it has much to do here."""
@@ -111,9 +114,11 @@ class StressKeywords(Component):
         config["recovery"] = {**config.get("recovery", {}), "enabled": True}
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
         run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated
+        platform = next(iter(self.context.deployment.platforms()))
+        package = outside(partial(own_package, platform, self.context.cluster.config.load().deploy))
         try:
             for controller in controllers:
-                controller.install()
+                controller.install(package)
             for step in range(1, number + 1):
                 rows.append((step, run.step()))
                 logger.console(f"  {step:3} {rows[-1][1]}")

@@ -7,14 +7,13 @@ import io
 import json
 import shlex
 import tarfile
+import zlib
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 import yaml
 
-import sage_cli
-import sage_cluster
+from sage_cluster.deployment.package import Package
 from sage_lab import Lab
 
 DIRECTORY = "/home/sage/controller"
@@ -32,17 +31,19 @@ class Controller:
         self._config = config
         self._program = f"{shlex.quote(config['head']['python_path'])} -m sage_cluster.cli --config {CONFIG}"
 
-    def install(self) -> None:
-        """Copy the managers, the configuration and the lab's key there."""
+    def install(self, package: Package) -> None:
+        """Copy the managers' package, the configuration and the lab's key there."""
         ssh = self._config["ssh"]
         own = {"key_path": f"{DIRECTORY}/key", "known_hosts": f"{DIRECTORY}/known_hosts"}
         archive = io.BytesIO()
-        with tarfile.open(fileobj=archive, mode="w:gz") as tar:
-            for package in (sage_cli, sage_cluster):
-                tar.add(Path(str(package.__file__)).parent, f"site/{package.__name__}")
+        with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as tar:
+            for file in package.files:
+                data, member = b"".join(file.chunks()), tarfile.TarInfo(file.path)
+                member.size = file.size
+                tar.addfile(member, io.BytesIO(zlib.decompress(data, -zlib.MAX_WBITS) if file.deflated else data))
             tar.add(ssh["key_path"], "key")
             tar.add(ssh["known_hosts"], "known_hosts")
-        self._shell("base64 -d | tar xz", base64.b64encode(archive.getvalue()).decode())
+        self._shell("base64 -d | tar xzm", base64.b64encode(archive.getvalue()).decode())
         self._shell(f"cat > {CONFIG}", yaml.safe_dump({**self._config, "ssh": {**ssh, **own}}))
 
     def remove(self) -> None:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 
 import pytest
 
-from sage_cluster import ConfigManager
+from sage_cluster import ConfigManager, DeploymentManager
+from sage_cluster.deployment.own_package import own_package
 from sage_lab import Lab, Topology, sweep
 from sage_lab.doctor.vm import user_mode_linux
+from sage_lab.machine.namespaces import on_host
 from SageLibrary.stress.controller import CONFIG, DIRECTORY, Controller
 from tests.support.robot_runs import ROOT, run_module
 from tests.support.waiting import wait_for
@@ -38,9 +41,11 @@ def test_on_the_head_it_brings_the_cluster_back_after_a_power_failure(tmp_path):
 @pytest.mark.parametrize("user", ["root", "sage"])
 def test_on_a_controller_it_survives_a_reboot_and_a_stop(user):
     lab = Lab.up(Topology(workers=0), name=NAME, provider="uml")
-    config = ConfigManager(lab.config_path).load_config()
+    with lab.entered(), closing(DeploymentManager(ConfigManager(lab.config_path))) as deployment:
+        (platform,) = deployment.platforms()
+    config = deployment.config.load_config()
     config["head"]["dashboard"] = False
-    Controller(lab, "head", config).install()
+    Controller(lab, "head", config).install(on_host(lambda: own_package(platform, deployment.config.load().deploy)))
 
     def shell(line, user="root"):
         done = lab.run("head", ["sh", "-c", line], user=user, timeout=SECONDS)
