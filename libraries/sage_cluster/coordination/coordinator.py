@@ -26,12 +26,14 @@ from sage_cluster.operations.membership import Membership
 from sage_cluster.operations.operations import REPAIR, Operations
 from sage_cluster.operations.progress import Report, log_progress
 from sage_cluster.ssh.pool import SshPool
+from sage_cluster.ssh.watchdog import within
 from sage_cluster.waiting import Deadline
 
 MOVE = "move head"
 AFTER_A_MOVE = (MOVE, REPAIR, "uninstall")
 """The operations that a configuration with a replaced head still allows. A repair finds no node wanted."""
 RETRY_SECONDS = 0.5
+SLOW_SECONDS = 1.5
 TRIES_AFTER_A_TIE = 4
 """Two controllers that ask at the same moment may each get some of the witnesses, and both step back."""
 log = logging.getLogger(__name__)
@@ -163,7 +165,8 @@ class Coordinator(Coordination):
     def _begin(self, operation: str, wait: float, config: Config | None = None, earliest: int = 0) -> None:
         self._lease, self._lost = (lease := self.new_lease(OPERATION, operation, config)), ""
         lease.clock = earliest
-        self._take(lease, wait)
+        with within(SLOW_SECONDS, lambda: self._report("cluster", "taking the lease")):
+            self._take(lease, wait)
         if not operation.startswith(AFTER_A_MOVE):
             self.check_head()
         if self._repairs and (reason := self._why_not_repair(lease)):

@@ -77,7 +77,7 @@ def test_an_answer_becomes_the_last_result(words: BackgroundKeywords, context: C
 
 def test_an_operation_is_killed_half_way_and_the_lock_falls(words: BackgroundKeywords, context: Context) -> None:
     words.begin_operation("start")
-    words.operation_should_say("127.0.0.1: starting", LONG)
+    words.operation_should_say("cluster: taking the lease", LONG)
     holder = context.operations.current()
     assert holder is not None
     assert holder["operation"] == "start cluster"
@@ -103,7 +103,7 @@ def test_waiting_says_what_was_said_instead(words: BackgroundKeywords) -> None:
 
 def test_whatever_runs_on_is_ended_in_the_teardown(words: BackgroundKeywords, context: Context) -> None:
     words.begin_operation("start")
-    words.operation_should_say("127.0.0.1: starting", LONG)
+    words.operation_should_say("cluster: taking the lease", LONG)
     holder = context.operations.current()
     assert holder is not None
     words.end_every_operation()
