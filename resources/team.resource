@@ -201,6 +201,7 @@ Keys Of The Supervisor Should Be
 
 All Nodes Lose Power
     [Documentation]    All are switched off, then on again.
+    [Tags]    left-broken
     FOR    ${node}    IN    @{NODES}
         Cut The Power    ${node}
     END
@@ -210,6 +211,7 @@ All Nodes Lose Power
 
 The Head Is Off For
     [Documentation]    It is switched off for this long, and comes back with an empty ``/tmp``, as most machines do.
+    [Tags]    left-broken
     [Arguments]    ${time}
     ${directory}=    The Configured    head.temp_dir
     Run On Node    head    sync

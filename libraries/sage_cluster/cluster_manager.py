@@ -105,7 +105,8 @@ class ClusterManager:
 
         Unless the head could start again, nothing is stopped; if it cannot be stopped, nothing is started.
         ``rolling``: the head and its session stay, the workers are drained and restarted one after another, at most one
-        being away at a time, so that jobs go on. ``auth``: the cluster requires a token from this restart on.
+        being away at a time, so that jobs go on. ``auth``: the cluster requires a token from this restart on; that
+        raises ValueError together with ``rolling`` or ``dry_run``.
         """
         check_options(rolling=rolling, wait=wait, dry_run=dry_run, auth=auth)
         if auth and (rolling or dry_run):

@@ -92,7 +92,7 @@ class StressKeywords(Component):
         finally:
             logger.info(table(("round", "waits", "caller", "operation", "ended"), rows), html=True)
 
-    @keyword(tags=breaks("controller killed or cut off"))
+    @keyword(tags=breaks("faults at random"))
     def two_controllers_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
         """Runs this many random steps in which two controllers operate one cluster and are killed or cut off.
 

@@ -36,6 +36,7 @@ CALLS = {
     "simulate_failure",
     "KILL_ALL",
     "_signal",
+    "TeamRun",
 }
 """What keywords break things with: calls of the lab and of the managers, programs, a signal."""
 OTHERS = {"everything killed", "supervisor killed", "supervisor stopped", "faults at random"}

@@ -8,7 +8,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
 from SageLibrary.patience import WAITS, be_patient
 
-NOT_OF_THE_NODES = {"recovery.backoff", "recovery.backoff_limit", "recovery.stable_after"}
+NOT_OF_THE_NODES = {"recovery.on_event_timeout", "recovery.backoff", "recovery.backoff_limit", "recovery.stable_after"}
 """Pauses between repairs: slow nodes need no longer ones."""
 
 

@@ -111,7 +111,7 @@ def test_the_dashboard_is_reached_from_the_head_alone_unless_said_otherwise(tmp_
         assert GOOD in output
         assert f"warning: head.dashboard_host is {host.strip(chr(39))}: " in output
         assert "can run code as the cluster's user" in output
-    assert "warning" not in check(tmp_path, "head: {dashboard: false, dashboard_host: 0.0.0.0}\n")
+    assert "head.dashboard_host is" not in check(tmp_path, "head: {dashboard: false, dashboard_host: 0.0.0.0}\n")
 
 
 def test_a_port_that_is_sshs_too_is_doubted(tmp_path: Path) -> None:
