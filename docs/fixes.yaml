@@ -93,6 +93,7 @@ fix:
   "expected …": Let work.serve name a file such as `serve build` writes.
   KeysError: Let the cluster's user write to `~/.ssh` on that node.
   NewerRecordError: Upgrade sage-cluster-lab on this controller.
+  NotReleasedError: Start again.
   RecordError: Try again; if it persists, report it.
   StoppedMeanwhileError: See `sage-cluster status` for who stopped it. To start it anyway, stop it once more, then start it.
   SupervisorHomeError: Do what the message says on the head, then run the command again.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -28,6 +29,7 @@ from sage_cluster.on_node.ports import with_port
 from sage_cluster.operations.operations import REPAIR
 from sage_cluster.operations.progress import Report, log_progress
 from sage_cluster.options import check_options
+from sage_cluster.overlapped_start import OverlappedStart
 from sage_cluster.state.holder import now
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import WorkManager, declaration
@@ -216,7 +218,9 @@ class ClusterManager:
         self.config.load()
 
         def uninstall() -> list[NodeResult]:
-            return [*LocalService(self._context).uninstall(), *_head_service(self._context).uninstall()]
+            local, intent = LocalService(self._context).uninstall(), self._coordinator.intent
+            was_only_here = local and not any(key.startswith((SERVICE, FORMER_HEAD)) for key in intent.entries)
+            return local if was_only_here else [*local, *_head_service(self._context).uninstall()]
 
         return self.operations.run("uninstall supervisor", uninstall, wait=wait)
 
@@ -361,24 +365,35 @@ class ClusterManager:
     def _start_warnings(self, head: OperationResult) -> list[str]:
         is_open = any(node.details.get("has_token") is False for node in head.nodes)
         warnings = [open_ports_warning(self.config.load(), self.config.path)] if is_open else []
+        warnings += [
+            f"other controllers may not see this one, as on {problem}" for problem in self._coordinator.problems
+        ]
         if self._coordinator.intent.value(PAUSED):
             warnings.append(f"{self._coordinator.intent.author(PAUSED)} has paused repairs: sage-cluster resume")
         return warnings
 
     def _start(self, *, reconciles: bool = False) -> list[OperationResult]:
         self.supervision.end_outdated()  # it may not understand what this start records
-        head = self.head.start()
-        # A restart leaves its nodes wanted: where the head does not start, the supervisor tries on.
-        supervised = self._wants_supervisor()
-        supervisor = self.supervision.begin() if supervised else None
+        supervisors: list[subprocess.Popen[bytes] | None] = []
+
+        def begin_supervisor() -> None:
+            # A restart leaves its nodes wanted: where the head does not start, the supervisor tries on.
+            if self._wants_supervisor():
+                supervisors.append(self.supervision.begin())
+
+        head, workers = OverlappedStart(self._context, set(self.workers.list_workers())).run(
+            before_workers=begin_supervisor
+        )
         error = "the workers were not started, because the head did not start"
-        workers = self.workers.start_workers() if _on_any(head) else OperationResult("start workers", error=error)
-        parts = [_with_warnings(head, self._start_warnings(head)), workers]
+        parts = [
+            _with_warnings(head, self._start_warnings(head)),
+            workers or OperationResult("start workers", error=error),
+        ]
         if _on_any(head):
             is_new = not head.nodes[0].details.get("already_running")
             parts += [WorkManager(self._context).apply(removes_all=reconciles or is_new), self._update_service()]
-        if supervised:
-            parts.append(_tried("supervise", lambda: self.supervision.await_running(supervisor)))
+        if supervisors:
+            parts.append(_tried("supervise", lambda: self.supervision.await_running(supervisors[0])))
         return parts
 
     def _wants_supervisor(self) -> bool:

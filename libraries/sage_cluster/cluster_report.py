@@ -20,6 +20,7 @@ from sage_cluster.nodes.fingerprint import changed_settings
 from sage_cluster.nodes.status import probe_all, statuses_of, unknown_nodes
 from sage_cluster.on_node.intent import ALL, merged
 from sage_cluster.on_node.protocol import LeaseState
+from sage_cluster.ssh.text import printable
 from sage_cluster.state.holder import describe, is_here
 from sage_cluster.supervision.incidents import JOURNAL_EVENTS, last_incidents
 from sage_cluster.supervision.leadership import SERVICE_OPERATION
@@ -91,7 +92,7 @@ class ClusterReport:
         views: dict[str, SupervisorView] = {n: {"state": "running", "reason": "", "tried": []} for n in self._wanted()}
         with suppress(ValueError, TypeError, AttributeError):  # it has judged no node yet
             for name, (state, reason) in json.loads(self._leader["note"]).items():
-                views[name] = {"state": str(state), "reason": str(reason), "tried": []}
+                views[name] = {"state": printable(str(state)), "reason": printable(str(reason)), "tried": []}
             return views
         return {}
 

@@ -46,6 +46,10 @@ class HeadManager:
         check_options(wait=wait, fence=fence, recover=recover)
         return self._operate("start head", wait, lambda: self._start(fence, recover), "starting", "running")
 
+    def start_in_stages(self, *, on_stage: Callable[[str], None], fence: bool = False) -> OperationResult:
+        """As `start`, and call ``on_stage`` from another thread with each stage that the head announces."""
+        return self._operate("start head", 0.0, lambda: self._start(fence, on_stage=on_stage), "starting", "running")
+
     @formerly_positional("force", "wait")
     def stop(self, *, force: bool = False, wait: float = 0.0) -> OperationResult:
         """Stop the head and verify that no process is left; ``force`` sends SIGKILL at once."""
@@ -149,11 +153,13 @@ class HeadManager:
 
         return self._context.operations.run(operation, operate, wait=wait)
 
-    def _start(self, fence: bool = False, recover: bool = False) -> dict[str, object]:
+    def _start(
+        self, fence: bool = False, recover: bool = False, on_stage: Callable[[str], None] | None = None
+    ) -> dict[str, object]:
         config = self._config.load()
         head = head_node(config)
         self._nodes.fetch_token(head)
-        answer = self._start_ray(head, fence, recover and config.recovery.keep_workers, peers_of(config))
+        answer = self._start_ray(head, fence, recover and config.recovery.keep_workers, peers_of(config), on_stage)
         if answer["node_id"] not in {row["node_id"] for row in answer["nodes"] if row["state"] == "ALIVE"}:
             raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)
         details = {key: value for key, value in answer.items() if key not in {"nodes", "dashboard"}}
@@ -165,8 +171,15 @@ class HeadManager:
         self._context.membership.want([head.name])
         return details
 
-    def _start_ray(self, head: RayNode, fence: bool, recover: bool, peers: Sequence[str]) -> HeadStarted:
-        start = partial(self._nodes.start_head, head, fence=fence, recover=recover, peers=peers)
+    def _start_ray(
+        self,
+        head: RayNode,
+        fence: bool,
+        recover: bool,
+        peers: Sequence[str],
+        on_stage: Callable[[str], None] | None = None,
+    ) -> HeadStarted:
+        start = partial(self._nodes.start_head, head, fence=fence, recover=recover, peers=peers, on_stage=on_stage)
         try:
             return start_with_retry(self._context, head, lambda seconds: start(timeout=seconds))
         except RayStartError as error:

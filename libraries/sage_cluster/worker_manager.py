@@ -13,6 +13,7 @@ from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.held_starts import HeldStarts
 from sage_cluster.nodes.parallel import on_all
 from sage_cluster.nodes.plan import Plans
 from sage_cluster.nodes.rolling_restart import WAITING, RollingRestart
@@ -52,6 +53,10 @@ class WorkerManager:
         """
         check_options(names=names, wait=wait, fence=fence)
         return self._operate_on(names, "start workers", lambda nodes: self._start(nodes, fence), wait)
+
+    def start_held(self, *, names: Sequence[str], held: HeldStarts) -> OperationResult:
+        """As `start_workers`, within an operation whose start of the head has let some of them prepare."""
+        return self._operate_on(names, "start workers", lambda nodes: self._start(nodes, False, held), 0.0)
 
     @formerly_positional("names", "wait")
     def stop_workers(
@@ -243,9 +248,9 @@ class WorkerManager:
         self._chosen(names)  # a wrong name is reported at once, not after the wait
         return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
 
-    def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
+    def _start(self, nodes: Sequence[RayNode], fence: bool, held: HeldStarts | None = None) -> tuple[NodeResult, ...]:
         """A worker that does not start now is still wanted: it may only be cut off for a while."""
-        results = self._steps.start(nodes, fence=fence)
+        results = self._steps.start(nodes, fence=fence, held=held)
         self._membership.want(node.name for node in nodes)
         return results
 

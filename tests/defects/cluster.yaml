@@ -19,14 +19,14 @@
   caught_by: lifecycle / Restart Changes The Session And Keeps The Members
 - name: the head stops before its workers
   file: cluster_manager.py
-  find: "return [supervisor, self.workers.stop_workers(force), self.head.stop(force=force)]"
-  put: "return [supervisor, self.head.stop(force=force), self.workers.stop_workers(force)]"
+  find: "workers, head = self.workers.stop_workers(force), self.head.stop(force=force)"
+  put: "head, workers = self.head.stop(force=force), self.workers.stop_workers(force)"
   harm: Workers lose their head while they still work, and wait for it until they are killed.
   caught_by: lifecycle / Stop Leaves Nothing Behind
   subtle: true
 - name: a stop forgets the supervisor
   file: cluster_manager.py
-  find: "        supervisor = _tried(\"end the supervisor\", self.supervision.end)\n"
+  find: "        supervisor = self._end_supervisor()\n"
   put: "        supervisor = OperationResult(\"end the supervisor\")\n"
   harm: A useless process runs on for ever on the controller.
   caught_by: recovery / A New Controller Carries On With A Stop
@@ -46,8 +46,8 @@
   subtle: true
 - name: a start leaves out the supervisor
   file: cluster_manager.py
-  find: "supervisor = self.supervision.begin() if supervised else None"
-  put: "supervised = False\n        supervisor = None"
+  find: "supervisors.append(self.supervision.begin())"
+  put: "pass"
   harm: A dead worker stays dead.
   caught_by: field / Login Scripts Do No Harm
 - name: the head counts as unwanted
@@ -396,8 +396,8 @@
   subtle: true
 - name: a head that is localhost does not look for the address that leads to its workers
   file: head_manager.py
-  find: "recover and config.recovery.keep_workers, peers_of(config))"
-  put: "recover and config.recovery.keep_workers, [])"
+  find: "keep_workers, peers_of(config), on_stage)"
+  put: "keep_workers, [], on_stage)"
   harm: "Started on the head itself, without a way to the internet, the cluster has an address that no worker reaches."
   caught_by: field / The Controller May Be The Head Itself
   subtle: true
@@ -461,16 +461,16 @@
   caught_by: recovery / A Person Goes Before A Repair
   subtle: true
 - name: the status has one warning at a time
-  file: cluster_manager.py
-  find: "        if wanted and not self.supervision.is_running():"
-  put: "        if not warnings and wanted and not self.supervision.is_running():"
+  file: cluster_report.py
+  find: "        yield from self._about_supervisor()\n"
+  put: "        yield from () if interrupted else self._about_supervisor()\n"
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
   caught_by: recovery / A New Controller Carries On With A Start
   subtle: true
 - name: a dead dashboard keeps the workers out
-  file: cluster_manager.py
-  find: "self.workers.start_workers() if _on_any(head) else"
-  put: "self.workers.start_workers() if head.success else"
+  file: overlapped_start.py
+  find: "return any(node.success for node in self._head.result().nodes)"
+  put: "return self._head.result().success"
   harm: The head runs, and the work of the whole cluster waits for a page that nobody looks at.
   caught_by: status / A Dead Dashboard Keeps No Worker Out
 - name: a restart whose head does not start gives all workers up

@@ -26,8 +26,8 @@
   subtle: true
 - name: the status of an ill cluster is 0
   file: cli/status.py
-  find: "    sys.exit(0 if answer.healthy else 1)"
-  put: "    sys.exit(0 if answer.head_running else 1)"
+  find: "0 if answer.healthy and"
+  put: "0 if answer.head_running and"
   harm: Monitoring by exit status does not notice that workers are missing.
   caught_by: command-line / Status Names A Missing Worker
   subtle: true
@@ -203,8 +203,8 @@
   caught_by: command-line / What Cannot Be Done Says Why
 - name: config import does not pass --pool on
   file: cli/config.py
-  find: manager.import_config(file, pool=pool)
-  put: manager.import_config(file)
+  find: "import_config(file, pool=pool, "
+  put: "import_config(file, "
   harm: 'A file of several SkyPilot pools cannot be imported: the error asks for the option that was given.'
   caught_by: configuration / What Counts In A File Is Shown
 - name: config edit does not check the file afterwards

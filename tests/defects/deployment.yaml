@@ -124,8 +124,8 @@
   caught_by: deployment / What Has To Stay Here Is Not Sent
 - name: the nodes' configuration has the controller's paths
   file: deployment/package.py
-  find: data = _without(config, CONTROLLERS_PATHS)
-  put: data = dict(config)
+  find: "= _without(config, CONTROLLERS_PATHS)"
+  put: "= dict(config)"
   harm: sage-cluster on a node looks for keys and known hosts that are only on the controller.
   caught_by: deployment / A Second Deployment Sends Nothing
 - name: a renamed file keeps its old name on the nodes

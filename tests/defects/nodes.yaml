@@ -258,8 +258,8 @@
   subtle: true
 - name: the answer of a head's start is waited for no longer than Ray itself
   file: nodes/agent.py
-  find: self._call_with_env(node, start_head, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
-  put: self._call_with_env(node, start_head, spec, timeout, _auth_token(node))
+  find: "seconds = timeout + 3 * node.spec[\"answer_timeout\"]"
+  put: "seconds = timeout"
   harm: When Ray hangs the user reads that a command took too long, not what Ray said; and what it left runs on.
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true

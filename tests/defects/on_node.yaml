@@ -89,8 +89,8 @@
   caught_by: field / Another User's Ray Is Left Alone
 - name: recovery.keep_workers has no effect
   file: on_node/start.py
-  find: "{**found.keep, **as_environ(found.versions)}"
-  put: "as_environ(found.versions)"
+  find: "{**found.keep, **as_environ(found.versions),"
+  put: "{**as_environ(found.versions),"
   harm: When the head crashes, all workers and their actors are lost, although the user asked to keep them.
   caught_by: recovery / Workers Outlive A Crash Of The Head Where It Is Asked For
 - name: of the saved logs the newest are deleted
@@ -615,8 +615,8 @@
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py
-  find: "        **ray_environ(spec[\"temp_dir\"]),\n"
-  put: "        **ray_environ(spec[\"temp_dir\"]),\n        \"RAY_AUTH_MODE\": \"disabled\",\n"
+  find: "**ray_environ(temp_dir)}"
+  put: "**ray_environ(temp_dir), \"RAY_AUTH_MODE\": \"disabled\"}"
   harm: Anyone who reaches the cluster can run code on it, though a token is configured.
   caught_by: field / Clients Without Access Are Refused
   subtle: true
@@ -643,8 +643,8 @@
   subtle: true
 - name: a stop kills the raylet and does not report it
   file: on_node/stop.py
-  find: "process.role == \"raylet\" and _gcs_is_gone(process)"
-  put: "process.role == \"raylet\" and not _gcs_is_gone(process)"
+  find: "p.role == \"raylet\" and _gcs_is_gone(p)"
+  put: "p.role == \"raylet\" and not _gcs_is_gone(p)"
   harm: A stopped worker does not unregister, and Ray sends it work until its own timeout.
   caught_by: status / A Slow Stop Ends At Its Own Timeout
   subtle: true

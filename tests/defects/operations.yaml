@@ -95,8 +95,8 @@
   caught_by: configuration / Commands Do Right By Any File
 - name: each node gets an authentication token of its own
   file: state/auth_token.py
-  find: "        if not token:\n            token = secrets"
-  put: "        if token or not token:\n            token = secrets"
+  find: "        if not token:\n            token = known"
+  put: "        if token or not token:\n            token = known"
   harm: "With cluster.auth_token_path no worker can join its head."
   caught_by: field / Another User's Ray Is Left Alone
 - name: an operation raises where the head cannot be reached

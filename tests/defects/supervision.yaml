@@ -59,8 +59,8 @@
   subtle: true
 - name: two supervisors watch one cluster
   file: supervision/process.py
-  find: "                held.enter_context(self._lock.held(\"supervise\"))"
-  put: "                held.enter_context(self._lock.held(\"supervise\")) if not self.is_running() else None"
+  find: "held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else \"supervise\"))"
+  put: "held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else \"supervise\")) if not self.is_running() else None"
   harm: A node is started twice at once.
   caught_by: recovery / A Second Supervisor Is Refused
   subtle: true
@@ -85,15 +85,15 @@
   caught_by: failure / Processes
 - name: workers that were stopped come back with the head
   file: supervision/repair.py
-  find: "workers = [name for name in self._workers.list_workers() if name in self._membership.wanted()]"
+  find: "workers = [name for name in self._workers.list_workers() if name in wanted]"
   put: "workers = self._workers.list_workers()"
   harm: A worker that an operator took out of service runs again after the head has been repaired.
   caught_by: recovery / What A Person Stopped Stays Stopped
   subtle: true
 - name: a supervisor goes on after recovery.enabled was set to false
   file: supervision/supervisor.py
-  find: "        if self._settings.enabled and not config.recovery.enabled:\n            self.stop(\"recovery.enabled was set to false\")\n            return\n        self._settings = config.recovery\n"
-  put: "        self._settings = config.recovery\n        if self._settings.enabled and not config.recovery.enabled:\n            self.stop(\"recovery.enabled was set to false\")\n            return\n"
+  find: "if self._settings.enabled and not config.recovery.enabled and"
+  put: "if config.recovery.enabled and not config.recovery.enabled and"
   harm: Who turned recovery off, to look into a failure, has the node repaired under his hands.
   caught_by: recovery / A Second Supervisor Is Refused
 - name: every SSH error of a node counts as an sshd that does not listen
@@ -130,8 +130,8 @@
   subtle: true
 - name: while one node is repaired the failure of another one is not noticed
   file: supervision/supervisor.py
-  find: "return holder is not None and holder[\"pid\"] != os.getpid()"
-  put: "return holder is not None"
+  find: "(holder is not None and holder[\"pid\"] != os.getpid())"
+  put: "(holder is not None)"
   harm: "A worker that takes two minutes to fail its start keeps all others, and the head, dead for so long."
   caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
   subtle: true

@@ -65,6 +65,7 @@ def running_sshd(directory: Path, host_keys: list[Path], *settings: str) -> Iter
         f"ListenAddress 127.0.0.1:{port}",
         *(f"HostKey {host_key}" for host_key in host_keys),
         f"AuthorizedKeysFile {directory}/authorized_keys",
+        f"SetEnv HOME={directory}",  # what the managers keep on a node stays out of this user's home
         "PidFile none",
         "StrictModes no",
         "UsePAM no",

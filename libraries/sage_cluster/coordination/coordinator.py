@@ -86,6 +86,12 @@ class Coordinator(Coordination):
         """The witnesses that answered the running operation last."""
         return set(self._lease.records) if self._lease else set()
 
+    @property
+    def problems(self) -> list[str]:
+        """Why witnesses could not store the running operation's last request, each with its name."""
+        records = self._lease.records if self._lease else {}
+        return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
+
     def new_lease(self, name: str, operation: str, config: Config | None = None) -> Lease:
         config = config or self._config.load()
         # An operator's requests share a connection with starts, which a request that gives up would break.
@@ -207,14 +213,14 @@ class Coordinator(Coordination):
     def _keep(self, lease: Lease, ended: threading.Event) -> None:
         while not ended.wait(lease.period):
             try:
-                self._renew(lease)
+                self._renew(lease, awaits_all=True)
             except SageError as error:
                 log.debug("the lease was not renewed: %s", error)
 
-    def _renew(self, lease: Lease) -> None:
+    def _renew(self, lease: Lease, *, awaits_all: bool = False) -> None:
         if self._lost:
             return
-        is_kept, seen = lease.renew(), latest_lease(lease.records.values(), OPERATION)
+        is_kept, seen = lease.renew(awaits_all=awaits_all), latest_lease(lease.records.values(), OPERATION)
         if lease is not self._lease:
             return
         if not is_kept:

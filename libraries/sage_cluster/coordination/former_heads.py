@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED
@@ -22,8 +25,12 @@ class FormerHeads:
     def pending(self) -> list[RayNode]:
         """Those that have not been stopped yet."""
         config = self._context.config.load()
-        ports = self._coordinator.intent.values_below(FORMER_HEAD)
-        return [head_at(config, host, int(port)) for host, port in ports.items() if port.isdecimal()]
+        heads = []
+        for host, port in self._coordinator.intent.values_below(FORMER_HEAD).items():
+            with suppress(ValueError):  # a node has sent it, so it is checked like a configured address
+                place = make_worker(host, int(port))
+                heads.append(head_at(config, place.host, place.port))
+        return heads
 
     def answers(self, head: RayNode) -> bool:
         try:

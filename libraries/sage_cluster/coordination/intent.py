@@ -14,6 +14,7 @@ from sage_cluster.on_node.intent import ALL, NEVER, NODE, RUN, STOPPED, entry_of
 from sage_cluster.operations.membership import Membership
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
+from sage_cluster.state.writing import identity
 
 Entry = tuple[int, int, str, str]
 PAUSED = "paused"
@@ -73,11 +74,17 @@ class IntentCache:
         self._file: JsonFile[dict[str, dict[str, Entry]]] = JsonFile(path, _parse, {}, "the nodes' copies count")
         self._membership = Membership(config_path)
         self._unsaved: dict[str, dict[str, Entry]] = {}
+        self._changes = 0
+        self._last: tuple[object, Intent] = None, Intent()
         self._guard = threading.Lock()
 
     def read(self, cluster: str) -> Intent:
         """The intent for the cluster of this head."""
-        return Intent(merged(self._file.read().get(cluster, {}), self._unsaved.get(cluster, {})))
+        state, (known_state, known) = (cluster, identity(self._file.path), self._changes), self._last
+        if state != known_state:  # it is read for every node of an operation
+            known = Intent(merged(self._file.read().get(cluster, {}), self._unsaved.get(cluster, {})))
+            self._last = state, known
+        return known
 
     def add(self, cluster: str, entries: Mapping[str, Entry]) -> None:
         """Keep this controller's own decisions."""
@@ -111,6 +118,7 @@ class IntentCache:
             except ConfigError as error:
                 log.debug("the intent is not saved: %s", error)
                 self._unsaved[cluster] = merged(self._unsaved.get(cluster, {}), entries)
+            self._changes += 1
 
 
 def _parse(content: Any) -> dict[str, dict[str, Entry]]:  # noqa: ANN401 - whatever a file says

@@ -9,17 +9,27 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import TypeVar
 
-from sage_cluster.errors import CommandTimeoutError, NodeError
-from sage_cluster.nodes.answers import InputTakenError, WatchStream, answer_of, find_answer, new_nonce, shown
+from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
+from sage_cluster.nodes.answers import (
+    InputTakenError,
+    WatchStream,
+    answer_of,
+    find_answer,
+    messages_to,
+    new_nonce,
+    shown,
+)
 from sage_cluster.nodes.fingerprint import fingerprint
 from sage_cluster.nodes.program import ANSWER, command_line
+from sage_cluster.nodes.prompted import PromptedCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node import private_input, protocol, ray_view
 from sage_cluster.on_node.authentication import client_environ
+from sage_cluster.on_node.held_start import held_start
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
 from sage_cluster.on_node.record import exchange
@@ -27,11 +37,9 @@ from sage_cluster.on_node.start import plan_start, start, start_head
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
 from sage_cluster.operations.coordination import Coordination
-from sage_cluster.ssh.connection import READY_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.text import printable
 from sage_cluster.state.auth_token import read, read_or_make
-from sage_cluster.waiting import Deadline
 
 NONE_YET = "none yet"
 """Sent instead of a token that the first start is going to make."""
@@ -65,10 +73,23 @@ class RayNodes:
         head_raylet: protocol.ReachedRaylet | None = None,
         head_versions: protocol.Versions | None = None,
         counts_on: Mapping[str, str] | None = None,
+        held: PromptedCall[protocol.Started] | None = None,
     ) -> protocol.Started:
-        """Start Ray there within ``timeout`` seconds, unless it runs already; see `protocol.StartSpec`."""
+        """Start Ray there within ``timeout`` seconds, unless it runs already; see `protocol.StartSpec`.
+
+        A start that is ``held`` there is released for it, unless that has ended.
+        """
         spec = self._start_spec(node, session, fence, timeout, head_raylet, head_versions, counts_on)
+        if held and _is_sent(held, f"{json.dumps({**spec, 'env': {}})}\n{_auth_token(node)}\n"):
+            return held.answer(timeout + 3 * node.spec["answer_timeout"])
         return self._call_with_env(node, start, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
+
+    def hold_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.Started]:
+        """Let a worker prepare its start, which takes up to ``timeout`` seconds, as does the wait for its release."""
+        spec = self._start_spec(node, "", False, timeout)
+        held = PromptedCall(self._pool, node, held_start, spec, 2 * timeout + 6 * node.spec["answer_timeout"])
+        held.send(f"{json.dumps(spec['env'])}\n")
+        return held
 
     def plan_start(
         self,
@@ -96,12 +117,27 @@ class RayNodes:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
 
     def start_head(
-        self, node: RayNode, *, fence: bool, timeout: float, recover: bool, peers: Sequence[str] = ()
+        self,
+        node: RayNode,
+        *,
+        fence: bool,
+        timeout: float,
+        recover: bool,
+        peers: Sequence[str] = (),
+        on_stage: Callable[[str], None] | None = None,
     ) -> protocol.HeadStarted:
-        """As `start`, for the head, and query Ray and the dashboard; all within ``timeout`` seconds."""
+        """As `start`, for the head, and query Ray and the dashboard; all within ``timeout`` seconds.
+
+        ``on_stage`` is called with each stage that the start announces.
+        """
         spec = self._start_spec(node, "", fence, timeout)
         spec |= {"recover": recover, "peers": list(peers)}
-        return self._call_with_env(node, start_head, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
+        on_output = None
+        if on_stage:
+            spec["stage_frame"] = frame = f"{ANSWER}{new_nonce()}"
+            on_output = messages_to(on_stage, frame)
+        seconds = timeout + 3 * node.spec["answer_timeout"]
+        return self._call_with_env(node, start_head, spec, seconds, _auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.Stopped:
         """Stop Ray there: SIGKILL after ``grace`` seconds. NodeError when a process survives."""
@@ -266,39 +302,24 @@ class RayNodes:
         }
 
     def _call_with_env(
-        self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float, stdin: str
+        self,
+        node: RayNode,
+        command: Callable[[Spec], Answer],
+        spec: Spec,
+        timeout: float,
+        stdin: str,
+        on_output: Callable[[str], None] | None = None,
     ) -> Answer:
         """As `_call`, for a command that needs ``env``: that precedes ``stdin``."""
         if not spec["env"]:
-            return self._call(node, command, spec, timeout, stdin)
+            return self._call(node, command, spec, timeout, stdin, on_output=on_output)
         private = f"{json.dumps(spec['env'])}\n{stdin}\n"
         try:
-            return self._call(node, command, spec, timeout, private, {private_input.KEY: ""})
+            return self._call(node, command, spec, timeout, private, {private_input.KEY: ""}, on_output)
         except InputTakenError:
-            return self._call_after_prompt(node, command, spec, timeout, private)
-
-    def _call_after_prompt(
-        self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float, private: str
-    ) -> Answer:
-        """Send the input only when the program itself asks for it, after the login script has ended."""
-        nonce, prompt = new_nonce(), f"{ANSWER}{new_nonce()}"
-        argv = command_line(node.spec["pythons"], command, {**spec, private_input.KEY: prompt}, nonce)
-        bounded = ["timeout", "--foreground", "--kill-after=2", f"{timeout + READY_SECONDS:g}", *argv]
-        stream = self._pool.stream(node.target, bounded, prompt)
-        try:
-            stream.send(private)
-            deadline = Deadline(timeout)
-            while not deadline.passed():
-                for line in stream.lines(deadline.left()):
-                    if (answer := find_answer(line, nonce)) is not None:
-                        return answer_of(command, answer, node.name)
-        finally:
-            stream.close()
-        raise CommandTimeoutError(
-            f"'{command.__name__}' did not end within {timeout:g} s",
-            where=node.name,
-            fix="look at the node's load and network, or allow more time (cluster.start_timeout)",
-        )
+            with closing(PromptedCall(self._pool, node, command, spec, timeout)) as call:
+                call.send(private)
+                return call.answer(timeout)
 
     def _call(
         self,
@@ -308,11 +329,12 @@ class RayNodes:
         timeout: float,
         stdin: str = "",
         more: Mapping[str, str] | None = None,
+        on_output: Callable[[str], None] | None = None,
     ) -> Answer:
         nonce = new_nonce()
         argv = command_line(node.spec["pythons"], command, {**spec, **(more or {})}, nonce)
         log.debug("%s: %s", node.name, command.__name__)
-        done = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin)
+        done = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
         answer = find_answer(done.stdout, nonce)
         log.debug(
             "%s: %s answered after %.2f s: %s", node.name, command.__name__, done.elapsed, shown(answer or "nothing")
@@ -326,6 +348,14 @@ class RayNodes:
             fix=f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
             f"(ssh {node.target.host} true); set python_path or ray_command in the configuration",
         )
+
+
+def _is_sent(call: PromptedCall[protocol.Started], lines: str) -> bool:
+    try:
+        call.send(lines)
+    except ConnectionLostError:
+        return False
+    return True
 
 
 def _auth_token(node: RayNode) -> str:

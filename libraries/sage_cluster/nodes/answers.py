@@ -41,6 +41,20 @@ def find_answer(output: str, nonce: str) -> str | None:
     return after.partition("\n")[0] if frame else None
 
 
+def messages_to(receiver: Callable[[str], None], frame: str) -> Callable[[str], None]:
+    """A reader of a command's output, piece by piece, that passes on each short message after this frame."""
+    rest = ""
+
+    def read(piece: str) -> None:
+        nonlocal rest
+        *lines, rest = (rest[-SHOWN_CHARACTERS:] + piece).split("\n")
+        for line in lines:
+            if frame in line:
+                receiver(line.partition(frame)[2].strip())
+
+    return read
+
+
 def answer_of(command: Callable[[Spec], Answer], text: str, where: str) -> Answer:
     """The answer of a function of `sage_cluster.on_node`, from the JSON that the node ``where`` sent.
 

@@ -9,6 +9,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult, NodeState, NodeStatus
 from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.held_starts import HeldStarts
 from sage_cluster.nodes.parallel import on_all, start_with_retry
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.nodes.status import RayRows, UnknownNode, node_status, probe_or_error, query_all, unknown_nodes
@@ -24,7 +25,9 @@ class WorkerSteps:
         self._context = context
         self._nodes = RayNodes(context.pool, context.operations.coordination)
 
-    def start(self, nodes: Sequence[RayNode], *, fence: bool = False) -> tuple[NodeResult, ...]:
+    def start(
+        self, nodes: Sequence[RayNode], *, fence: bool = False, held: HeldStarts | None = None
+    ) -> tuple[NodeResult, ...]:
         """Start the workers that do not run in the head's session, and wait until Ray calls them ALIVE.
 
         With ``fence`` a raylet that runs is ended first: Ray has given it up. Raises NodeError without a head.
@@ -52,6 +55,7 @@ class WorkerSteps:
                     head_raylet=reached_head,
                     head_versions=view.get("versions"),
                     counts_on=counted_on(view, node),
+                    held=held.take(node) if held else None,
                 ),
             )
             return started[node.name]

@@ -47,8 +47,9 @@ def parsed(content: object) -> Entries:
     """The entries in what JSON gave. Raises ValueError for anything else."""
     if not isinstance(content, dict):
         raise ValueError("it is not a mapping")  # noqa: TRY004 - a wrong content, not a wrong call
-    for entry in content.values():
-        if not isinstance(entry, list) or [type(part) for part in entry] != [int, int, str, str]:
+    for key, entry in content.items():
+        is_typed = isinstance(entry, list) and [type(part) for part in entry] == [int, int, str, str]
+        if not is_typed or not f"{key}{entry[2]}{entry[3]}".isprintable():  # they are shown at terminals
             raise ValueError("it has a wrong entry")
     return {key: tuple(entry) for key, entry in content.items()}
 

@@ -55,10 +55,14 @@ class Found:
     token: str = ""
 
 
-def look(spec: StartSpec, token: str) -> Found:
-    """Check whether Ray may start here, and change nothing. Raises the CannotError with the reason."""
+def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
+    """Check whether Ray may start here, and change nothing. Raises the CannotError with the reason.
+
+    The process ``launcher`` is no leftover.
+    """
     temp_dir = spec["temp_dir"]
     running, foreign = find_processes(temp_dir)
+    running = [process for process in running if process.pid != launcher]
     refuse_foreign(foreign, temp_dir)
     environment = environment_of(spec)
     _refuse_namesake(spec, running)

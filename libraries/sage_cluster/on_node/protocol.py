@@ -87,6 +87,7 @@ class StartSpec(NodeSpec):
     worker the ``head_raylet``, which it has to reach, in ``head_host`` the address of the head, the ``head_versions``,
     without which it is refused, and the raylets that Ray ``counts_on`` by its name: the address of each by its id.
     Ray keeps the ``fingerprint`` of its settings. With ``token_fallback`` a Ray that has no tokens starts without one.
+    A ``stage_frame`` precedes each line by which the start announces its progress.
     """
 
     session: str
@@ -101,6 +102,7 @@ class StartSpec(NodeSpec):
     counts_on: dict[str, str]
     fingerprint: NotRequired[str]
     token_fallback: NotRequired[bool]
+    stage_frame: NotRequired[str]
 
 
 class StopSpec(NodeSpec):

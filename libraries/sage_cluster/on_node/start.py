@@ -10,8 +10,9 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -22,6 +23,7 @@ from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.gcs_storage import RECONNECT, make_room_for_storage, remove_storage
 from sage_cluster.on_node.logind import logout_warnings
+from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_neighbours, unless_stopped
 from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner, with_port
 from sage_cluster.on_node.processes import ProcessHandle, is_alive
@@ -34,6 +36,9 @@ from sage_cluster.on_node.versions import as_environ
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:
+    from typing import IO
+
+    from sage_cluster.on_node.launcher import Launcher
     from sage_cluster.on_node.protocol import Dashboard, HeadStarted, NodeSpec, Started, StartPlan, StartSpec
 
 LOG_LINES = 15
@@ -41,6 +46,10 @@ STACK_FRAME = re.compile(r"\(\+0x[0-9a-f]+\) \[0x|\(__libc_start_main\+0x")
 FATAL = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 """A line of the highest severity in the log of a raylet or a GCS: why it aborted."""
 LOOK_SECONDS = 0.5
+EARLY_LOOKS = 2400
+"""In the time for a start, until the raylet is there: it waits for a file that is written when it has been seen."""
+BEGUN, REGISTERED = "begun", "registered"
+"""The stages that a head announces: `ray start` runs; workers can join, though the head's agents are not ready yet."""
 GONE_SECONDS = 1.0
 NOT_YET = 1 / 24
 """Of the time for a start: the raylet's log is there before it is, on a busy or slow machine for many seconds."""
@@ -63,7 +72,7 @@ def start_head(spec: StartSpec) -> HeadStarted:
     A dashboard that has ended is not waited for. Raises RayDoesNotAnswerError too.
     """
     deadline = time.monotonic() + spec["timeout"]
-    started = _start(spec)
+    started = start_node(spec)
     address = started["address"]
     left = max(1.0, deadline - time.monotonic())
     nodes = query_ray(spec, address, await_alive=[started["node_id"]], timeout=left)
@@ -85,13 +94,14 @@ def start(spec: StartSpec) -> Started:
     A head with ``gcs_storage`` keeps the GCS's tables on disk; it begins with empty ones, or to ``recover`` with those
     that its predecessor left. After any CannotError but RayStartFailedError nothing was done.
     """
-    return _start(spec)
+    return start_node(spec)
 
 
-def _start(spec: StartSpec) -> Started:
+def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
+    """As `start`, for a caller that has the node's lock. A ``launcher`` is used if it fits."""
     temp_dir = spec["temp_dir"]
     token = receive_token() if spec["token_authentication"] else ""
-    found = preflight.look(spec, token)
+    found = preflight.look(spec, token, launcher.process.pid if launcher else 0)
     if found.raylet:
         pid, identity = found.raylet.pid, identity_of(found.raylet)
         return {"already_running": True, "cleared": [], "command": [], "raylet_pid": pid, "warnings": [], **identity}
@@ -114,7 +124,7 @@ def _start(spec: StartSpec) -> Started:
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
     with ThreadPoolExecutor(max_workers=1) as executor:
         notice = executor.submit(report_ended, spec, ended)
-        _run(command, found, spec)
+        _run(command, found, spec, launcher)
     cleared += notice.result()
     preflight.close_directory(temp_dir)
     for process in session_processes(temp_dir):
@@ -216,7 +226,19 @@ def _free_ports(spec: StartSpec, ending: Collection[int] = ()) -> list[str]:
     return [f"{o}=0" for more, own in options.items() for o in own if given.isdisjoint({more, *own})]
 
 
-def _run(command: list[str], found: preflight.Found, spec: StartSpec) -> None:
+def environ_of_ray(spec: StartSpec, environment: RayEnvironment, own: Mapping[str, str]) -> dict[str, str]:
+    """The variables that `ray start` gets. The managers' ``own`` take precedence over the user's."""
+    environ = RETRIES | (RECONNECT if spec["gcs_storage"] else {}) | {**os.environ, **environment.environ, **own}
+    environ |= {
+        COOKIE: spec["temp_dir"],
+        HEAD: spec["cluster"],
+        FINGERPRINT: spec.get("fingerprint", ""),
+        "RAY_USAGE_STATS_ENABLED": "0",
+    }
+    return environ | deployed_environ(spec["sage_home"], environ)
+
+
+def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: Launcher | None) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
     has_port_files = _waits_for_port_files(spec, found)
 
@@ -224,30 +246,19 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec) -> None:
         if has_port_files:
             agent_ports.announce_listen_port(temp_dir, raylet, command)
 
-    argv = [*found.environment.shell_state, *found.environment.activate, *command]
-    environ = RETRIES | (RECONNECT if spec["gcs_storage"] else {}) | {**os.environ, **found.environment.environ}
-    environ |= {**found.keep, **as_environ(found.versions)}
-    environ |= {
-        COOKIE: spec["temp_dir"],
-        HEAD: spec["cluster"],
-        FINGERPRINT: spec.get("fingerprint", ""),
-        "RAY_USAGE_STATS_ENABLED": "0",
-        **ray_environ(spec["temp_dir"]),
-    }
-    environ |= deployed_environ(spec["sage_home"], environ)
-    with tempfile.TemporaryFile() as output:
-        try:
-            process = subprocess.Popen(
-                argv,
-                env=environ,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
-        except OSError as error:
-            raise preflight.StartError(f"cannot run {argv[0]}: {error.strerror}") from error
+    environ = environ_of_ray(
+        spec, found.environment, {**found.keep, **as_environ(found.versions), **ray_environ(temp_dir)}
+    )
+    if launcher and not launcher.release(command, environ):
+        launcher.discard()
+        launcher = None
+    with launcher.output if launcher else tempfile.TemporaryFile() as output:
+        argv = [*found.environment.shell_state, *found.environment.activate, *command]
+        process = launcher.process if launcher else _spawn(argv, environ, output)
+        _announce(spec, BEGUN)
         problem = _await_end(process, temp_dir, float(spec["timeout"]), on_raylet)
+        if not problem:
+            _announce(spec, REGISTERED)
         if has_port_files and not problem:
             problem = _await_agents(temp_dir, deadline)
         if not problem:
@@ -258,6 +269,22 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec) -> None:
     force_stop(temp_dir)
     remove_token(temp_dir)
     raise RayStartFailedError(f"'ray start' {problem}{causes}\n{_last_lines(text)}{tails}")
+
+
+def _spawn(argv: list[str], environ: Mapping[str, str], output: IO[bytes]) -> subprocess.Popen[bytes]:
+    try:
+        return subprocess.Popen(
+            argv, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, start_new_session=True
+        )
+    except OSError as error:
+        raise preflight.StartError(f"cannot run {argv[0]}: {error.strerror}") from error
+
+
+def _announce(spec: StartSpec, stage: str) -> None:
+    """Tell the controller, if it asked and is still there: a start goes on without it."""
+    if frame := spec.get("stage_frame"):
+        with suppress(OSError):
+            send(stage, frame)
 
 
 def _await_agents(temp_dir: str, deadline: float) -> str:
@@ -282,7 +309,9 @@ def _await_end(
     missing_since: dict[str, float] = {}
     handle = ProcessHandle(process.pid)
     try:
-        while not _ends_soon(process, handle):
+        while not _ends_soon(
+            process, handle, LOOK_SECONDS if "raylet" in seen else min(LOOK_SECONDS, timeout / EARLY_LOOKS)
+        ):
             now = time.monotonic()
             places = session_logs(temp_dir)  # not those of other users, whose servers have nothing to do with this
             begun = {role for role, log in SERVERS.items() if any((place / log).exists() for place in places)}
@@ -304,10 +333,10 @@ def _await_end(
     return f"ended with status {status}" if status else ""
 
 
-def _ends_soon(process: subprocess.Popen[bytes], handle: ProcessHandle) -> bool:
+def _ends_soon(process: subprocess.Popen[bytes], handle: ProcessHandle, seconds: float) -> bool:
     if handle.descriptor is not None:  # Popen.wait() with a timeout looks only every 50 ms
-        return bool(select.select([handle.descriptor], [], [], LOOK_SECONDS)[0])
-    return wait_until(lambda: process.poll() is not None, time.monotonic() + LOOK_SECONDS)
+        return bool(select.select([handle.descriptor], [], [], seconds)[0])
+    return wait_until(lambda: process.poll() is not None, time.monotonic() + seconds)
 
 
 def _given_up(process: subprocess.Popen[bytes], seconds: float, why: str = "") -> str:

@@ -159,7 +159,7 @@ class Watch:
         """Query the raylet's health, and on the head Ray's nodes, in a thread: a hung one must not block heartbeats."""
         while True:
             self._query()
-            time.sleep(QUERY_SECONDS)
+            time.sleep(max(QUERY_SECONDS, self._spec["heartbeat_interval"]))
 
     def _query(self) -> None:
         known = list(self._known.values())

@@ -147,13 +147,14 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
             return Verdict(Health.SUSPECT, what)
         return Verdict(Health.LOST, what, Repair.FENCE)
     ray_state = ray.get(heartbeat["node_id"], "unknown") if ray is not None else "ALIVE"
-    if ray_state == "unknown" and now - record.known_since < STEADY_SECONDS:
+    steady = max(STEADY_SECONDS, 2 * settings.heartbeat_interval)  # the view may be a query and a heartbeat old
+    if ray_state == "unknown" and now - record.known_since < steady:
         return Verdict(record.state or Health.RUNNING, record.reason)  # it has only just joined
     if ray_state != "ALIVE":
         what = f"its raylet runs, but Ray calls it {ray_state}"
         if rejoining:
             return Verdict(Health.SUSPECT, f"{what}: it is looking for its head")
-        if record.unwell_since is None or now - record.unwell_since < STEADY_SECONDS:
+        if record.unwell_since is None or now - record.unwell_since < steady:
             return Verdict(Health.SUSPECT, what)
         return Verdict(Health.LOST, what, Repair.FENCE)
     if record.role == "head" and "dashboard" not in heartbeat["running"] and heartbeat["dashboard_wanted"]:

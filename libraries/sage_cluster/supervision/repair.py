@@ -14,6 +14,7 @@ from sage_cluster.head_manager import HeadManager
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.operations.operations import REPAIR
+from sage_cluster.overlapped_start import OverlappedStart
 from sage_cluster.supervision.health import Repair
 from sage_cluster.worker_manager import WorkerManager
 
@@ -37,6 +38,7 @@ class Repairer:
         self._running = 0
         self._interruptions = 0
         self._operation = ExitStack()
+        self._overlapped: OverlappedStart | None = None
         self._head = HeadManager(context=context)
         self._workers = WorkerManager(context=context)
 
@@ -80,6 +82,8 @@ class Repairer:
     def interrupt(self) -> None:
         """End running repairs early by closing their connections. What a node has started it completes."""
         self._interruptions += 1
+        if self._overlapped:
+            self._overlapped.interrupt()
         self._context.close()
 
     def _start(self, due: dict[str, Repair]) -> dict[str, str]:
@@ -89,10 +93,8 @@ class Repairer:
         began = time.monotonic()
         results: list[OperationResult] = []
         if head in due:
-            results.append(self._head.start(fence=due[head] is Repair.FENCE, recover=True))
-            workers = [name for name in self._workers.list_workers() if name in self._membership.wanted()]
-            if any(node.success for node in results[0].nodes) and workers:
-                results.append(self._rejoin(workers))
+            started, joined = self._start_head(fence=due[head] is Repair.FENCE)
+            results = [started, *([self._fence_late(joined)] if joined else [])]
         else:
             for fence in (False, True):
                 names = [name for name, how in due.items() if (how is Repair.FENCE) is fence]
@@ -100,12 +102,21 @@ class Repairer:
                     results.append(self._workers.start_workers(names=names, fence=fence))
         return self._record(due, results, time.monotonic() - began)
 
-    def _rejoin(self, workers: list[str]) -> OperationResult:
-        """Bring the workers to the new head: those whose raylets do not find it by themselves are started again.
+    def _start_head(self, *, fence: bool) -> tuple[OperationResult, OperationResult | None]:
+        """The results of the head and, if it runs, of the wanted workers. Kept ones get the time of its whole start."""
+        wanted = self._membership.wanted()
+        workers = [name for name in self._workers.list_workers() if name in wanted]
+        if not self._context.config.load().recovery.keep_workers:
+            self._overlapped = OverlappedStart(self._context, set(workers))
+            return self._overlapped.run(fence=fence)
+        head = self._head.start(fence=fence, recover=True)
+        return head, self._workers.start_workers(names=workers) if any(node.success for node in head.nodes) else None
+
+    def _fence_late(self, result: OperationResult) -> OperationResult:
+        """Start those workers of a result again whose raylets have not found the new head by themselves.
 
         Only if Ray says so: while the head does not answer, they may have joined, and work.
         """
-        result = self._workers.start_workers(names=workers)
         late = [n.name for n in result.failed if n.details.get("already_running") and n.details["head_answered"]]
         if not late:
             return result

@@ -13,6 +13,7 @@ from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination import lease as lease_module
 from sage_cluster.coordination.coordinator import coordinator_of, shared_context
 from sage_cluster.coordination.former_heads import FormerHeads
+from sage_cluster.coordination.witnesses import witnesses_of
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.fingerprint import fingerprint
@@ -300,3 +301,35 @@ COPY = st.dictionaries(st.sampled_from([intent.ALL, "node a", "node b", "paused"
 @given(COPY, COPY, COPY)
 def test_copies_agree_in_whatever_order_they_meet(one, two, three):
     assert intent.merged(intent.merged(one, two), three) == intent.merged(one, intent.merged(three, two), one)
+
+
+def test_a_witness_cannot_write_to_the_terminal_or_name_an_option_as_a_host(alice, bob, witnesses):
+    head, first = (witnesses.spec(node) for node in witnesses_of(alice.config.load())[:2])
+    cluster_files.write(head, "intent", {"entries": {"paused": [2**60, 1, "\x1b[2J", ""]}})
+    cluster_files.write(first, "intent", {"entries": {"former head -oProxyCommand=x": [1, 1, "22", ""]}})
+    assert bob.status_cluster().paused == ""
+    leadership(bob)
+    assert FormerHeads(bob._context).pending() == []
+
+
+def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_its_lease(
+    alice, bob, nodes, monkeypatch
+):
+    alice.config.set("cluster.lease_timeout", 0.4)
+    coordinator = coordinator_of(alice._context)
+    with alice.operations.exclusive("deploy"):
+        nodes.away |= ALL
+        wait_for(lambda: coordinator.answering, set())
+        with coordinator._lease._guard:  # still cut off, while the other one is not
+            nodes.away.clear()
+            later(monkeypatch, 1)
+            assert bob.stop_cluster().success
+        wait_for(lambda: "took the cluster over" in coordinator._lost)
+
+
+def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses):
+    directory = Path(cluster_files.directory_of(witnesses.spec(head_node(alice.config.load()))))
+    (directory / "lock").unlink()
+    (directory / "lock").mkdir()
+    (warning,) = alice.start_cluster().warnings
+    assert f"other controllers may not see this one, as on head: {directory} cannot be written" in warning

@@ -66,7 +66,7 @@ class Pool:
     def __init__(self, bad: str) -> None:
         self._bad = bad
 
-    def run(self, target: Target, argv: list[str], *, timeout: float, stdin: str = "") -> CommandResult:
+    def run(self, target: Target, argv: list[str], *, timeout: float, stdin: str = "", **_: object) -> CommandResult:
         output = self._bad if target.host == "bad" else json.dumps(PROBE)
         return CommandResult(0, f"Welcome!{ANSWER}{argv[7]}{output}\n", "", 0.1)
 

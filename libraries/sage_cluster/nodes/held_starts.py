@@ -1,0 +1,47 @@
+"""Workers that prepare their start while the head starts: they log in, look for Ray and import it."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Sequence
+from contextlib import suppress
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import SageError
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.prompted import PromptedCall
+from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node.protocol import Started
+
+
+class HeldStarts:
+    """They have connections of their own, as a node may allow one session on each. Close it to discard the rest."""
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context.with_own_connections()
+        self._threads: dict[str, threading.Thread] = {}
+        self._held: dict[str, tuple[RayNode, PromptedCall[Started]]] = {}
+        self._is_closed = False
+
+    def begin(self, workers: Sequence[RayNode]) -> None:
+        """Prepare these in the background. One on which that fails gets an ordinary start."""
+        for node in workers:
+            if node.name not in self._threads:
+                self._threads[node.name] = threading.Thread(target=self._hold, args=(node,), daemon=True)
+                self._threads[node.name].start()
+
+    def take(self, node: RayNode) -> PromptedCall[Started] | None:
+        """The start that is held for exactly this node, once; None if there is none by now."""
+        prepared, held = self._held.pop(node.name, (None, None))
+        return held if prepared == node else None
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._context.close()
+
+    def _hold(self, node: RayNode) -> None:
+        with suppress(SageError):
+            timeout = self._context.config.load().cluster.start_timeout
+            self._held[node.name] = node, RayNodes(self._context.pool).hold_start(node, timeout)
+        if self._is_closed:
+            self._context.close()

@@ -1,0 +1,51 @@
+"""A node's program that asks for its input itself, after the login script has ended, and may be sent more later."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Generic, TypeVar
+
+from sage_cluster.errors import CommandTimeoutError
+from sage_cluster.nodes.answers import answer_of, find_answer, new_nonce
+from sage_cluster.nodes.program import ANSWER, command_line
+from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node import private_input
+from sage_cluster.ssh.connection import READY_SECONDS
+from sage_cluster.ssh.pool import SshPool
+from sage_cluster.waiting import Deadline
+
+Answer = TypeVar("Answer")
+
+
+class PromptedCall(Generic[Answer]):
+    """It is running and has asked for its ``env``; the node ends it after ``timeout`` seconds. Close it when done."""
+
+    def __init__(
+        self, pool: SshPool, node: RayNode, command: Callable[[Any], Answer], spec: Mapping[str, object], timeout: float
+    ) -> None:
+        self._command = command
+        self._node = node
+        self._nonce, prompt = new_nonce(), f"{ANSWER}{new_nonce()}"
+        argv = command_line(node.spec["pythons"], command, {**spec, private_input.KEY: prompt}, self._nonce)
+        bounded = ["timeout", "--foreground", "--kill-after=2", f"{timeout + READY_SECONDS:g}", *argv]
+        self._stream = pool.stream(node.target, bounded, prompt)
+
+    def send(self, lines: str) -> None:
+        """Raises ConnectionLostError."""
+        self._stream.send(lines)
+
+    def answer(self, timeout: float) -> Answer:
+        """Raises CommandTimeoutError, ConnectionLostError, NodeError."""
+        deadline = Deadline(timeout)
+        while not deadline.passed():
+            for line in self._stream.lines(deadline.left()):
+                if (answer := find_answer(line, self._nonce)) is not None:
+                    return answer_of(self._command, answer, self._node.name)
+        raise CommandTimeoutError(
+            f"'{self._command.__name__}' did not end within {timeout:g} s",
+            where=self._node.name,
+            fix="look at the node's load and network, or allow more time (cluster.start_timeout)",
+        )
+
+    def close(self) -> None:
+        self._stream.close()

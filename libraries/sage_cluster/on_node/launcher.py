@@ -1,0 +1,89 @@
+"""A `ray start` whose imports are done ahead, while a worker waits for its head.
+
+It is Ray's own script, run by its own Python after that has imported Ray's command line. Whenever that may differ from
+a plain `ray start`, the launcher is discarded.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import tempfile
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.environment import RayEnvironment, python_of_script
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from typing import IO
+
+ENTRY = b"from ray.scripts.scripts import main"
+"""What pip's script has. Any other `ray`, such as a wrapper or one of a release that differs, is run as it is."""
+SCRIPT_BYTES = 1000
+READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH"})
+"""Variables that Ray does not read while it is imported."""
+PROGRAM = """
+import json, os, runpy, sys
+sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[1]))
+import ray.scripts.scripts
+if order := sys.stdin.readline():
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    sys.argv, environ = json.loads(order)
+    os.environ.update(environ)
+    runpy.run_path(sys.argv[0], run_name="__main__")
+"""
+
+
+class Launcher:
+    """A process that has Ray imported, and waits for its arguments. ``output`` is the file that it writes to."""
+
+    def __init__(self, environment: RayEnvironment, python: str, environ: Mapping[str, str]) -> None:
+        self._ray = environment.ray
+        self._environ = dict(environ)
+        self._is_released = False
+        self.output: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `discard`
+        argv = [*environment.shell_state, *environment.activate, python, "-c", PROGRAM, environment.ray]
+        self.process = subprocess.Popen(
+            [*argv, "start", "(ahead)"],  # for whoever reads the process table
+            env=self._environ,
+            stdin=subprocess.PIPE,
+            stdout=self.output,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+
+    @classmethod
+    def begin(cls, environment: RayEnvironment, environ: Mapping[str, str]) -> Launcher | None:
+        """Begin the imports; None where `ray` is not pip's plain script, or cannot be run."""
+        with suppress(OSError), open(environment.ray, "rb") as file:
+            script = file.read(SCRIPT_BYTES)
+            python = python_of_script(environment.ray, environ.get("PATH"))
+            has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
+            if python and ENTRY in script and not has_options:
+                return cls(environment, python, environ)
+        return None
+
+    def release(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:
+        """Let it run the command. False when it has ended, or has imported Ray with another environment."""
+        changed = {name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)}
+        if changed - READ_LATER or command[0] != self._ray or self.process.poll() is not None or not self.process.stdin:
+            return False
+        order = [list(command), {name: environ[name] for name in changed if name in environ}]
+        try:
+            with self.process.stdin as pipe:
+                pipe.write(f"{json.dumps(order)}\n".encode())
+        except OSError:
+            return False
+        self._is_released = True
+        return True
+
+    def discard(self) -> None:
+        """End it unless it was released, and close its output."""
+        if not self._is_released and self.process.poll() is None:
+            with suppress(ProcessLookupError):
+                os.killpg(self.process.pid, signal.SIGKILL)
+            self.process.wait()
+        self.output.close()
