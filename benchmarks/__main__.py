@@ -17,12 +17,14 @@ from benchmarks.controller.campaign import run_campaign
 from benchmarks.errors import BenchmarkError
 from benchmarks.full_machines import SIZES, measure_machines
 from benchmarks.power_on import measure_power_on
+from benchmarks.repair import measure_repair
 from benchmarks.run import KINDS, run
 from sage_cluster import SageError
 from sage_lab import LabError
+from sage_lab.faults import FaultKind
 
 RESULTS = Path(__file__).parents[1] / "results" / "benchmarks.json"
-REPEAT = 3
+REPEAT = 6
 
 lab_option = click.option("--lab", required=True, help="The name of the lab to make for it.")
 workers_option = click.option("--workers", type=click.IntRange(min=1), required=True)
@@ -33,7 +35,7 @@ repeat_option = click.option("--repeat", type=click.IntRange(min=1), default=REP
 @click.option("--only", help=f"Some of {','.join(KINDS)}, with commas.")
 @click.option("--repeat", type=click.IntRange(min=1), help=f"Rounds; {REPEAT} when not given, 1 with --quick.")
 @click.option("--quick", is_flag=True, help="Small sizes, one round: does it all work?")
-@click.option("--full", is_flag=True, help="SAGE's way of today with 6 and 10 workers too, which takes minutes each.")
+@click.option("--full", is_flag=True, help="SAGE's way of today too, which takes minutes.")
 @click.option("--output", type=click.Path(path_type=Path), default=RESULTS, help="Else results/benchmarks.json.")
 @click.pass_context
 def main(context: click.Context, only: str | None, repeat: int | None, quick: bool, full: bool, output: Path) -> None:
@@ -66,9 +68,27 @@ def tables_command(file: Path, markdown: bool) -> None:
 @workers_option
 @repeat_option
 @click.option("--today", is_flag=True, help="Also one worker after another, with SAGE's sleeps.")
-def start_command(lab: str, workers: int, repeat: int, today: bool) -> None:
+@click.option("--pinned", is_flag=True, help="Give each node a core of its own.")
+def start_command(lab: str, workers: int, repeat: int, today: bool, pinned: bool) -> None:
     """Start a cluster by the manager and without it."""
-    _print(start.measure_start(lab, workers, repeat, today))
+    _print(start.measure_start(lab, workers, repeat, today, pinned))
+
+
+@main.command("burst")
+@lab_option
+@workers_option
+@repeat_option
+def burst_command(lab: str, workers: int, repeat: int) -> None:
+    """Start all workers at once, and count the aborts."""
+    _print(start.measure_burst(lab, workers, repeat))
+
+
+@main.command("repair")
+@lab_option
+@repeat_option
+def repair_command(lab: str, repeat: int) -> None:
+    """Bring a killed raylet back by the supervisor, and by a plain `ray start`."""
+    _print(measure_repair(lab, repeat))
 
 
 @main.command("status")
@@ -162,9 +182,10 @@ def scale_command(workers: tuple[int, ...]) -> None:
 @lab_option
 @click.option("--rounds", type=click.IntRange(min=1), default=5, show_default=True)
 @click.option("--markdown", is_flag=True, help="A table of the longest waits instead of JSON.")
-def survival_command(lab: str, rounds: int, markdown: bool) -> None:
+@click.option("--fault", type=click.Choice([kind.value for kind in survival.FAULTS]), help="Only this one.")
+def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -> None:
     """Break a worker while work runs, with a supervisor and without one."""
-    result = survival.measure_survival(lab, rounds)
+    result = survival.measure_survival(lab, rounds, FaultKind(fault) if fault else None)
     if markdown:
         click.echo(survival.as_markdown(result))
     else:

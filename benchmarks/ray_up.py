@@ -27,15 +27,15 @@ COMMAND_SECONDS = 300.0
 
 
 def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Start until Ray calls all nodes ALIVE, and stop, ``repeat`` times by each; a way is such as "ray up start"."""
+    """Start until a task has run on every node, and stop, ``repeat`` times by each; a way is "ray up start", say."""
     samples: list[Sample] = []
     error = ""
     with measured_lab(name, workers) as lab, tempfile.TemporaryDirectory() as directory:
         starts = Starts(lab)
         launcher = Launcher(lab, Path(directory))
         ways: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
-            MANAGER: (starts.ways[MANAGER], starts.stop),
-            RAY_UP: (launcher.up, launcher.down),
+            MANAGER: (starts.until_first_task(starts.ways[MANAGER]), starts.stop),
+            RAY_UP: (starts.until_first_task(launcher.up), launcher.down),
         }
         try:
             starts.warm_up()

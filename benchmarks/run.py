@@ -14,9 +14,24 @@ from benchmarks.machine import describe
 from sage_lab import sweep
 from sage_lab.machine.commands import killed_with_parent
 
-KINDS = ("start", "status", "fanout", "lab", "ray-up", "deployment", "scale", "commands", "power-on")
-SIZES, QUICK_SIZES = (1, 3, 6, 10), (1,)
-SIZES_OF_TODAY = (1, 3)
+KINDS = (
+    "start",
+    "pinned",
+    "burst",
+    "repair",
+    "stall",
+    "status",
+    "fanout",
+    "lab",
+    "ray-up",
+    "deployment",
+    "scale",
+    "commands",
+    "power-on",
+)
+SIZES, QUICK_SIZES = (2, 6, 10), (1,)
+SIZES_OF_TODAY = (1,)
+BURST_ROUNDS = 10
 MANY = 10
 PEER_SIZE = 3
 QUICK_SCALE = (10, 100)
@@ -51,6 +66,16 @@ def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iter
             today = ["--today"] if full or size in SIZES_OF_TODAY else []
             lab = f"{LAB}-start-{size}"
             yield f"start {size}", [lab], ["start", "--lab", lab, "--workers", str(size), *times, *today]
+    burst = ["--workers", str(QUICK_SIZES[0] if quick else MANY), "--repeat", str(repeat if quick else BURST_ROUNDS)]
+    single = {
+        "pinned": ["start", "--workers", "1", "--pinned", *times],
+        "burst": ["burst", *burst],
+        "repair": ["repair", *times],
+        "stall": ["survival", "--fault", "raylet killed", "--rounds", str(repeat)],
+    }
+    yield from (
+        (kind, [f"{LAB}-{kind}"], [*words, "--lab", f"{LAB}-{kind}"]) for kind, words in single.items() if kind in kinds
+    )
     if "status" in kinds:
         size = QUICK_SIZES[0] if quick else MANY
         lab = f"{LAB}-status"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +14,7 @@ from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, measured_lab
 from benchmarks.ray_cluster import await_alive, last_registration, need_clean
 from benchmarks.samples import Sample, calm_rounds, in_turn, measure
+from sage_cli.data import find
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
@@ -24,13 +27,16 @@ from sage_lab import Lab
 MANAGER, FLOOR, TODAY = "manager", "floor", "today"
 SLEEP_OF_TODAY = 10.0
 MOST_ROUNDS = 2
+DRIVER_SECONDS = 180.0
 
 
 class Starts:
     """The ways to start the cluster of a lab that this process is in; each returns what it saw, for the details."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, *, pinned: bool = False) -> None:
+        """Nodes that are ``pinned`` each get one of this machine's cores. Raises BenchmarkError with too few."""
         self._lab = lab
+        self._cores = _pin(lab) if pinned else {}
         self.config = ConfigManager(lab.config_path).load()
         self._head = head_node(self.config)
         self._workers = worker_nodes(self.config)
@@ -41,15 +47,38 @@ class Starts:
         }
 
     def run(self, way: str, number: int) -> Sample:
-        """Start once in this way, prove that all nodes are ALIVE, and stop. Raises BenchmarkError when that fails."""
+        """Start in this way until a task has run on every node, and stop. Raises BenchmarkError when that fails."""
         await_quiet(self._lab.name)
         wall = time.time()
-        sample = measure(way, number, self.ways[way], self._lab.name)
+        sample = measure(way, number, self.until_first_task(self.ways[way]), self._lab.name)
         if not sample.error:
             # Ray's own record of when the last node joined; seconds after the begin, for all ways alike.
             sample.details["last_registered"] = last_registration(await_alive(self._lab, self.config)) - wall
         self.stop()
         return sample
+
+    def until_first_task(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
+        """A start, followed by a driver on the head that runs a task on every node."""
+        source = find("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
+        address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
+        argv = [
+            *self._cores.get("head", ()),
+            "env",
+            "RAY_AUTH_MODE=disabled",
+            self._head.spec["pythons"][0],
+            "-",
+            address,
+        ]
+
+        def work() -> dict[str, Any]:
+            began = time.monotonic()
+            details = start() | {"started": round(time.monotonic() - began, 3)}
+            done = self._lab.run("head", argv, user="sage", timeout=DRIVER_SECONDS, stdin=source)
+            if done.returncode or len(json.loads(done.stdout.splitlines()[-1])) != len(self._lab.nodes):
+                raise BenchmarkError((done.stdout + done.stderr)[-1000:], where="the first task", fix="see Ray's logs")
+            return details
+
+        return work
 
     def warm_up(self) -> None:
         """Start and stop the head once, so that no run pays for reading Ray's files from the disk."""
@@ -94,26 +123,30 @@ class Starts:
 
     def _by_hand(self) -> dict[str, Any]:
         """All workers at once, with the manager's own bound: without it Ray's raylets abort on few cores."""
-        times = {self._head.name: self._ray_start(self._head)}
+        times = {self._head.name: self.ray_start(self._head)}
         with ThreadPoolExecutor(max_workers=self.config.cluster.start_concurrency) as executor:
-            took = list(executor.map(self._ray_start, self._workers))
-        await_alive(self._lab, self.config)
+            took = list(executor.map(self.ray_start, self._workers))
         return {"nodes": {**times, **dict(zip((w.name for w in self._workers), took, strict=True))}}
 
     def _as_today(self) -> dict[str, Any]:
-        times = {self._head.name: self._ray_start(self._head)}
+        times = {self._head.name: self.ray_start(self._head)}
         for worker in self._workers:
-            times[worker.name] = self._ray_start(worker)
+            times[worker.name] = self.ray_start(worker)
             time.sleep(SLEEP_OF_TODAY)  # the very thing that is measured
         await_alive(self._lab, self.config)
         return {"nodes": times, "asleep": SLEEP_OF_TODAY * len(self._workers)}
 
-    def _ray_start(self, node: RayNode) -> float:
+    def ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as user sage, without SSH; returns the seconds it took."""
         began = time.monotonic()
         environ = f"{COOKIE}={node.spec['temp_dir']}"
         limit = self.config.cluster.start_timeout
-        done = self._lab.run(node.name, ["env", environ, *self._command(node)], user="sage", timeout=limit)
+        done = self._lab.run(
+            node.name,
+            [*self._cores.get(node.name, ()), "env", environ, *self._command(node)],
+            user="sage",
+            timeout=limit,
+        )
         if done.returncode:
             output = (done.stdout + done.stderr).strip()[-1000:]
             raise BenchmarkError(
@@ -127,7 +160,28 @@ class Starts:
         return ray_start_command(spec, environment, self._lab.node(node.name).cluster_address)
 
 
-def measure_start(name: str, workers: int, repeat: int, today: bool) -> dict[str, Any]:
+def _pin(lab: Lab) -> dict[str, list[str]]:
+    """Pin what runs on each node, and so all that its sshd starts. Returns the prefix that pins another command."""
+    cores = sorted(os.sched_getaffinity(0))
+    if len(cores) < len(lab.nodes):
+        raise BenchmarkError(f"{len(lab.nodes)} nodes need as many cores", where=lab.name, fix="use fewer workers")
+    for node, core in zip(lab.nodes, cores, strict=False):
+        lab.run(node.name, ["sh", "-c", f"for pid in $(ps -eo pid=); do taskset -acp {core} $pid; done"])
+    return {node.name: ["taskset", "-c", str(core)] for node, core in zip(lab.nodes, cores, strict=False)}
+
+
+def measure_burst(name: str, workers: int, repeat: int) -> dict[str, Any]:
+    """Start all workers at once ``repeat`` times. A start that was retried or failed is one in which Ray aborted."""
+    with measured_lab(name, workers) as lab:
+        ConfigManager(lab.config_path).set("cluster.start_concurrency", workers)
+        starts, samples = Starts(lab), []
+        for number in range(repeat):
+            samples.append(starts.run(MANAGER, number))
+            log(f"{workers} workers at once, round {number + 1}: {samples[-1].seconds:.2f} s {samples[-1].error}")
+    return {"workers": workers, "samples": [sample.to_dict() for sample in samples]}
+
+
+def measure_start(name: str, workers: int, repeat: int, today: bool, pinned: bool = False) -> dict[str, Any]:
     """Start a cluster of so many workers ``repeat`` times in each way, in turn.
 
     A round that others disturbed is followed by another, up to MOST_ROUNDS times ``repeat``; all are in the result.
@@ -136,7 +190,7 @@ def measure_start(name: str, workers: int, repeat: int, today: bool) -> dict[str
     samples: list[Sample] = []
     error = ""
     with measured_lab(name, workers) as lab:
-        starts = Starts(lab)
+        starts = Starts(lab, pinned=pinned)
         try:
             starts.warm_up()
             number = 0

@@ -37,8 +37,8 @@ BEFORE_SECONDS = 2.0
 SUPERVISED, UNSUPERVISED = "supervised", "unsupervised"
 
 
-def measure_survival(name: str, rounds: int) -> dict[str, Any]:
-    """Inject each fault into the last of three workers, ``rounds`` times in each way.
+def measure_survival(name: str, rounds: int, only: FaultKind | None = None) -> dict[str, Any]:
+    """Inject each fault, or ``only`` one, into the last of three workers, ``rounds`` times in each way.
 
     The result has a row for each fault, way and workload: medians over the rounds, and what was ever broken.
     """
@@ -50,7 +50,7 @@ def measure_survival(name: str, rounds: int) -> dict[str, Any]:
             for number in range(rounds):
                 for way in (SUPERVISED, UNSUPERVISED) if number % 2 else (UNSUPERVISED, SUPERVISED):
                     _begin(manager, way)
-                    for kind, lasting in FAULTS.items():
+                    for kind, lasting in ({only: FAULTS[only]} if only else FAULTS).items():
                         judgement = _live_through(lab, manager, kind, lasting)
                         broken[kind.value, way] += [one.message for one in judgement.broken]
                         for figures in judgement.figures:

@@ -14,8 +14,7 @@ from benchmarks.fanout import NAMES
 from benchmarks.samples import Sample, shown_ratio, shown_seconds, valid
 from benchmarks.start import FLOOR, MANAGER, TODAY
 from benchmarks.status import BARE_PYTHON, BARE_TRUE, FIRST, NEXT
-
-AIM = 1.15
+from benchmarks.targets import targets
 
 
 def print_tables(results: dict[str, Any], console: Console, *, markdown: bool = False) -> None:
@@ -30,6 +29,7 @@ def print_tables(results: dict[str, Any], console: Console, *, markdown: bool = 
         peers.deployments,
         peers.scale,
         peers.command_starts,
+        targets,
     ):
         table = make(results["measurements"])
         if table.row_count:
@@ -41,7 +41,7 @@ def print_tables(results: dict[str, Any], console: Console, *, markdown: bool = 
 
 
 def _start(measurements: dict[str, Any]) -> Table:
-    title = f"start a cluster: median seconds (all values); aim: at most {AIM} x the floor"
+    title = "start until a task has run on every node: median seconds (all values)"
     table = _table(
         title,
         "workers",
