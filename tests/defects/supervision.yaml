@@ -39,14 +39,14 @@
   caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
-  find: "            if any(node.success for node in results[0].nodes) and workers:"
-  put: "            if not results[0].nodes and workers:"
+  find: "OverlappedStart(self._context, set(workers))"
+  put: "OverlappedStart(self._context, set())"
   harm: After a crash of the head the cluster is one node.
   caught_by: recovery / The Cluster Forms Anew When Its Head Dies
 - name: the new head forgets its workers
   file: supervision/repair.py
-  find: "self._head.start(fence=due[head] is Repair.FENCE, recover=True)"
-  put: "self._head.start(fence=due[head] is Repair.FENCE, recover=False)"
+  find: "self._head.start(fence=fence, recover=True)"
+  put: "self._head.start(fence=fence, recover=False)"
   harm: Actors do not outlive the head, though they are configured to.
   caught_by: recovery / Workers Outlive A Crash Of The Head Where It Is Asked For
   subtle: true

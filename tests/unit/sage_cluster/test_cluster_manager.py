@@ -456,7 +456,7 @@ def test_no_connection_outlives_the_last_repair(
     monkeypatch.setattr(SshPool, "close", close)
     Membership(cluster.config.path).want(["head", "a"])
     repair(cluster, {"head": Repair.START})
-    assert len(closed) == 1
+    assert len(set(closed)) == 2  # the repair's own, and that of the workers' held starts
 
 
 def test_a_repair_that_an_operator_forestalls_or_interrupts_is_deferred(cluster: ClusterManager, nodes: Nodes) -> None:
