@@ -180,7 +180,7 @@ Another User's Ray Is Left Alone
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Every Node Should Run
-    And Run On Node    worker-1    find /tmp/ray -name '*token' -user sage -perm 600 | grep .
+    And Run On Node    worker-1    find -L /tmp/ray -maxdepth 1 -name '*token' -user sage -perm 600 | grep .
     When Simulate Failure    worker-2
     Then Worker Should Be Back Without Help    worker-2    within=1 minute
     And Fault Should Be Repaired    dashboard killed    the head    0 s    noticed=5 s    repaired=45 s
@@ -217,7 +217,7 @@ Another Cluster In The Same Directory Is Left Alone
     [Teardown]    Another Cluster Is Gone From    worker-1
 
 Of Two People At Once The Later One Prevails
-    [Documentation]    Each has a configuration of their own for the same worker, so neither waits for the other. The
+    [Documentation]    Their configurations name the head differently, so they share no lease for the same worker. The
     ...    first one's command is delayed there, and runs only during the second one's stop: it has to give up.
     [Setup]    The Cluster Is Running
     Given Stopping Takes Long On    worker-1
@@ -268,7 +268,9 @@ Another Person's Commands Are Held Up On
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    touch ~/held-up
     ...    while [ -e ~/held-up ]; do sleep 0.1; done    exec python3 "$@"
     Run On Node    ${node}    echo '${program}' > ${python} && chmod +x ${python}    user=sage
+    ${address}=    The Address That The Head Has For    head
     ${head}=    The Configured    head
+    Set To Dictionary    ${head}    host=${address}
     ${ssh}=    The Configured    ssh
     ${directory}=    The Configured    worker.temp_dir
     VAR    &{worker}=    temp_dir=${directory}    python_path=${python}

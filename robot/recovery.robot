@@ -87,7 +87,7 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
     Then Everything Should Run    within=90 s
     And Raylet Should Be The One Before    worker-1    ${before}
     And A Task Should Run On Nodes    @{NODES}
-    When Run On Node    head    find /tmp/ray -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
+    When Run On Node    head    find ~sage/.sage -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
     And Inject Fault    gcs killed    the head
     Then Supervisor Should Record    head    storage given up    within=2 minutes
     And Everything Should Run    within=2 minutes

@@ -11,7 +11,7 @@ from contextlib import suppress
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.intent import Entry
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.spec import RayNode, head_node, worker_node
+from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.intent import merged, unpacked
 from sage_cluster.on_node.protocol import LeaseState, Record
 from sage_cluster.waiting import HEED_SECONDS, Deadline
@@ -22,7 +22,7 @@ GRACE_SECONDS = 0.3
 
 
 def witnesses_of(config: Config) -> list[RayNode]:
-    return [head_node(config), *(worker_node(config, worker) for worker in config.workers[:WORKERS])]
+    return [head_node(config), *worker_nodes(config, WORKERS)]
 
 
 def weight(nodes: Iterable[RayNode]) -> int:

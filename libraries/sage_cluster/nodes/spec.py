@@ -62,9 +62,10 @@ def worker_node(config: Config, worker: Worker, *, beside: Sequence[Worker] = ()
     return _worker_node(config, worker, config.name_of(worker, beside=beside))
 
 
-def worker_nodes(config: Config) -> list[RayNode]:
+def worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
+    """The configured workers in the order of the file, or only the first ``limit`` of them."""
     names = config.names_by_place
-    return [_worker_node(config, worker, names[worker.place]) for worker in config.workers]
+    return [_worker_node(config, worker, names[worker.place]) for worker in config.workers[:limit]]
 
 
 def _worker_node(config: Config, worker: Worker, name: str) -> RayNode:

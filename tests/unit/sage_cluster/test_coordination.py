@@ -333,3 +333,8 @@ def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses)
     (directory / "lock").mkdir()
     (warning,) = alice.start_cluster().warnings
     assert f"other controllers may not see this one, as on head: {directory} cannot be written" in warning
+
+
+def test_two_workers_on_one_machine_are_two_witnesses(bob):
+    bob.config.set("workers_ssh_hosts", "a,second=a,b")
+    assert [node.name for node in witnesses_of(bob.config.load())] == ["head", "a", "second"]
