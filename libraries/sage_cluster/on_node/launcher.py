@@ -26,15 +26,21 @@ SCRIPT_BYTES = 1000
 READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH"})
 """Variables that Ray does not read while it is imported."""
 PROGRAM = """
-import json, os, runpy, sys
+import contextlib, json, os, runpy, sys
 sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[1]))
 import ray.scripts.scripts
 if order := sys.stdin.readline():
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     sys.argv, environ = json.loads(order)
     os.environ.update(environ)
+    with contextlib.suppress(OSError), open("/proc/self/stat") as stat, open("/proc/self/mem", "r+b", 0) as memory:
+        first, end = map(int, stat.read().rpartition(")")[2].split()[45:47])
+        memory.seek(first)
+        title = os.fsencode(" ".join([*sys.argv[:2], "(prepared)"]))
+        memory.write(title[: end - first - 1].ljust(end - first, bytes(1)))
     runpy.run_path(sys.argv[0], run_name="__main__")
 """
+"""Once released it shows as `ray start` in the process table: arg_start and arg_end of proc_pid_stat(5)."""
 
 
 class Launcher:
@@ -47,7 +53,7 @@ class Launcher:
         self.output: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `discard`
         argv = [*environment.shell_state, *environment.activate, python, "-c", PROGRAM, environment.ray]
         self.process = subprocess.Popen(
-            [*argv, "start", "(ahead)"],  # for whoever reads the process table
+            argv,
             env=self._environ,
             stdin=subprocess.PIPE,
             stdout=self.output,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -86,6 +87,7 @@ def ray(tmp_path):
         "import os, sys\nAT_IMPORT = os.environ['X']\n"
         "def main():\n"
         "    print(AT_IMPORT, os.environ.get('RAY_AUTH_TOKEN_PATH'), *sys.argv[1:], repr(sys.stdin.read()))\n"
+        "    print(open('/proc/self/cmdline').read().rstrip(chr(0)))\n"
         "    return 3\n"
     )
     (tmp_path / "bin").mkdir()
@@ -101,10 +103,11 @@ def ray(tmp_path):
 def test_a_launcher_runs_rays_script_with_its_arguments_and_status(ray):
     environment, environ = ray
     launcher = Launcher.begin(environment, environ)
+    assert b"ray start" not in Path(f"/proc/{launcher.process.pid}/cmdline").read_bytes().replace(b"\0", b" ")
     assert launcher.release([environment.ray, "start", "a b"], {**environ, "RAY_AUTH_TOKEN_PATH": "/t"})
     assert launcher.process.wait(30) == 3
     launcher.output.seek(0)
-    assert launcher.output.read() == b"1 /t start a b ''\n"
+    assert launcher.output.read() == f"1 /t start a b ''\n{environment.ray} start (prepared)\n".encode()
     launcher.discard()
 
 
