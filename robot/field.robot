@@ -180,7 +180,7 @@ Another User's Ray Is Left Alone
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Every Node Should Run
-    And Run On Node    worker-1    find -L /tmp/ray -maxdepth 1 -name '*token' -user sage -perm 600 | grep .
+    And Run On Node    worker-1    find -L /tmp/ray -name '*token' -user sage -perm 600 | grep .
     When Simulate Failure    worker-2
     Then Worker Should Be Back Without Help    worker-2    within=1 minute
     And Fault Should Be Repaired    dashboard killed    the head    0 s    noticed=5 s    repaired=45 s
