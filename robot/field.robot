@@ -270,11 +270,11 @@ Another Person's Commands Are Held Up On
     Run On Node    ${node}    echo '${program}' > ${python} && chmod +x ${python}    user=sage
     ${address}=    The Address That The Head Has For    head
     ${head}=    The Configured    head
-    Set To Dictionary    ${head}    host=${address}
     ${ssh}=    The Configured    ssh
     ${directory}=    The Configured    worker.temp_dir
     VAR    &{worker}=    temp_dir=${directory}    python_path=${python}
-    VAR    &{all}=    head=${head}    ssh=${ssh}    worker=${worker}    workers_ssh_hosts=${node}
+    VAR    &{all}=    head=${{ dict($head, host=$address) }}    ssh=${ssh}    worker=${worker}
+    ...    workers_ssh_hosts=${node}
     Evaluate    pathlib.Path($output_dir, "another.yaml").write_text(json.dumps($all))
 
 No Login Script Is On

@@ -158,7 +158,10 @@ class Context:
 
     def ray_directory(self, node: str) -> str:
         """Where Ray's files lie on a node, as configured."""
-        section = "head" if self.lab.node(node).role == "head" else "worker"
+        is_head = self.lab.node(node).role == "head" or node == self.cluster.config.get(
+            "head.host"
+        )  # it may have moved
+        section = "head" if is_head else "worker"
         return str(self.cluster.config.get(f"{section}.temp_dir")).replace("{name}", node)
 
     @property

@@ -298,6 +298,7 @@ class RayNodes:
             "token_authentication": node.auth_token_path is not None,
             "token_fallback": node.auth_fallback,
             "fingerprint": fingerprint(node),
+            "stage_frame": "",
             "version": self._coordination.version_to_start(node.name),
         }
 

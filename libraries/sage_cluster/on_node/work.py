@@ -73,9 +73,13 @@ def apply_work(spec: WorkSpec) -> WorkState:
 
 
 def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
-    """The state of the work that was declared last. Raises WorkError."""
-    declared = cluster_files.read(spec, FILE).get("declared")
-    return _rows(spec, _Ray(spec, raylet, spec["answer_timeout"] / 6), declared) if declared else []
+    """The state of the work that was declared last. Raises WorkError.
+
+    A head that has not got it yet is not asked: the first question about Serve makes its dashboard load Serve.
+    """
+    stored = cluster_files.read(spec, FILE)
+    ray = _Ray(spec, raylet, spec["answer_timeout"] / 6) if stored.get("applied_on") == raylet.node_id else None
+    return _rows(spec, ray, stored["declared"]) if stored else []
 
 
 class _Ray:
@@ -149,14 +153,14 @@ def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: f
         ray.call("POST", JOBS, request)
 
 
-def _rows(spec: NodeSpec, ray: _Ray, declared: dict[str, Any]) -> list[WorkRow]:
+def _rows(spec: NodeSpec, ray: _Ray | None, declared: dict[str, Any]) -> list[WorkRow]:
     rows: list[WorkRow] = []
-    deployed = ray.applications() if declared["serve"] else {}
+    deployed = ray.applications() if ray and declared["serve"] else {}
     for application in (declared["serve"] or {}).get("applications", ()):
         name = application.get("name", "default")
         found = deployed.get(name, {})
         rows.append(_row("application", name, found.get("status", "NOT_STARTED"), found.get("message")))
-    latest = {job["metadata"]["sage_job"]: job for job in ray.jobs()} if declared["jobs"] else {}
+    latest = {job["metadata"]["sage_job"]: job for job in ray.jobs()} if ray and declared["jobs"] else {}
     finished = finished_jobs(spec)
     for name, job in declared["jobs"].items():
         run = latest.get(_identity(name, job), {})

@@ -58,7 +58,7 @@ def ray(tmp_path, monkeypatch):
             rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores})["work"]
             return {row["name"]: row["state"] for row in rows}
 
-        server.apply = apply
+        server.apply, server.spec = apply, spec
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
         server.shutdown()
@@ -105,6 +105,13 @@ def test_only_a_job_that_succeeded_is_not_run_on_the_next_head(ray, command, sta
     ray.raylet.node_id = "second"
     assert ray.apply(restores=True) == {"once": "RUNNING" if runs else "SUCCEEDED"}
     assert len(ray.jobs) == runs
+
+
+def test_a_status_does_not_ask_a_head_that_has_not_got_the_work(ray):
+    ray.apply(serve=SERVE)
+    assert [row["state"] for row in work.work_rows(ray.spec, ray.raylet)] == ["RUNNING"]
+    ray.raylet.node_id, ray.status = "second", 500
+    assert [row["state"] for row in work.work_rows(ray.spec, ray.raylet)] == ["NOT_STARTED"]
 
 
 def test_a_failed_job_is_run_again_by_an_operator(ray):

@@ -1,0 +1,236 @@
+*** Settings ***
+Documentation    The steps of robot/team.robot. They are that suite's own, and no part of the public keywords.
+
+Library          OperatingSystem
+Library          Process
+Resource         ../cluster.resource
+
+
+*** Variables ***
+${TEAM}          ${OUTPUT DIR}/team
+${COLLEAGUE}     ${TEAM}/colleague/config.yaml
+${EVENT FILE}    ${TEAM}/events.jsonl
+${SHOP}          /home/sage/shop
+
+
+*** Keywords ***
+The Team's Cluster Runs
+    [Documentation]    Every node runs under your supervisor, and the colleague has your configuration.
+    Configure    cluster.lease_timeout    8
+    Everything Runs
+    The Colleague Has The Same Configuration
+
+The Colleague Has The Same Configuration
+    [Documentation]    Copies the configuration as it is now.
+    ${path}=    You Run    config path
+    Copy File    ${path}    ${COLLEAGUE}
+
+The Colleague Runs
+    [Documentation]    Runs this ``sage-cluster`` command as the colleague; it has to succeed and print the texts.
+    [Arguments]    ${command}    @{texts}
+    Command Should End With    0    --config "${COLLEAGUE}" ${command}    @{texts}
+
+The Colleague Is Told
+    [Documentation]    The colleague's command ends with status 1 and prints the texts.
+    [Arguments]    ${command}    @{texts}
+    Command Should End With    1    --config "${COLLEAGUE}" ${command}    @{texts}
+
+You Run
+    [Documentation]    Runs this ``sage-cluster`` command as a process; fails unless it succeeds. Returns its output.
+    [Arguments]    ${command}    ${directory}=${OUTPUT DIR}
+    ${process}=    You Begin    ${command}    ${directory}
+    ${done}=    Wait For Process    ${process}    timeout=5 minutes    on_timeout=kill
+    Should Be Equal As Integers    ${done.rc}    0    '${command}' failed: ${done.stdout} ${done.stderr}
+    RETURN    ${done.stdout}
+
+You Begin
+    [Documentation]    Begins this ``sage-cluster`` command, and returns its process.
+    [Arguments]    ${command}    ${directory}=${OUTPUT DIR}    ${output}=${None}
+    ${library}=    Get Library Instance    SageLibrary
+    ${process}=    Start Process    ${{ sys.executable }}    -m    sage_cluster.cli    --config
+    ...    ${library.context.lab.config_path}    @{{ shlex.split($command) }}    cwd=${directory}    stdout=${output}
+    RETURN    ${process}
+
+Your Supervisor Should End
+    [Documentation]    It ends by itself within half a minute, and the journal says why.
+    [Arguments]    ${reason}
+    Wait Until Keyword Succeeds    30 s    0.5 s    Command Should End With    0    journal --last 3    ${reason}
+
+Work Should Be
+    [Documentation]    Within a time, ``status`` succeeds and shows this state for a declared application or job.
+    [Arguments]    ${number}    ${state}    ${within}=2 minutes
+    Wait Until Keyword Succeeds
+    ...    ${within}
+    ...    1 s
+    ...    Answer In Json Should Have
+    ...    status
+    ...    work.${number}.state
+    ...    ${state}
+
+The Jobs Are Declared
+    [Documentation]    ``endless`` runs until it is stopped, ``once`` succeeds at once. Each notes its runs on its node.
+    FOR    ${node}    IN    @{NODES}
+        Run On Node    ${node}    rm -f /home/sage/*.runs
+    END
+    ${unique}=    Evaluate    uuid.uuid4().hex
+    Configure    work.jobs.endless    "echo ${unique} >> ~/endless.runs; exec sleep 86399"
+    Configure    work.jobs.once    "echo ${unique} >> ~/once.runs"
+
+Runs Of Job Should Be
+    [Documentation]    The job has been started this many times on the node.
+    [Arguments]    ${job}    ${node}    ${count}
+    Wait Until Keyword Succeeds    1 minute    0.5 s
+    ...    Run On Node    ${node}    test "$(cat ~/${job}.runs 2> /dev/null | wc -l)" -eq ${count}    user=sage
+
+Copies Of The Endless Job Should Be
+    [Documentation]    This many of its processes run on the node.
+    [Arguments]    ${node}    ${count}
+    Wait Until Keyword Succeeds    1 minute    0.5 s
+    ...    Run On Node    ${node}    test "$(ps -C sleep -o args= | grep -c 86399)" -eq ${count}
+
+The Shop Is Declared
+    [Documentation]    A Serve application whose code lies on every node, with Serve's packages deployed.
+    Install Requirements    ray[serve]
+    ${source}=    Get File    ${CURDIR}/../applications/shop/shop.py
+    FOR    ${node}    IN    @{NODES}
+        Run On Node    ${node}    mkdir -p ${SHOP} && echo ${{ shlex.quote($source) }} > ${SHOP}/shop.py && sync
+        ...    user=sage
+    END
+    ${environment}=    Catenate    {env_vars: {PYTHONPATH: "${SHOP}:\${PYTHONPATH}"}}
+    Configure    work.serve    {applications: [{name: shop, import_path: "shop:app", runtime_env: ${environment}}]}
+
+The Shop Should Answer On
+    [Documentation]    Within a time, the proxy on this node answers a request correctly.
+    [Arguments]    ${node}    ${within}=2 minutes
+    ${python}=    The Configured    head.python_path
+    ${ask}=    Catenate
+    ...    import urllib.request as r; assert b'42' in r.urlopen('http://127.0.0.1:8000/?item=3', None, 9).read()
+    Wait Until Keyword Succeeds    ${within}    1 s    Run On Node    ${node}    ${python} -S -c "${ask}"
+
+The Answers To A Stranger
+    [Documentation]    What each of Ray's ports on all nodes answers to this user on this node, who has no token.
+    [Arguments]    ${node}    ${user}
+    ${status}=    You Run    status --json
+    VAR    ${status}=    ${{ json.loads($status) }}
+    ${places}=    Evaluate
+    ...    [f"{n['address']}:{port}" for n in [$status['head'], *$status['workers']] for port in n['ports']]
+    ${python}=    The Configured    head.python_path
+    ${source}=    Get File    ${CURDIR}/../jobs/stranger.py
+    ${answers}=    Run On Node    ${node}
+    ...    ${{ shlex.join(['runuser', '-u', $user, '--', $python, '-c', $source, *$places]) }}    timeout=2 minutes
+    RETURN    ${answers}
+
+Stranger Should Be Refused On Every Port
+    [Documentation]    Only metrics can be read. A port that has closed since it was listed does not count.
+    [Arguments]    ${node}    ${user}
+    ${answers}=    The Answers To A Stranger    ${node}    ${user}
+    Should Not Contain Any    ${answers}    served    unknown
+    FOR    ${service}    IN    NodeInfoGcs    NodeManager    ObjectManager    Reporter    RayletDriver    /api/jobs/
+        Should Contain    ${answers}    refused ${service}
+    END
+
+Stranger Should Be Served
+    [Documentation]    The control for the check above: without a token, the GCS and Ray Client answer anybody.
+    [Arguments]    ${node}    ${user}
+    ${answers}=    The Answers To A Stranger    ${node}    ${user}
+    Should Contain    ${answers}    served NodeInfoGcs
+    Should Contain    ${answers}    served RayletDriver
+
+The Dashboard Link Should Log One Browser In
+    [Documentation]    ``sage-cluster dashboard`` prints a link; only its first visitor may then list the jobs.
+    Create File    ${TEAM}/link.txt
+    ${process}=    You Begin    dashboard --port 0    output=${TEAM}/link.txt
+    Wait Until Keyword Succeeds    30 s    0.2 s    File Should Not Be Empty    ${TEAM}/link.txt
+    ${link}=    Get File    ${TEAM}/link.txt
+    FOR    ${expected}    IN    200    401
+        ${browser}=    Evaluate    requests.Session()
+        Evaluate    setattr($browser, 'trust_env', False) or $browser.get($link.strip(), timeout=30)
+        ${answer}=    Evaluate    $browser.get(urllib.parse.urljoin($link, '/api/jobs/'), timeout=30)    urllib.parse
+        Should Be Equal As Integers    ${answer.status_code}    ${expected}
+    END
+    [Teardown]    Terminate Process    ${process}
+
+Events Should Have Been
+    [Documentation]    Within a time, the event command has received these events for the node, in this order.
+    [Arguments]    ${node}    @{events}
+    Wait Until Keyword Succeeds    1 minute    0.5 s    The Events So Far Should Be    ${node}    ${events}
+
+The Events So Far Should Be
+    [Documentation]    As above, at once.
+    [Arguments]    ${node}    ${events}
+    ${lines}=    Get File    ${EVENT FILE}
+    ${seen}=    Evaluate    [e['event'] for e in map(json.loads, $lines.splitlines()) if e['node'] == '${node}']
+    Lists Should Be Equal    ${seen}    ${events}
+
+Metrics Should Contain
+    [Documentation]    Within a time, the supervisor's metrics on this machine's loopback address have this line.
+    [Arguments]    ${line}
+    ${port}=    The Configured    recovery.metrics_port
+    ${read}=    Catenate    urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    ...    .open('http://127.0.0.1:${port}/metrics', timeout=9).read().decode()
+    Wait Until Keyword Succeeds    20 s    0.5 s
+    ...    Evaluate    ${read}.index($line)    urllib.request
+
+The Head Has Systemd
+    [Documentation]    Skips the test on containers. Lets services of the cluster's user start at boot.
+    ${init}=    Run On Node    head    test -d /run/systemd/system && echo systemd || true
+    Skip If    not $init    this lab's machines have no systemd; 'make team-uml' has full machines
+    Run On Node    head    systemctl unmask systemd-logind && systemctl start systemd-logind
+    Run On Node    head    loginctl enable-linger sage
+    Fetch Wheels    sage-cluster
+
+The Head Is As Before
+    [Documentation]    No service of the cluster's user is left.
+    Command Should End With    0    --wait 60 supervisor uninstall
+    Run On Node    head    test ! -d /run/systemd/system || loginctl disable-linger sage
+    Run On Node
+    ...    head
+    ...    test ! -d /run/systemd/system || systemctl stop user@$(id -u sage) user-runtime-dir@$(id -u sage)
+
+Keys Of The Supervisor Should Be
+    [Documentation]    Every node accepts this many keys of a supervisor, and none has your private key.
+    [Arguments]    ${count}
+    ${path}=    The Configured    ssh.key_path
+    ${key}=    Get File    ${path}
+    FOR    ${node}    IN    @{NODES}
+        Run On Node    ${node}    test "$(grep -c sage-supervisor ~/.ssh/authorized_keys)" -eq ${count}    user=sage
+        ${keys}=    Run On Node    ${node}    find ~/.ssh ~/.sage/state -type f -size -2 -exec md5sum {} +    user=sage
+        Should Not Contain    ${keys}    ${{ hashlib.md5($key.encode()).hexdigest() }}
+    END
+
+All Nodes Lose Power
+    [Documentation]    All are switched off, then on again.
+    [Tags]    left-broken
+    FOR    ${node}    IN    @{NODES}
+        Cut The Power    ${node}
+    END
+    FOR    ${node}    IN    @{NODES}
+        Restore The Power    ${node}
+    END
+
+The Head Is Off For
+    [Documentation]    It is switched off for this long, and comes back with an empty ``/tmp``, as most machines do.
+    [Tags]    left-broken
+    [Arguments]    ${time}
+    ${directory}=    The Configured    head.temp_dir
+    Run On Node    head    sync
+    Cut The Power    head
+    Node Should Stay    head    unreachable    ${time}
+    Command Should End With    0    pause
+    Restore The Power    head
+    Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
+    Command Should End With    0    resume
+
+End The Team's Story
+    [Documentation]    Whatever happened: nothing is paused, broken or left running, and the configuration is as it was.
+    [Timeout]    4 minutes
+    End Every Operation
+    Heal Every Fault
+    FOR    ${node}    IN    @{NODES}
+        Plug In    ${node}
+    END
+    Command Should End With    0    --wait 60 resume
+    The Colleague Has The Same Configuration
+    The Colleague Runs    --wait 60 stop
+    Let Nothing Run
+    Restore The Configuration
