@@ -193,7 +193,10 @@ class ClusterManager:
         return self._operate(f"{MOVE} to {target.host}", wait, move)
 
     def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
-        """Set the supervisor up as a systemd service, on this machine or ``on_head``; again to upgrade it."""
+        """Set the supervisor up as a systemd service, on this machine or ``on_head``; again to upgrade it.
+
+        Raises ConfigError where ``recovery.enabled`` is false.
+        """
         from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - it loads the deployment
 
         check_options(wait=wait, on_head=on_head)

@@ -56,7 +56,10 @@ class HeadMove:
             raise NodeError(f"{error}\nthe head was not moved") from error
 
     def run(self) -> list[str]:
-        """End the old session wherever it can be reached, and configure the new head. Returns warnings."""
+        """End the old session wherever it can be reached, and configure the new head.
+
+        Returns warnings. Raises NodeError.
+        """
         before, old = self._coordinator.intent, self._old
         has_witness = bool(self._coordinator.answering)
         if not self._coordinator.decide({MOVED: self._target.host}, at_once=True) and has_witness:

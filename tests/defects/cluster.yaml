@@ -207,7 +207,7 @@
 - name: a restart stops all workers though the head does not answer
   file: cluster_manager.py
   find: "            self.head.check_restart()"
-  put: ""
+  put: "            pass"
   harm: The head cannot be restarted, and every job has lost its workers.
   caught_by: command-line / Nothing Is Taken Away While The Head Does Not Answer
 - name: a restart of the head leaves the head as it is

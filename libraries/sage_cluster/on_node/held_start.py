@@ -26,7 +26,10 @@ class NotReleasedError(CannotError):
 
 
 def held_start(spec: StartSpec) -> Started:
-    """Import Ray, read the real specification from standard input, and do as `start`. Until then nothing changes."""
+    """Import Ray, read the real specification from standard input, and do as `start`. Until then nothing changes.
+
+    Raises NotReleasedError too.
+    """
     launcher = None
     with suppress(CannotError):  # the start itself reports it
         if not session_processes(spec["temp_dir"]):

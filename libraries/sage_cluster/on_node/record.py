@@ -31,7 +31,7 @@ class RecordError(CannotError):
 def exchange(spec: ExchangeSpec) -> Record:
     """Merge the controller's entries, serve its request for a lease, and return the record, all in one step.
 
-    Where nothing can be stored, the answer has the ``problem`` and what could be read.
+    Where nothing can be stored, the answer has the ``problem`` and what could be read. Raises RecordError.
     """
     try:
         given = intent.unpacked(spec["entries"])

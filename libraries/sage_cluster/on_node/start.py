@@ -98,7 +98,7 @@ def start(spec: StartSpec) -> Started:
 
 
 def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
-    """As `start`, for a caller that has the node's lock. A ``launcher`` is used if it fits."""
+    """As `start`, for a caller that has the node's lock. A ``launcher`` is used if it fits. Raises CannotError."""
     temp_dir = spec["temp_dir"]
     token = receive_token() if spec["token_authentication"] else ""
     found = preflight.look(spec, token, launcher.process.pid if launcher else 0)

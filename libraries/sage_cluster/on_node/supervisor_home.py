@@ -26,7 +26,10 @@ class SupervisorHomeError(CannotError):
 
 
 def prepare_home(spec: ServiceSpec) -> Service:
-    """Check systemd, and make the directory and the key unless they exist. The private key never leaves this node."""
+    """Check systemd, and make the directory and the key unless they exist. The private key never leaves this node.
+
+    Raises SupervisorHomeError, SystemdError.
+    """
     systemd.prepare()
     directory = _directory(spec)
     try:
@@ -42,7 +45,7 @@ def prepare_home(spec: ServiceSpec) -> Service:
 
 
 def configure_home(spec: ServiceSpec) -> Changed:
-    """Write the files of ``env``, the configuration last. Host keys are added to those that are known."""
+    """Write the files of ``env``, the configuration last. Host keys are added. Raises SupervisorHomeError."""
     directory, files = _directory(spec), dict(spec["env"])
     try:
         if os.path.exists(f"{directory}/{KNOWN_HOSTS}"):
@@ -64,7 +67,7 @@ def start_service(spec: ServiceSpec) -> Service:
 
 
 def remove_service(spec: ServiceSpec) -> Changed:
-    """Remove the unit, and the directory with the private key."""
+    """Remove the unit, and the directory with the private key. Raises SupervisorHomeError, SystemdError."""
     was_there = systemd.remove(spec["unit"]) or os.path.isdir(_directory(spec))
     try:
         if os.path.isdir(_directory(spec)):

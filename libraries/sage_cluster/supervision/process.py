@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, cast
 from sage_cli.formats import FORMAT_VERSION
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.coordinator import shared_context
-from sage_cluster.errors import SageError
+from sage_cluster.errors import ConfigNotFoundError, SageError
 from sage_cluster.operations.operations import GIVE_WAY
 from sage_cluster.ssh import key_file
 from sage_cluster.state.holder import Holder, is_alive, is_here, send_signal
@@ -72,8 +72,11 @@ class SupervisorProcess:
                 raise cannot_open("supervisor", self._lock.path, error) from error
             self._states.path.unlink(missing_ok=True)  # the view of one that was killed
             context = shared_context(config_manager, supervises=True)
-            team = Team(context, is_service=is_service)
-            supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
+            try:
+                team = Team(context, is_service=is_service)
+                supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
+            except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
+                return
             for number in ending:
                 signal.signal(number, lambda *_: supervisor.stop())
             signal.signal(GIVE_WAY, lambda *_: supervisor.give_way())

@@ -77,6 +77,7 @@ def test_those_that_outlived_the_head_are_not_ended_while_it_does_not_answer(
     started = OperationResult("start head", (NodeResult("head", True, "running"),))
     monkeypatch.setattr(HeadManager, "start", lambda *_, **__: started)
     monkeypatch.setattr(RayNodes, "start", start)
+    context.config.set("recovery.keep_workers", True)
     context.membership.want(["head", "a", "b"])
     Repairer(context).repair({"head": Repair.START})
     assert fenced == [False, False]
