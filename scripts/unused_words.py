@@ -29,8 +29,6 @@ KNOWN = {
     "reordering": "as corrupting",
     "command too slow": "used by Slow Command Should Be Ended itself",
     "broken": "used by Broken Command Should Have Run Once itself",
-    "Cut The Power": "suites inject the fault 'power cut', which heals by itself; for stories of one's own",
-    "Restore The Power": "as Cut The Power",
 }
 """Words that no suite uses, and why."""
 
