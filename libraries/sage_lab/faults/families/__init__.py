@@ -1,1 +1,1 @@
-"""The kinds of fault, one file a family: docs/faults.md lists them."""
+"""The kinds of fault, one module per family. docs/keywords.md lists them."""

@@ -26,17 +26,17 @@ KINDS = (
     Kind(
         "clock jumped",
         Family.CLOCK,
-        "The node's clock is set forward or back.",
+        "Sets the node's clock forward or back.",
         OnNode(JumpedClock, effective_probe=_tells_another_time),
-        (Option("seconds", 600.0, "by how much; below 0 it is set back", least=-1e6, most=1e6),),
+        (Option("seconds", 600.0, "the offset; negative sets it back", least=-1e6, most=1e6),),
         needs=Capability.CLOCK,
     ),
     Kind(
         "clock drifting",
         Family.CLOCK,
-        "The node's clock runs too fast or too slow.",
+        "Makes the node's clock run fast or slow.",
         OnNode(DriftingClock),
-        (Option("percent", 5.0, "by how much; below 0 it runs too slow", least=-9, most=9),),
+        (Option("percent", 5.0, "the drift; negative is slow", least=-9, most=9),),
         needs=Capability.CLOCK,
     ),
 )

@@ -56,19 +56,19 @@ def _broken(name: str, how: str, does: str) -> Kind:
     return Kind(
         name,
         Family.DISK,
-        f"{does}; healing kills processes with open files there, checks the file system and mounts it again.",
+        f"{does}. Healing kills processes with open files there, checks the file system and remounts it.",
         OnNode(BrokenDisk, {"how": how}),
         (_OWN_DISK,),
         Capability.OWN_DISK,
     )
 
 
-_OWN_DISK = Option("directory", TEMP_DIRECTORY, "where the disk is mounted")
+_OWN_DISK = Option("directory", TEMP_DIRECTORY, "the mount point")
 KINDS = (
     Kind(
         "disk slow",
         Family.DISK,
-        "The disk of Ray's temporary files carries few kilobytes in a second.",
+        "Limits the throughput of the disk that holds Ray's temp dir.",
         ByLab(
             begin=lambda lab, node, plan: lab.node(node).slow_disk(int(plan["kilobytes"]) * 1024),
             end=lambda lab, node, _: lab.node(node).slow_disk(None),
@@ -76,26 +76,26 @@ KINDS = (
             recovered_probe=_is_quick,
             before=lambda *_: {"directory": TEMP_DIRECTORY},
         ),
-        (Option("kilobytes", 256, "in a second", least=64, most=4096),),
+        (Option("kilobytes", 256, "the limit per second", least=64, most=4096),),
         needs=Capability.OWN_DISK,
     ),
-    _broken("disk failed", "failed", "Every access to the disk of Ray's temporary files is an I/O error"),
-    _broken("disk read-only", "read-only", "After an error the disk of Ray's temporary files is read-only"),
+    _broken("disk failed", "failed", "Fails every access to the disk of Ray's temp dir with an I/O error"),
+    _broken("disk read-only", "read-only", "Makes the disk of Ray's temp dir read-only, as after a disk error"),
     Kind(
         "disk full",
         Family.DISK,
-        "The node's disk is filled to the last block.",
+        "Fills the node's disk.",
         OnNode(FullDisk, {"ray": TEMP_DIRECTORY}, lasts=True),
         (
-            Option("directory", "/var/tmp", "a directory on the disk that is filled"),  # noqa: S108 - on the node
-            Option("leave", 0, "bytes that stay free", least=0, most=2**40),
+            Option("directory", "/var/tmp", "a directory on the disk to fill"),  # noqa: S108 - on the node
+            Option("leave", 0, "the bytes to leave free", least=0, most=2**40),
         ),
         at_random=BRIEFLY,
     ),
     Kind(
         "read-only temp dir",
         Family.DISK,
-        "The temp dir is mounted read-only; files that are open for writing already stay so.",
+        "Mounts the temp dir read-only; files already open stay writable.",
         ByLab(
             begin=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=True),
             end=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
@@ -103,14 +103,14 @@ KINDS = (
             recovered_probe=_is_writable,
             lasts=False,
         ),
-        (Option("directory", "/tmp", "the directory; everything below it too"),),  # noqa: S108 - on the node,
+        (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node,
         needs=Capability.WRITE_PROTECTION,
     ),
     Kind(
         "unwritable temp dir",
         Family.DISK,
-        "The cluster's user may not write into its temp dir; directories that are in it already stay writable.",
+        "Denies the cluster's user write access to the temp dir; existing subdirectories stay writable.",
         OnNode(UnwritableDirectory, lasts=True),
-        (Option("directory", TEMP_DIRECTORY, "the temp dir; made for the time of the fault when missing"),),
+        (Option("directory", TEMP_DIRECTORY, "the temp dir, created temporarily if missing"),),
     ),
 )

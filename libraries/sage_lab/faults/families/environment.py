@@ -29,49 +29,49 @@ def _accepts(lab: Lab, node: str, plan: Plan) -> str:
     return ""
 
 
-_PROGRAM = Option("path", CONDA_RAY, "the program; by default that of the conda environment 'sage'")
+_PROGRAM = Option("path", CONDA_RAY, "the ray executable")
 
 KINDS = (
     Kind(
         "port taken",
         Family.ENVIRONMENT,
-        "Another process listens on a port that Ray needs.",
+        "Starts another process that listens on a port that Ray needs.",
         OnNode(TakenPort, effective_probe=_accepts),
         (Option("port", 6379, "the TCP port", least=1, most=65535, of_cluster="gcs port"),),
     ),
     Kind(
         "stale session directory",
         Family.ENVIRONMENT,
-        "The temp dir holds the session of a Ray that died uncleanly, as the latest one.",
+        "Leaves the files of a crashed Ray session in the temp dir, as the latest session.",
         OnNode(StaleSession, lasts=True),
         (Option("directory", TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(
         "temp dir emptied",
         Family.ENVIRONMENT,
-        "All files in the temp dir are deleted while Ray runs, as by a temp cleaner; healing brings none back.",
+        "Deletes all files in the temp dir, as a temp cleaner would. Healing does not restore them.",
         OnNode(EmptiedTempDir, lasts=True),
         (Option("directory", TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(
         "conda missing",
         Family.ENVIRONMENT,
-        "Conda is not where it was.",
+        "Moves the conda installation away.",
         OnNode(MovedAside, lasts=True),
-        (Option("path", CONDA, "the prefix of conda"),),
+        (Option("path", CONDA, "the installation directory"),),
     ),
     Kind(
         "ray missing",
         Family.ENVIRONMENT,
-        "The program ray is not in the environment; it hits clusters that are configured to use it.",
+        "Moves a ray executable away. Affects only clusters configured to use it.",
         OnNode(MovedAside, lasts=True),
         (_PROGRAM,),
     ),
     Kind(
         "wrong ray version",
         Family.ENVIRONMENT,
-        "The program ray of the environment reports another version; it hits clusters that are configured to use it.",
+        "Makes a ray executable report another version. Affects only clusters configured to use it.",
         OnNode(WrongRayVersion, lasts=True),
-        (_PROGRAM, Option("version", "2.0.0", "the version that it reports")),
+        (_PROGRAM, Option("version", "2.0.0", "the version to report")),
     ),
 )

@@ -99,7 +99,7 @@ def _is_prompt(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _percent(default: float) -> Option:
-    return Option("percent", default, "how many of a hundred packets", least=0.1, most=100)
+    return Option("percent", default, "the share of packets affected", least=0.1, most=100)
 
 
 def _unplugged(lab: Lab, node: str, _: Plan) -> str:
@@ -162,18 +162,18 @@ def _by_netem(
 KINDS = (
     _by_netem(
         "delayed",
-        "What the targets send arrives late, by milliseconds and some jitter.",
+        "Delays the targets' outgoing packets.",
         lambda options: f"netem delay {options['milliseconds']:g}ms {options['jitter']:g}ms",
         _is_late,
-        Option("milliseconds", 100.0, "how late", least=5, most=10_000),
-        Option("jitter", 0.0, "more or less of it, in milliseconds", least=0, most=10_000),
+        Option("milliseconds", 100.0, "the delay", least=5, most=10_000),
+        Option("jitter", 0.0, "the random variation in milliseconds", least=0, most=10_000),
         healed=_is_prompt,
         at_random=BRIEFLY,
     ),
     Kind(
         "lossy",
         Family.LINK,
-        "Packets from and to the targets are lost at random.",
+        "Drops random packets to and from the targets.",
         _LOSSY,
         (_percent(10.0),),
         besides=needs_nftables,
@@ -183,21 +183,21 @@ KINDS = (
     ),
     _by_netem(
         "corrupting",
-        "Bits of packets that the targets send are flipped.",
+        "Flips bits in the targets' outgoing packets.",
         lambda options: f"netem corrupt {options['percent']:g}%",
         _loses_out,
         _percent(10.0),
     ),
     _by_netem(
         "duplicating",
-        "Packets that the targets send arrive twice.",
+        "Duplicates the targets' outgoing packets.",
         lambda options: f"netem duplicate {options['percent']:g}%",
         _duplicates,
         _percent(10.0),
     ),
     _by_netem(
         "reordering",
-        "Packets that the targets send overtake each other.",
+        "Reorders the targets' outgoing packets.",
         lambda options: f"netem delay 20ms reorder {options['percent']:g}%",
         _disorders,
         _percent(25.0),
@@ -205,9 +205,9 @@ KINDS = (
     Kind(
         "limited bandwidth",
         Family.LINK,
-        "The link of the targets carries few kilobytes in a second: out by a queue, in by dropping.",
+        "Limits the targets' bandwidth: excess outgoing packets are queued, incoming ones dropped.",
         _LIMITED,
-        (Option("kilobytes", 125, "in a second", least=8, most=4000),),
+        (Option("kilobytes", 125, "the limit per second", least=8, most=4000),),
         besides=lambda lab: needs_nftables(lab) or needs_tbf(lab),
         at_port=at_port(_LIMITED, _limited_filter),
         needs=Capability.CLUSTER_LINK,
@@ -215,7 +215,7 @@ KINDS = (
     Kind(
         "unplugged",
         Family.LINK,
-        "The cable of the targets' cluster link is pulled.",
+        "Disconnects the targets' cluster link, like a pulled cable.",
         ByLab(
             begin=lambda lab, node, _: lab.node(node).unplug(),
             end=lambda lab, node, _: lab.node(node).plug(),
@@ -228,7 +228,7 @@ KINDS = (
     Kind(
         "interface down",
         Family.LINK,
-        "The targets themselves switch the interface of their cluster link off.",
+        "Takes the cluster network interface down on the targets.",
         OnNode(LinkDown, effective_probe=_refuses, recovered_probe=_connects),
         needs=Capability.CLUSTER_LINK,
     ),

@@ -99,7 +99,7 @@ KINDS = (
     Kind(
         "power cut",
         Family.NODE,
-        "The node loses its power: everything on it ends at once; healing powers it on.",
+        "Powers the node off without a shutdown. Healing powers it on.",
         ByLab(
             begin=lambda lab, node, _: lab.node(node).power_off(),
             end=lambda lab, node, _: lab.node(node).power_on(),
@@ -112,7 +112,7 @@ KINDS = (
     Kind(
         "reboot",
         Family.NODE,
-        "The node is powered off and on again; what ran on it does not come back by itself.",
+        "Powers the node off and on again. Ray does not restart by itself.",
         ByLab(
             begin=_reboot,
             end=lambda lab, node, _: lab.node(node).power_on(),
@@ -126,7 +126,7 @@ KINDS = (
     Kind(
         "reset",
         Family.NODE,
-        "The node's reset button is pressed: it boots without having been shut down.",
+        "Resets the node, so that it boots without a shutdown.",
         ByLab(
             begin=lambda lab, node, _: lab.node(node).reset(),
             end=_revive,
@@ -139,7 +139,7 @@ KINDS = (
     Kind(
         "kernel panic",
         Family.NODE,
-        "The node's kernel panics and halts; healing powers the node off and on.",
+        "Halts the node with a kernel panic. Healing powers it off and on.",
         ByLab(
             begin=_panic,
             end=_revive,
@@ -152,7 +152,7 @@ KINDS = (
     Kind(
         "frozen",
         Family.NODE,
-        "Every process of the node stops where it is; healing lets them go on.",
+        "Suspends every process on the node until healed.",
         ByLab(
             begin=lambda lab, node, _: lab.node(node).freeze(),
             end=lambda lab, node, _: lab.node(node).thaw(),

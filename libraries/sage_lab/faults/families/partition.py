@@ -63,8 +63,10 @@ def _halves(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.Fi
     return nftables.cut_from(addresses)
 
 
-_PORT = Option("port", 6379, "the TCP or UDP port, at either end", least=1, most=65535, of_cluster="gcs port")
-_SIDE = Option("controller", "rest", "whether the controller is with the rest, or sees both", choices=("rest", "both"))
+_PORT = Option(
+    "port", 6379, "the TCP or UDP port, as source or destination", least=1, most=65535, of_cluster="gcs port"
+)
+_SIDE = Option("controller", "rest", "whom the controller reaches, 'rest' or 'both'", choices=("rest", "both"))
 
 
 def _kind(name: str, does: str, means: Filtering, *options: Option, at_random: AtRandom | None = None) -> Kind:
@@ -86,37 +88,37 @@ def _kind(name: str, does: str, means: Filtering, *options: Option, at_random: A
 KINDS = (
     _kind(
         "isolated",
-        "Each target is cut off from all others on the cluster network, silently.",
+        "Silently drops all cluster network traffic to and from each target.",
         _cutting(_always(nftables.ISOLATED)),
         at_random=BRIEFLY,
     ),
     _kind(
         "one way in",
-        "Nothing reaches the targets any more; what they send still arrives.",
+        "Drops the targets' incoming packets; outgoing ones still arrive.",
         _cutting(_always(nftables.NOTHING_IN), (False, True)),
         at_random=BRIEFLY,
     ),
     _kind(
         "one way out",
-        "Nothing leaves the targets any more; what is sent to them still arrives.",
+        "Drops the targets' outgoing packets; incoming ones still arrive.",
         _cutting(_always(nftables.NOTHING_OUT), (True, False)),
         at_random=BRIEFLY,
     ),
     _kind(
         "halves",
-        "The targets see each other but not the rest, and the rest does not see them.",
+        "Splits the cluster network in two: the targets and the rest.",
         _cutting(_halves),
         _SIDE,
     ),
     _kind(
         "port cut",
-        "One port is cut: what comes from it or goes to it is dropped, to and from the targets.",
+        "Drops the targets' traffic on one port, in both directions.",
         _cutting(lambda _lab, _targets, options: nftables.port_cut(int(options["port"]))),
         _PORT,
     ),
     _kind(
         "rejecting",
-        "The targets are cut off, and connections are refused at once instead of timing out.",
+        "Cuts the targets off so that connections are refused at once instead of timing out.",
         _cutting(_always(nftables.rejecting()), seen=_refused),
     ),
 )

@@ -14,21 +14,21 @@ def _signalled(name: str, role: str, signal: str, does: str, at_random: AtRandom
 
 KINDS = (
     _signalled(
-        "raylet killed", "raylet", "KILL", "The raylet is killed with SIGKILL; healing starts nothing.", AtRandom()
+        "raylet killed", "raylet", "KILL", "Kills the raylet with SIGKILL. Healing does not restart it.", AtRandom()
     ),
-    _signalled("raylet terminated", "raylet", "TERM", "The raylet gets SIGTERM.", AtRandom()),
-    _signalled("raylet stopped", "raylet", "STOP", "The raylet hangs (SIGSTOP); healing lets it go on.", AtRandom()),
+    _signalled("raylet terminated", "raylet", "TERM", "Sends SIGTERM to the raylet.", AtRandom()),
+    _signalled("raylet stopped", "raylet", "STOP", "Suspends the raylet with SIGSTOP until healed.", AtRandom()),
     Kind(
         "raylet crash loop",
         Family.PROCESS,
-        "The raylet is killed, and each new one too, until healed.",
+        "Kills the raylet, and every new one, until healed.",
         OnNode(CrashLoop, {"role": "raylet"}),
     ),
     _signalled(
-        "gcs killed", "gcs", "KILL", "The GCS is killed with SIGKILL; healing starts nothing.", AtRandom("head")
+        "gcs killed", "gcs", "KILL", "Kills the GCS with SIGKILL. Healing does not restart it.", AtRandom("head")
     ),
-    _signalled("gcs stopped", "gcs", "STOP", "The GCS hangs (SIGSTOP); healing lets it go on."),
-    _signalled("dashboard killed", "dashboard", "KILL", "The dashboard is killed with SIGKILL.", AtRandom("head")),
-    _signalled("agent stopped", "agent", "STOP", "The agent that answers for the raylet hangs; healing lets it go on."),
-    _signalled("worker process killed", "worker", "KILL", "All worker processes (ray::...) of the node are killed."),
+    _signalled("gcs stopped", "gcs", "STOP", "Suspends the GCS with SIGSTOP until healed."),
+    _signalled("dashboard killed", "dashboard", "KILL", "Kills the dashboard with SIGKILL.", AtRandom("head")),
+    _signalled("agent stopped", "agent", "STOP", "Suspends the raylet's dashboard agent with SIGSTOP until healed."),
+    _signalled("worker process killed", "worker", "KILL", "Kills all of the node's Ray worker processes (ray::...)."),
 )

@@ -45,22 +45,22 @@ KINDS = (
     Kind(
         "cpu hog",
         Family.RESOURCE,
-        "Processes of root compute without end.",
+        "Runs busy loops as root.",
         OnNode(CpuHog),
-        (Option("processes", os.cpu_count() or 1, "how many", least=1, most=256),),
+        (Option("processes", os.cpu_count() or 1, "the number of loops", least=1, most=256),),
         at_random=BRIEFLY,
     ),
     Kind(
         "memory hog",
         Family.RESOURCE,
-        "A process takes memory until that much of the node's limit is in use; over it, the kernel kills.",
+        "Fills the node's memory. Above 100 percent, the kernel kills processes.",
         Hogging(MemoryHog),
-        (Option("percent", 90, "of the limit, in use by all together", least=1, most=110),),
+        (Option("percent", 90, "the total use to reach, relative to the node's limit", least=1, most=110),),
     ),
     Kind(
         "process table exhausted",
         Family.RESOURCE,
-        "The node can start no process or thread any more; those that run go on.",
+        "Prevents new processes and threads on the node; running ones continue.",
         ByLab(
             begin=lambda lab, node, _: lab.node(node).limit_processes(1),
             end=lambda lab, node, _: lab.node(node).limit_processes(None),
@@ -73,7 +73,7 @@ KINDS = (
     Kind(
         "file descriptors exhausted",
         Family.RESOURCE,
-        "The raylet can open no file and accept no connection more than it has now.",
+        "Prevents the raylet from opening more files or connections.",
         OnNode(FewDescriptors, {"role": "raylet"}),
     ),
 )

@@ -84,7 +84,7 @@ def _kind(name: str, does: str, means: OnNode, *options: Option, at_random: AtRa
 KINDS = (
     _kind(
         "sshd down",
-        "The SSH server does not run; open connections live on.",
+        "Stops the SSH server; open connections stay up.",
         OnNode(
             NoSshd,
             effective_probe=_fails_by(ConnectionRefusedError),
@@ -94,7 +94,7 @@ KINDS = (
     ),
     _kind(
         "key refused",
-        "The key of the cluster's user is not accepted any more.",
+        "Makes the SSH server reject the key of the cluster's user.",
         OnNode(
             MovedAside,
             {"path": AUTHORIZED_KEYS},
@@ -105,7 +105,7 @@ KINDS = (
     ),
     _kind(
         "host key changed",
-        "The SSH server shows another host key than the known one.",
+        "Replaces the SSH server's host key.",
         OnNode(
             ChangedHostKey,
             effective_probe=_login_fails("Host key verification failed"),
@@ -115,7 +115,7 @@ KINDS = (
     ),
     _kind(
         "banner silent",
-        "SSH connections are accepted, but no banner is sent.",
+        "Accepts SSH connections but never sends a banner.",
         OnNode(
             StrangeSshd,
             {"manner": "silent"},
@@ -125,7 +125,7 @@ KINDS = (
     ),
     _kind(
         "connections reset",
-        "SSH connections are reset as soon as they are established.",
+        "Resets SSH connections as soon as they are established.",
         OnNode(
             StrangeSshd,
             {"manner": "reset"},
@@ -136,13 +136,13 @@ KINDS = (
     ),
     _kind(
         "slow login",
-        "The SSH server delays its banner.",
+        "Delays the SSH server's banner.",
         OnNode(StrangeSshd, {"manner": "slow"}, effective_probe=_login_is_slow, recovered_probe=_login_works),
-        Option("seconds", 5.0, "how long", least=0.1, most=600),
+        Option("seconds", 5.0, "the delay", least=0.1, most=600),
     ),
     _kind(
         "too many sessions",
-        "All login slots are taken: the SSH server refuses new connections.",
+        "Occupies all login slots, so that the SSH server refuses new connections.",
         OnNode(
             FullSshd,
             effective_probe=_turns_away,
