@@ -1,7 +1,8 @@
 *** Settings ***
-Documentation    What suites say about a cluster and its nodes, in plain words.
-...              WORKERS and NODES name the nodes of the lab: two workers, or WORKER COUNT of them.
-...              With SUPERVISED false nobody repairs anything but Ray itself, and suites about failures judge that.
+Documentation    Setups, teardowns and Given/When/Then steps for cluster suites. Also imports SageLibrary.
+...              ``\@{WORKERS}`` lists the workers and ``\@{NODES}`` the head and the workers; the variable
+...              ``WORKER_COUNT`` sets the number of workers (default 2). With ``--variable SUPERVISED:false``,
+...              `Bring The Lab Up With A Running Cluster` starts no supervisor, to test Ray's own recovery.
 
 Library          Collections
 Library          SageLibrary
@@ -16,15 +17,20 @@ ${SUPERVISED}      true
 
 *** Keywords ***
 Bring The Lab Up Without A Supervisor
-    [Documentation]    For suites that break things and want to find them broken.
+    [Documentation]    Runs `Bring The Lab Up` and turns the supervisor off, so that nothing is repaired.
+    ...
+    ...    Does not start the cluster. Fails if the lab cannot be built.
+    ...    | Bring The Lab Up Without A Supervisor |
     Bring The Lab Up
     Configure    recovery.enabled    false
     Keep The Configuration
 
 Bring The Lab Up With A Running Cluster
-    [Documentation]    For suites about failures: every node runs, and the supervisor watches over them.
-    ...    A node that ran for two seconds is well again: what became of it in one test does not count in the next.
-    ...    Settings such as ``head.num_cpus=0`` hold for the whole suite.
+    [Documentation]    Runs `Bring The Lab Up` and starts the cluster with its supervisor.
+    ...
+    ...    ``settings`` are configuration keys for the whole suite. A node counts as stable after two seconds, so its
+    ...    repairs in one test do not count in the next. Fails unless all nodes run.
+    ...    | Bring The Lab Up With A Running Cluster | head.num_cpus=0 |
     [Arguments]    &{settings}
     Bring The Lab Up
     Configure    recovery.enabled    ${SUPERVISED}
@@ -37,27 +43,40 @@ Bring The Lab Up With A Running Cluster
     Everything Should Run
 
 The Cluster Is Stopped
-    [Documentation]    Whatever ran before: nothing of it is left.
+    [Documentation]    Stops the cluster, as a precondition. Fails if the stop fails on any node.
+    ...
+    ...    | Given The Cluster Is Stopped |
     Let Nothing Run
 
 The Cluster Is Running
-    [Documentation]    Whatever ran before: every node runs now. What runs already is left alone.
+    [Documentation]    Starts every node that is not running, as a precondition. Fails if a start fails.
+    ...
+    ...    | Given The Cluster Is Running |
     Let The Cluster Run
 
 The Cluster Is Started
-    [Documentation]    Start what does not run. What became of it is for the lines that follow.
+    [Documentation]    Same as `Start The Cluster`, for a When step. Fails if the cluster is busy.
+    ...
+    ...    | When The Cluster Is Started |
+    ...    | Then The Operation Should Succeed |
     Start The Cluster
 
 The Cluster Is Stopped Again
-    [Documentation]    Stop what was stopped already.
+    [Documentation]    Same as `Stop The Cluster`, for a When step. Fails if the cluster is busy.
+    ...
+    ...    | When The Cluster Is Stopped Again |
     Stop The Cluster
 
 The Cluster Is Restarted
-    [Documentation]    A new session with the same members.
+    [Documentation]    Same as `Restart The Cluster`, for a When step. Fails if the cluster is busy.
+    ...
+    ...    | When The Cluster Is Restarted |
     Restart The Cluster
 
 Every Node Should Run
-    [Documentation]    The managers, Ray itself and the process table of each node agree that all nodes run.
+    [Documentation]    Fails unless the cluster status, Ray and each node's processes all show every node running.
+    ...
+    ...    | Every Node Should Run |
     Every Node Should Be    running
     Ray Itself Should Know Nodes    @{NODES}
     Node Should Run Ray Processes    head    gcs_server    raylet
@@ -66,20 +85,28 @@ Every Node Should Run
     END
 
 Every Node Should Be Clean
-    [Documentation]    No process, no session directory, no listening port of the cluster is left anywhere.
+    [Documentation]    Fails unless every node is stopped and passes `Node Should Be Clean`.
+    ...
+    ...    | Every Node Should Be Clean |
     Every Node Should Be    stopped
     Node Should Be Clean    @{NODES}
 
 Everything Is Killed
-    [Documentation]    An unclean death of the whole cluster: every process is gone, every file is still there.
+    [Documentation]    Kills the cluster's processes on all nodes with SIGKILL.
+    ...
+    ...    Fails if a process survives or a node has no session files left.
+    ...    | Everything Is Killed |
     Everything On Node Is Killed    @{NODES}
     FOR    ${node}    IN    @{NODES}
         Node Should Have Stale Session Files    ${node}
     END
 
 Workers Use Conda Environment
-    [Documentation]    Workers that start from now on use the Ray of this conda environment, and nothing else.
-    ...    Where the nodes have the lab's stand-in for conda, the test's message says so.
+    [Documentation]    Configures workers to use the Ray of this conda environment from their next start.
+    ...
+    ...    A missing environment fails that start, not this keyword. The test's message says if the nodes have only the
+    ...    lab's stand-in for conda.
+    ...    | Workers Use Conda Environment | sage |
     [Arguments]    ${name}
     Configure    remote.conda_env    ${name}
     Configure    remote.ray_command    null
@@ -91,7 +118,9 @@ Workers Use Conda Environment
     END
 
 Workers Are Stopped And Worker Is Unplugged
-    [Documentation]    The head runs, no worker does, and one worker cannot be reached.
+    [Documentation]    Stops all workers, then runs `Unplug` on one. Fails if the stop fails.
+    ...
+    ...    | Workers Are Stopped And Worker Is Unplugged | worker-2 |
     [Tags]    left-broken
     [Arguments]    ${worker}
     Stop Workers
@@ -99,35 +128,48 @@ Workers Are Stopped And Worker Is Unplugged
     Unplug    ${worker}
 
 All Other Workers Should Be Active
-    [Documentation]    Every worker of the lab but this one runs and is known to Ray.
+    [Documentation]    Fails unless every worker except this one is running, and this one is not.
+    ...
+    ...    | All Other Workers Should Be Active | worker-2 |
     [Arguments]    ${worker}
     VAR    @{others}=    @{WORKERS}
     Remove Values From List    ${others}    ${worker}
     The Active Workers Should Be    @{others}
 
 Session Should Have Changed From
-    [Documentation]    The cluster runs in another Ray session than the one given.
+    [Documentation]    Fails unless the head runs a Ray session other than ``before``, a result of `The Session`.
+    ...
+    ...    | Session Should Have Changed From | \${before} |
     [Arguments]    ${before}
     ${now}=    The Session
     Should Not Be Empty    ${now}
     Should Not Be Equal    ${now}    ${before}
 
 Everything Runs
-    [Documentation]    Whatever happened before: every node runs and is watched, and from now on repairs count.
+    [Documentation]    Starts the cluster when it is free, waits until all nodes run, and runs `Note The Moment`.
+    ...
+    ...    Fails if the start fails or the nodes are not running within two minutes.
+    ...    | Given Everything Runs |
     Start The Cluster When It Is Free
     The Operation Should Succeed
     Everything Should Run
     Note The Moment
 
 End The Story
-    [Documentation]    Whatever happened: no operation runs on, no fault is left, the configuration is as it was.
+    [Documentation]    Test teardown: kills background operations, heals all faults and restores the configuration.
+    ...
+    ...    Fails if a fault cannot be healed, or after two minutes.
+    ...    | End The Story |
     [Timeout]    2 minutes
     End Every Operation
     Heal Every Fault
     Restore The Configuration
 
 End The Story And Remove Worker
-    [Documentation]    The same, for a story that added a worker.
+    [Documentation]    Like `End The Story`, and also removes a worker that the test added.
+    ...
+    ...    Also fails if the cluster is busy; the result of the removal is not checked.
+    ...    | End The Story And Remove Worker | new-worker |
     [Arguments]    ${worker}
     [Timeout]    2 minutes
     End Every Operation
@@ -136,8 +178,11 @@ End The Story And Remove Worker
     Restore The Configuration
 
 Repairs Are Given Up After
-    [Documentation]    So many repairs that do not help end in quarantine, and soon: none may take long. A node counts
-    ...    as well again when it has run for a minute.
+    [Documentation]    Configures the supervisor to quarantine a node after ``attempts`` unsuccessful repairs.
+    ...
+    ...    Also shortens the backoff and the start timeout; a node is stable after a minute. Fails if the number is
+    ...    invalid.
+    ...    | Repairs Are Given Up After | 2 |
     [Arguments]    ${attempts}
     Configure    recovery.attempts    ${attempts}
     Configure    recovery.stable_after    60
@@ -145,17 +190,21 @@ Repairs Are Given Up After
     Configure    cluster.start_timeout    25
 
 Stopping Takes Long On
-    [Documentation]    A process of the cluster on this node ignores SIGTERM: a stop has to use force.
-    ...    It has the raylet's environment, as the processes have that the raylet starts.
+    [Documentation]    Adds a cluster process that ignores SIGTERM for two minutes, so that a stop must kill it.
+    ...
+    ...    Fails if no raylet runs on the node.
+    ...    | Stopping Takes Long On | worker-2 |
     [Arguments]    ${node}
     ${process}=    Catenate    pid=$(ps -C raylet -o pid=) && xargs -0 -a /proc/$((pid))/environ
     ...    sh -c 'setsid env "$@" sh -c "trap \\"\\" TERM; sleep 120" </dev/null >/dev/null 2>&1 &' sh
     Run On Node    ${node}    ${process}    user=sage
 
 Another Cluster Runs On
-    [Documentation]    A second head runs on the node as this user, with Ray's default ports for its agent and workers.
-    ...    It looks as if the managers had started it from another configuration. Like them, it announces the agents'
-    ...    ports ahead of time: on a slow node the raylet would abort without them.
+    [Documentation]    Starts the head of a second Ray cluster on the node as ``user``, on port 6600.
+    ...
+    ...    It looks like one started from another configuration, and uses Ray's default worker ports. Fails if it does
+    ...    not start within a minute.
+    ...    | Another Cluster Runs On | worker-1 | sage |
     [Arguments]    ${node}    ${user}
     ${ray}=    The Configured    remote.ray_command
     ${start}=    Catenate    set -e; cd /; runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
@@ -171,7 +220,10 @@ Another Cluster Runs On
     Run On Node    ${node}    ${start}    timeout=1 minute
 
 Bystanders Run On
-    [Documentation]    Processes of the cluster's user which a careless manager would take for its own.
+    [Documentation]    Starts processes of the cluster's user that resemble the cluster's but must survive its stop.
+    ...
+    ...    They include a second Ray cluster and a reader of Ray's log. Fails if they cannot be started.
+    ...    | Bystanders Run On | worker-1 |
     [Arguments]    ${node}
     Another Cluster Runs On    ${node}    sage
     ${directory}=    The Configured    worker.temp_dir
@@ -185,14 +237,19 @@ Bystanders Run On
     Run On Node    ${node}    ${begin}    user=sage
 
 Bystanders Should Live On
-    [Documentation]    Each of them is still there.
+    [Documentation]    Fails if a process started by `Bystanders Run On` has ended.
+    ...
+    ...    | Bystanders Should Live On | worker-1 |
     [Arguments]    ${node}
     ${look}=    Catenate    while read pid name; do kill -0 $pid 2>/dev/null || echo "$name"; done < /tmp/bystanders
     ${ended}=    Run On Node    ${node}    ${look}
     Should Be Empty    ${ended}    the stop ended what is not the cluster's: ${{ $ended.strip().replace("\n", ", ") }}
 
 Bystanders Are Gone From
-    [Documentation]    With all that they left.
+    [Documentation]    Removes the processes and files of `Bystanders Run On`, and any other Ray of that user.
+    ...
+    ...    Fails if one of the processes outside Ray has already ended.
+    ...    | Bystanders Are Gone From | worker-1 |
     [Arguments]    ${node}
     ${ray}=    The Configured    remote.ray_command
     Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
@@ -200,47 +257,65 @@ Bystanders Are Gone From
     Run On Node    ${node}    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'    user=sage
 
 The Address That The Head Has For
-    [Documentation]    The address to which a node's name resolves on the head.
+    [Documentation]    Returns the node's IPv4 address as the head resolves it. If the lookup fails, it is empty.
+    ...
+    ...    | \${address}= | The Address That The Head Has For | worker-1 |
     [Arguments]    ${node}
     ${address}=    Run On Node    head    getent ahostsv4 ${node} | cut -d ' ' -f 1 | head -n 1
     RETURN    ${address.strip()}
 
 The Raylet Of
-    [Documentation]    The raylet of a node, by its pid and start time.
+    [Documentation]    Returns the process ID and start time of the node's raylet. Fails if none is running.
+    ...
+    ...    | \${before}= | The Raylet Of | worker-1 |
     [Arguments]    ${node}
     ${raylet}=    Run On Node    ${node}    pid=$(ps -C raylet -o pid=) && cut -d ' ' -f 1,22 /proc/$((pid))/stat
     RETURN    ${raylet}
 
 Raylet Should Be The One Before
-    [Documentation]    The raylet of a node was not restarted.
+    [Documentation]    Fails unless the node's raylet is still ``before``, a result of `The Raylet Of`.
+    ...
+    ...    | Raylet Should Be The One Before | worker-1 | \${before} |
     [Arguments]    ${node}    ${before}
     ${now}=    The Raylet Of    ${node}
     Should Be Equal    ${now}    ${before}
 
 Raylet Should Have Changed From
-    [Documentation]    The raylet of a node was restarted.
+    [Documentation]    Fails unless the node runs a raylet other than ``before``, a result of `The Raylet Of`.
+    ...
+    ...    | Raylet Should Have Changed From | worker-1 | \${before} |
     [Arguments]    ${node}    ${before}
     ${now}=    The Raylet Of    ${node}
     Should Not Be Equal    ${now}    ${before}
 
 Supervisor Should Have Changed From
-    [Documentation]    Another process supervises the cluster than the one given.
+    [Documentation]    Fails unless a supervisor other than ``before``, a result of `The Supervisor`, is running.
+    ...
+    ...    | Supervisor Should Have Changed From | \${before} |
     [Arguments]    ${before}
     ${now}=    The Supervisor
     Should Not Be Equal    ${now}    ${before}
 
 Wait Until Ray Is Being Started On
-    [Documentation]    A start is under way on the node itself, and not over.
+    [Documentation]    Waits until ``ray start`` is running on the node. Fails after a minute.
+    ...
+    ...    | Wait Until Ray Is Being Started On | worker-1 |
     [Arguments]    ${node}
     Run On Node    ${node}    until ps -u sage -o args= | grep -q 'ray start '; do sleep 0.05; done    timeout=60
 
 The Job's Answer Should Be Right
-    [Documentation]    The job that goes on until it is told may end; all its rounds were right.
+    [Documentation]    Tells the script ``rounds_until_told.py`` to finish. Fails unless all its rounds were correct.
+    ...
+    ...    | Job Begins | rounds_until_told.py |
+    ...    | The Job's Answer Should Be Right |
     Run On Node    head    touch /tmp/job.enough    user=sage
     Job Should Answer    right
 
 Leave The Lab With A Timeline
-    [Documentation]    The suite's last word: its timeline in the log, the cluster stopped, the lab gone.
+    [Documentation]    Suite teardown: runs `Show The Timeline`, then `Leave The Lab`.
+    ...
+    ...    Fails if the lab cannot be taken down within two minutes.
+    ...    | Leave The Lab With A Timeline |
     [Timeout]    2 minutes
     Show The Timeline
     Leave The Lab

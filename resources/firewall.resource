@@ -1,12 +1,15 @@
 *** Settings ***
-Documentation    Firewalls on nodes, as an administrator sets them up. `No Firewall Is On` belongs in the teardown.
+Documentation    Sets up typical firewalls on nodes with ``nft``. Put `No Firewall Is On` in the teardown.
 
 Library          SageLibrary
 
 
 *** Keywords ***
 Firewall Lets Only Ssh In To
-    [Documentation]    Connections that the node itself opens work, as with any usual firewall.
+    [Documentation]    Drops all incoming connections to the node except SSH. Outgoing connections still work.
+    ...
+    ...    Fails if ``nft`` fails on the node. `No Firewall Is On` removes the rules.
+    ...    | Firewall Lets Only Ssh In To | worker-2 |
     [Arguments]    ${node}
     ${rules}=    Catenate    add table inet field;
     ...    add chain inet field input { type filter hook input priority 0; policy drop; };
@@ -16,12 +19,18 @@ Firewall Lets Only Ssh In To
     Run On Node    ${node}    nft '${rules}'
 
 Firewall Closes The Ports Of Ray's Workers On
-    [Documentation]    All other packets pass: Ray's raylet takes other ports.
+    [Documentation]    Drops incoming TCP packets to Ray's worker ports, 10002-19999. The raylet stays reachable.
+    ...
+    ...    Fails if ``nft`` fails on the node. `No Firewall Is On` removes the rules.
+    ...    | Firewall Closes The Ports Of Ray's Workers On | worker-1 |
     [Arguments]    ${node}
     Firewall Closes    ${node}    10002-19999
 
 Firewall Refuses The Last Port Of The Raylet On
-    [Documentation]    Whoever connects is told so at once. All other packets pass, also to the raylet's first port.
+    [Documentation]    Rejects connections to the raylet's highest port with a TCP reset. Other ports stay open.
+    ...
+    ...    Fails if no raylet listens on the node, or if ``nft`` fails there.
+    ...    | Firewall Refuses The Last Port Of The Raylet On | head |
     [Arguments]    ${node}
     ${find}=    Catenate    ss -Hltnp | grep '"raylet"' | awk '{ print $4 }' | grep -v '127\\.0\\.0\\.1\\|::1\\]'
     ...    | sed 's/.*://' | sort -n | tail -n 1 | grep .
@@ -29,7 +38,10 @@ Firewall Refuses The Last Port Of The Raylet On
     Firewall Closes    ${node}    ${port.strip()}    reject with tcp reset
 
 Firewall Closes
-    [Documentation]    Packets to these ports are dropped or refused, except those from the node itself.
+    [Documentation]    Drops or rejects incoming TCP packets to these ports, except those from the node itself.
+    ...
+    ...    Fails if ``nft`` fails on the node. `No Firewall Is On` removes the rules.
+    ...    | Firewall Closes | head | 6379 | how=reject with tcp reset |
     [Arguments]    ${node}    ${ports}    ${how}=drop
     ${rules}=    Catenate    add table inet field;
     ...    add chain inet field input { type filter hook input priority 0; };
@@ -38,7 +50,10 @@ Firewall Closes
     Run On Node    ${node}    nft '${rules}'
 
 No Firewall Is On
-    [Documentation]    All packets pass again, and the configuration is as it was.
+    [Documentation]    Removes the firewall rules from these nodes and runs `Restore The Configuration`.
+    ...
+    ...    Fails if ``nft`` fails on a node, but not if a node has no rules.
+    ...    | No Firewall Is On | head | worker-1 |
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    nft 'add table inet field; delete table inet field'

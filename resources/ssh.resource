@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation    Commands that a tester types on nodes, by SSHLibrary. `Log In To Node    worker-1` comes first, then
-...              SSHLibrary's own keywords: `Execute Command    uptime`, `Put File`, `Get File` and so on.
+Documentation    Imports SSHLibrary, to run your own commands on nodes. After `Log In To Node`, use SSHLibrary's
+...              keywords, such as ``Execute Command``, ``Put File`` and ``Get File``.
 
 Library          SageLibrary
 Library          SSHLibrary
@@ -8,12 +8,16 @@ Library          SSHLibrary
 
 *** Keywords ***
 Log Out Of Every Node
-    [Documentation]    End what `Log In To Node` began: for teardowns.
+    [Documentation]    Closes all connections of `Log In To Node`, for teardowns. Does not fail if there are none.
+    ...
+    ...    | Log Out Of Every Node |
     Close All Connections
 
 Both Clients Should Say The Same
-    [Documentation]    A command gives SSHLibrary, over the control link, the status and output that it gives the
-    ...    managers over the cluster link.
+    [Documentation]    Runs a command with SSHLibrary and with the cluster manager's SSH client.
+    ...
+    ...    Fails if the exit status or the output differs. Closes all SSHLibrary connections afterwards.
+    ...    | Both Clients Should Say The Same | worker-1 | hostname |
     [Arguments]    ${node}    ${command}
     Log In To Node    ${node}
     ${output}    ${status}=    Execute Command    ${command}    return_rc=True

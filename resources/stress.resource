@@ -1,13 +1,15 @@
 *** Settings ***
-Documentation    What the stress suite says: a lab as large as the machine, ten workers of it in the cluster.
+Documentation    Setups for stress suites: a large lab, with ten of its workers in the cluster.
 
 Resource         cluster.resource
 
 
 *** Keywords ***
 Bring A Large Lab Up
-    [Documentation]    A lab with so many workers, or with as many as the memory has room for; no supervisor.
-    ...    All nodes share one machine: what they do at once takes long, and is given the time.
+    [Documentation]    Runs `Bring The Lab Up` with long timeouts and no supervisor.
+    ...
+    ...    With ``workers`` 0, uses `Workers That Fit In Memory`. Fails if the lab cannot be built.
+    ...    | Bring A Large Lab Up | 20 |
     [Arguments]    ${workers}
     ${workers}=    Workers That Fit In Memory    ${workers}
     Bring The Lab Up    workers=${workers}
@@ -18,21 +20,28 @@ Bring A Large Lab Up
     Keep The Configuration
 
 The Cluster Has Ten Workers And Is Stopped
-    [Documentation]    The first ten of the lab's workers are in the configuration, and nothing runs, on no node that
-    ...    the test before had added either.
+    [Documentation]    Stops all nodes, restores the configuration, and keeps only its first ten workers.
+    ...
+    ...    Fails if the stop fails.
+    ...    | Given The Cluster Has Ten Workers And Is Stopped |
     Stop The Cluster
     Restore The Configuration
     The Cluster Is Stopped
     Keep Workers In The Configuration    10
 
 The Cluster Has Ten Workers And Runs
-    [Documentation]    The same, and all of them run.
+    [Documentation]    Runs `The Cluster Has Ten Workers And Is Stopped`, then starts the cluster.
+    ...
+    ...    Fails if the stop or the start fails.
+    ...    | Given The Cluster Has Ten Workers And Runs |
     The Cluster Has Ten Workers And Is Stopped
     The Cluster Is Running
 
 The Cluster Has Ten Workers And Is Supervised
-    [Documentation]    The same, and the supervisor watches over them; what became of a node in one fault does not
-    ...    count in the next.
+    [Documentation]    Like `The Cluster Has Ten Workers And Runs`, with the supervisor on.
+    ...
+    ...    A node counts as stable after two seconds. Fails unless all nodes run.
+    ...    | Given The Cluster Has Ten Workers And Is Supervised |
     The Cluster Has Ten Workers And Is Stopped
     Configure    recovery.enabled    true
     Configure    recovery.stable_after    2

@@ -1,4 +1,4 @@
-"""Plain words for the lab and the managers: what suites say, and the checks behind it."""
+"""The Robot Framework library that combines all groups of keywords."""
 
 from __future__ import annotations
 
@@ -67,13 +67,17 @@ INSTANT_SECONDS = 0.2
 
 
 class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
-    """Manages a Ray cluster on the nodes of a lab, and judges what it sees there.
+    """Starts, breaks and checks a Ray cluster on the nodes of a lab.
 
-    The keywords fall into groups: the lab (machines), operations on the cluster, its configuration, expectations (what
-    should be true now or within a time), nodes (what a machine itself says), jobs, faults, your own application, the
-    supervisor, operations in the background, connections, deployments, scaling and stress.
+    Importing the library touches no machine. A suite creates the lab with `Bring The Lab Up` and removes it with
+    `Leave The Lab`. Most suites import ``cluster.resource``, which adds setups, teardowns and Given/When/Then steps.
 
-    Importing the library touches no machine. The first `Bring The Lab Up` does.
+    Operations such as `Start The Cluster` keep their result for `The Operation Should Succeed`.
+    `Fault Should Be Repaired` and similar keywords test the cluster's recovery; `Work Should Survive`,
+    `Job Should Survive` and `Service Should Survive` test the applications on it.
+
+    Time limits such as ``within`` are multiplied by the lab's slowdown factor on slow machines. A test that names a
+    node which the lab lacks is skipped or inconclusive.
     """
 
     ROBOT_LIBRARY_SCOPE = "GLOBAL"
@@ -143,9 +147,9 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         self._operation_began = 0.0
 
     def run_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None) -> Any:  # noqa: ANN401
-        """Do what a word says, unless it names a node that the lab lacks: then the test is skipped.
+        """Run a keyword, or skip the test if it names a node that the lab lacks.
 
-        Raises what the word raises, but InfraError or InconclusiveError for what is not the cluster's failure.
+        Raises the keyword's error, converted to InfraError or InconclusiveError if the cluster is not the cause.
         """
         began, result = time.monotonic(), self.context.last_result
         try:

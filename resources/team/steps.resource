@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation    The steps of robot/team.robot. They are that suite's own, and no part of the public keywords.
+Documentation    Private keywords of robot/team.robot. They are not part of the public keywords.
 
 Library          OperatingSystem
 Library          Process
@@ -31,7 +31,7 @@ The Colleague Runs
     Command Should End With    0    --config "${COLLEAGUE}" ${command}    @{texts}
 
 The Colleague Is Told
-    [Documentation]    The colleague's command ends with status 1 and prints the texts.
+    [Documentation]    Fails unless the colleague's command exits with status 1 and prints the texts.
     [Arguments]    ${command}    @{texts}
     Command Should End With    1    --config "${COLLEAGUE}" ${command}    @{texts}
 
@@ -52,7 +52,7 @@ You Begin
     RETURN    ${process}
 
 Your Supervisor Should End
-    [Documentation]    It ends by itself within half a minute, and the journal says why.
+    [Documentation]    Fails unless the journal shows this reason for the supervisor's exit within 30 seconds.
     [Arguments]    ${reason}
     Wait Until Keyword Succeeds    30 s    0.5 s    Command Should End With    0    journal --last 3    ${reason}
 
@@ -83,7 +83,7 @@ Runs Of Job Should Be
     ...    Run On Node    ${node}    test "$(cat ~/${job}.runs 2> /dev/null | wc -l)" -eq ${count}    user=sage
 
 Copies Of The Endless Job Should Be
-    [Documentation]    This many of its processes run on the node.
+    [Documentation]    Fails unless this many processes of the job ``endless`` run on the node within a minute.
     [Arguments]    ${node}    ${count}
     Wait Until Keyword Succeeds    1 minute    0.5 s
     ...    Run On Node    ${node}    test "$(ps -C sleep -o args= | grep -c 86399)" -eq ${count}
@@ -130,7 +130,7 @@ Stranger Should Be Refused On Every Port
     END
 
 Stranger Should Be Served
-    [Documentation]    The control for the check above: without a token, the GCS and Ray Client answer anybody.
+    [Documentation]    The control case: without a token, the GCS and Ray Client must answer any user.
     [Arguments]    ${node}    ${user}
     ${answers}=    The Answers To A Stranger    ${node}    ${user}
     Should Contain    ${answers}    served NodeInfoGcs
@@ -156,7 +156,7 @@ Events Should Have Been
     Wait Until Keyword Succeeds    1 minute    0.5 s    The Events So Far Should Be    ${node}    ${events}
 
 The Events So Far Should Be
-    [Documentation]    As above, at once.
+    [Documentation]    Fails unless the event command has received exactly these events for the node.
     [Arguments]    ${node}    ${events}
     ${lines}=    Get File    ${EVENT FILE}
     ${seen}=    Evaluate    [e['event'] for e in map(json.loads, $lines.splitlines()) if e['node'] == '${node}']
@@ -199,7 +199,7 @@ Keys Of The Supervisor Should Be
     END
 
 All Nodes Lose Power
-    [Documentation]    All are switched off, then on again.
+    [Documentation]    Powers all nodes off, then on again.
     [Tags]    left-broken
     FOR    ${node}    IN    @{NODES}
         Cut The Power    ${node}
@@ -209,7 +209,7 @@ All Nodes Lose Power
     END
 
 The Head Is Off For
-    [Documentation]    It is switched off for this long, and comes back with an empty ``/tmp``, as most machines do.
+    [Documentation]    Powers the head off for this long, and deletes Ray's temp dir as a boot usually does.
     [Tags]    left-broken
     [Arguments]    ${time}
     ${directory}=    The Configured    head.temp_dir
@@ -222,7 +222,7 @@ The Head Is Off For
     Command Should End With    0    resume
 
 End The Team's Story
-    [Documentation]    Whatever happened: nothing is paused, broken or left running, and the configuration is as it was.
+    [Documentation]    Test teardown: heals all faults, resumes and stops the cluster, and restores the configuration.
     [Timeout]    4 minutes
     End Every Operation
     Heal Every Fault

@@ -1,4 +1,4 @@
-"""What a row does to the cluster: one fault, several at once, or a rolling restart; and their options."""
+"""The fault column of a table, and the options of its faults."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ _read_kind = reader_of(FaultKind, "fault")
 
 
 class Faults(str):
-    """A fault, several that happen at once (``power cut + frozen``), or ``rolling restart``."""
+    """A fault, several simultaneous faults (``power cut + frozen``), or ``rolling restart``."""
 
     __slots__ = ()
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Faults with ``+`` between them; ValueError for an unknown one."""
+        """Parse faults joined by ``+``. Raises ValueError for an unknown one."""
         names = []
         for part in re.split(r"\s*[+\uff0b]\s*", text.strip()):
             if ROLLING_RESTART in nearest(part, [ROLLING_RESTART, *(kind.value for kind in FaultKind)]):

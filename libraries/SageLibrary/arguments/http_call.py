@@ -20,7 +20,7 @@ class HttpCall:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """The request that this text is; ValueError for any other."""
+        """Parse a request such as ``GET /price?item=3``. Raises ValueError if it is invalid."""
         text = text.strip()
         method, _, path = ("GET", "", text) if text.startswith("/") else text.partition(" ")
         if method.upper() not in METHODS:

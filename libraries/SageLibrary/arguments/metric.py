@@ -22,14 +22,14 @@ _LABEL = re.compile(r"""\s*(\w+)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^,"'~]*?))\s*(?:
 
 @dataclass(frozen=True)
 class Metric:
-    """A name, with labels that samples have to have: ``ray_serve_num_http_requests_total{route="/price"}``."""
+    """A metric name with optional labels to match: ``ray_serve_num_http_requests_total{route="/price"}``."""
 
     name: str
     labels: Mapping[str, str]
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """The metric that this text selects; ValueError for any other."""
+        """Parse a metric name with optional labels. Raises ValueError if it is invalid."""
         found = re.fullmatch(r"([A-Za-z_:][\w:]*)\s*(?:\{(.*)\})?", text.strip())
         if not found or _LABEL.sub("", found[2] or "").strip():
             raise ValueError(f"""invalid metric '{text}'; write a name, or name{{label="value", other="value"}}""")
@@ -49,7 +49,7 @@ class Comparison:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """The comparison that these words are; ValueError for any other."""
+        """Parse a comparison such as ``at least 10``. Raises ValueError if it is invalid."""
         found = re.fullmatch(r"([a-z ]*?) ?(-?\d+(?:\.\d+)?(?:e[+-]?\d+)?)", " ".join(str(text).lower().split()))
         if not found or (found[1] or "exactly") not in OPERATORS:
             hint = nearest(found[1] if found else str(text), OPERATORS)

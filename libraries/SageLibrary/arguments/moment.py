@@ -1,4 +1,4 @@
-"""The moment at which a fault is injected: after a time, or when an operation or a log says something."""
+"""The moment at which a fault is injected."""
 
 from __future__ import annotations
 
@@ -15,9 +15,7 @@ _CURLY_QUOTES = re.compile("(?<= )[\u201c\u2018](.+)[\u201d\u2019]$")
 
 @dataclass(frozen=True)
 class Moment:
-    """After a time (``4.7 s``), when an operation is at a node (``worker-2 is starting``), or when Ray writes something
-    into a log on any node (``log says 'HandleDrainNode'``).
-    """
+    """A delay (``4.7 s``), a node's phase (``worker-2 is starting``) or a log text (``log says 'Draining'``)."""
 
     text: str = "0 s"
     seconds: float = 0.0
@@ -27,7 +25,7 @@ class Moment:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """The moment that these words are; ValueError for any other."""
+        """Parse a delay, a node's phase or a log text. Raises ValueError for anything else."""
         if found := re.fullmatch(rf"{LOG} +(['\"]?)(.+)\1", _CURLY_QUOTES.sub(r"'\1'", text.strip()), re.IGNORECASE):
             return cls(f"{LOG} '{found[2]}'", log=found[2])
         if found := re.fullmatch(r"(\S+) +is +(\w+)", text.strip(), re.IGNORECASE):
@@ -41,7 +39,7 @@ class Moment:
 
     @classmethod
     def after(cls, seconds: float) -> Self:
-        """When so much time has passed."""
+        """The moment after this many seconds."""
         return cls(f"{seconds:.3g} s", seconds)
 
     def __str__(self) -> str:

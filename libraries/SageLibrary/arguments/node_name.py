@@ -1,4 +1,4 @@
-"""Names of nodes in a suite, known to be right before any machine is touched."""
+"""Node names in a suite, validated before any machine is touched."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ MISSPELT = 0.75  # how alike a host and a node's name are, from 0 to 1, when the
 
 
 class NodeName(str):
-    """A node's name: head, worker-1, worker-2 and so on, new-worker, a spare of a topology, a machine of an inventory.
+    """A node's name: ``head``, ``worker-1``, ``worker-2`` and so on, or ``new-worker``.
 
-    Topologies are the files in ``resources/topologies`` and the one that SAGE_LAB_TOPOLOGY names; the inventory is
-    what SAGE_LAB_INVENTORY names.
+    Also valid are the spares in ``resources/topologies`` and ``SAGE_LAB_TOPOLOGY``, and the machines in
+    ``SAGE_LAB_INVENTORY``.
     """
 
     __slots__ = ()
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """head, worker-1, worker-2 and so on, new-worker, or a spare of a topology; ValueError for any other."""
+        """Parse a node name such as ``head`` or ``worker-1``. Raises ValueError for an unknown one."""
         name = text.strip().lower()
         if is_node(name):
             return cls(name)
@@ -41,16 +41,16 @@ class NodeName(str):
 
 
 class Host(str):
-    """A node's name, or any other host name or address; ``host:port`` where a port makes sense.
+    """A node's name, another host name or an address, optionally as ``host:port``.
 
-    A near miss of a node's name is an error.
+    A name that looks like a misspelt node name is rejected.
     """
 
     __slots__ = ()
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """A node's name, a host name or an address, or host:port; ValueError for what is nearly a node's name."""
+        """Parse a host or ``host:port``. Raises ValueError if it looks like a misspelt node name."""
         host, colon, port = text.strip().rpartition(":")
         name = host if colon and port.isdigit() else text.strip()
         near = difflib.get_close_matches(name.lower(), names(), n=1, cutoff=MISSPELT)

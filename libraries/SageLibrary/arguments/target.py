@@ -1,4 +1,4 @@
-"""The nodes that a fault targets: a node's name or words for several, checked before any machine is touched."""
+"""The nodes that a fault targets, by name or description, validated before any machine is touched."""
 
 from __future__ import annotations
 
@@ -74,18 +74,18 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
 
 
 class Target(str):
-    """A node's name, or: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
-    replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
-    CLASS. Several have ``+`` between them.
+    """The nodes to act on: a node's name or a description. Join several with ``+``.
 
-    Spares do not count as workers: they are not in the cluster until they are added, and are targeted by name.
+    The descriptions are: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
+    replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
+    CLASS. A spare can be targeted only by name.
     """
 
     __slots__ = ()
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """One or several of these words, or names of nodes; ValueError for any other."""
+        """Parse node names or descriptions joined by ``+``. Raises ValueError for an unknown one."""
         return cls(AND.join(map(_phrase, re.split(r"\s*[+\uff0b]\s*", text.strip()))))
 
     @property
@@ -93,12 +93,12 @@ class Target(str):
         return [Target(part) for part in self.split(AND)]
 
     def resolved(self, lab: Sequence[Machine]) -> Target:
-        """The node that is meant now, by its name; words for several nodes stay. AssertionError as of `nodes`."""
+        """This target with each description of one node replaced by its name. AssertionError if none matches."""
         found = [(part, part.nodes(lab)) for part in self.parts]
         return Target(AND.join(nodes[0] if len(nodes) == 1 else part for part, nodes in found))
 
     def nodes(self, lab: Sequence[Machine]) -> list[str]:
-        """The names of the nodes of this lab that are meant now. AssertionError when no node matches."""
+        """The names of the lab's nodes that match now. Raises AssertionError if none does."""
         members = [node for node in lab if node.role != "spare"]
         return list(dict.fromkeys(name for part in self.parts for name in _nodes(part, members)))
 

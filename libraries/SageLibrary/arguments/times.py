@@ -19,9 +19,9 @@ _TIME = re.compile(rf"{_NUMBER}(?:e[-+]?[0-9]+)?|[0-9]+(?::[0-5][0-9]){{1,2}}(?:
 
 
 def read_time(text: str | float) -> timedelta:
-    """A time: ``30 s``, ``1 minute``, ``1 min 30 s``, ``500 ms``; a bare number is seconds.
+    """A duration: ``30 s``, ``1 minute``, ``1 min 30 s``, ``500 ms``; a bare number is seconds.
 
-    ValueError naming the cause, or the nearest right unit, for any other.
+    Raises ValueError for anything else, with the cause or the closest valid unit.
     """
     typed = " ".join(half_width(str(text)).lower().split())
     try:

@@ -1,4 +1,4 @@
-"""Words of a fixed set: a wrong one is answered with the nearest right one, before any machine is touched."""
+"""Arguments with a fixed set of values, and suggestions for misspelt ones."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def word_of(member: Enum) -> str:
 
 
 def reader_of(words: type[Word], what: str) -> Callable[[str], Word]:
-    """How Robot reads a word of this set, by its value or its member's name. A ValueError names the set ``what``."""
+    """Robot's converter for this enum, by value or member name. Its ValueError calls the set ``what``."""
 
     def read(text: str) -> Word:
         for name, word in words.__members__.items():

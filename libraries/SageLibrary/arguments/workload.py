@@ -1,4 +1,4 @@
-"""What runs while things break: programs in ``resources/workloads``, or given by their paths."""
+"""The workloads that run during faults: programs in ``resources/workloads``, or given by path."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ DIRECTORY = "resources/workloads"
 
 
 class Workload(str):
-    """A program of ``resources/workloads`` by its name, or by its path, or several: ``tasks``, ``tasks, load/mine.py``.
+    """Programs by name or path, separated by commas: ``tasks``, or ``tasks, load/mine.py``.
 
-    Your project's ``resources/workloads`` comes before the standard one.
+    Names are looked up in your project's ``resources/workloads`` first, then in the standard one.
     """
 
     __slots__ = ()
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """One or several names or paths, with commas between them; ValueError for any other."""
+        """Parse names or paths separated by commas. Raises ValueError for an unknown one."""
         found = [
             name.strip() if name.rstrip().endswith(".py") else plain(name) for name in re.split("[,\uff0c\u3001]", text)
         ]

@@ -1,4 +1,4 @@
-"""The same words in Chinese: ``Library    SageLibrary.chinese.Chinese``, as resources/zh-CN/cluster.resource has it."""
+"""The keywords in Chinese: ``Library    SageLibrary.chinese.Chinese``, imported by resources/zh-CN/cluster.resource."""
 
 from SageLibrary.chinese.library import Chinese
 

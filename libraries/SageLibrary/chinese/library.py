@@ -1,4 +1,4 @@
-"""SageLibrary in Chinese: other names for the same words, run by the one SageLibrary of the suite."""
+"""SageLibrary in Chinese: translated names for the keywords, which the suite's SageLibrary runs."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
+from SageLibrary.chinese.examples import translated_examples
 from SageLibrary.chinese.readers import (
     read_comparison,
     read_faults,
@@ -41,9 +42,9 @@ from SageLibrary.work.promise import Promise
 
 
 class Chinese:
-    """在实验环境的节点上管理 Ray 集群，并判断所看到的一切。
+    """在实验环境的节点上启动、破坏并检查 Ray 集群。
 
-    这些词汇是 SageLibrary 的中文说法：关键字、参数名和取值都可以用中文书写，取值也接受英文。
+    这是 SageLibrary 的中文版：关键字、参数名和取值都可以用中文书写，取值也接受英文。
     使用时导入 ``resources/zh-CN/cluster.resource`` ，它同时导入 SageLibrary。
     """
 
@@ -92,7 +93,10 @@ class Chinese:
     def get_keyword_documentation(self, name: str) -> str:
         if name == "__intro__":
             return self.__doc__ or ""
-        return self._documents.get(name, "")
+        if name not in self._english:
+            return ""
+        rows = translated_examples(self._described.get_keyword_documentation(self._english[name]))
+        return f"{self._documents[name]}\n\n{rows}".strip()
 
     def get_keyword_tags(self, name: str) -> list[str]:
         return list(self._described.get_keyword_tags(self._english[name]))

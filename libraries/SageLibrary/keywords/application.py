@@ -1,4 +1,4 @@
-"""Keywords for what any application needs and shows: packages, workers, logs and metrics."""
+"""Keywords for an application's packages, worker resources, logs and metrics."""
 
 from __future__ import annotations
 
@@ -54,17 +54,17 @@ def _has_text(arguments: Mapping[str, Any]) -> None:
 
 
 class ApplicationKeywords(Component):
-    """What your application needs, and what it shows."""
+    """Requirements, resources, logs and metrics."""
 
     @keyword
     @checked_by(_requirements)
     def install_requirements(self, *requirements: str) -> None:
-        """Give every node these packages and requirements files, with their dependencies, until the suite ends.
+        """Installs packages and requirements files, with their dependencies, on every node until the suite ends.
 
-        This machine resolves and caches them for the nodes' Python. A running cluster is restarted to see them.
-        Fails when they conflict with the versions that Ray runs with on the nodes.
+        They are downloaded and cached on this machine, and a running cluster is restarted. Fails if they cannot be
+        resolved or conflict with the versions that Ray uses on the nodes.
 
-        | Install Requirements | requirements.txt | ray[data] |
+        | Install Requirements | etl/requirements.txt | ray[serve] |
         """
         install_requirements(self.context, _requirements({"requirements": requirements}))
 
@@ -73,10 +73,11 @@ class ApplicationKeywords(Component):
     def declare_worker(
         self, worker: NodeName, *, cpus: int | None = None, gpus: int | None = None, memory: str = "", labels: str = ""
     ) -> None:
-        """Let a worker offer these resources and labels until the test ends, or the suite if its setup declares it.
+        """Gives a worker these Ray resources and labels until the end of the test, or of the suite in a suite setup.
 
-        The resources are logical, as in Ray: a GPU needs no hardware. A running worker is restarted; fails when it
-        does not start. Faults can then target ``a node with a GPU`` or ``a node with label zone=east``.
+        Resources are logical: a GPU needs no hardware. If the cluster is running, the worker is restarted. Fails if the
+        node is not a configured worker or the restart fails. Faults can then target ``a node with a GPU`` or
+        ``a node with label zone=east``.
 
         | Declare Worker | worker-2 | cpus=2 | gpus=1 | memory=1.5 GiB | labels=zone=east, accelerator=a100 |
         """
@@ -86,9 +87,9 @@ class ApplicationKeywords(Component):
     @keyword
     @checked_by(_has_text)
     def log_should_contain(self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_DELAY) -> None:
-        """Fail unless a line with this text is in a log of Ray, of a task, actor or replica, or in the job's output.
+        """Fails unless ``text`` appears in time in the job's output or a log of Ray, a task, an actor or a replica.
 
-        Only lines count that were written since the last job or service started, on one of the ``target`` nodes.
+        Searches the ``target`` nodes, and only lines written since the last job or service started.
 
         | Log Should Contain | resumed from checkpoint | within=30 s |
         """
@@ -104,10 +105,10 @@ class ApplicationKeywords(Component):
     def metric_should_be(
         self, metric: Metric, comparison: Comparison, *, target: Target = EVERY_NODE, within: timedelta = METRIC_DELAY
     ) -> None:
-        """Fail unless a Prometheus metric of Ray or of your application has this value in time.
+        """Fails unless a Prometheus metric of Ray or your application satisfies the comparison in time.
 
-        The value is the sum of the samples with these labels on the ``target`` nodes. A metric without samples never
-        passes. Ray publishes new values about every 10 s.
+        The value is the sum of all matching samples on the ``target`` nodes; a metric without samples never passes. Ray
+        publishes new values about every 10 seconds.
 
         | Metric Should Be | ray_serve_num_http_requests_total{route="/price"} | at least 10 | within=30 s |
         """

@@ -1,4 +1,4 @@
-"""Keywords for operations that run beside the suite, and are let end or killed half-way."""
+"""Keywords that run operations in the background, and wait for, interrupt or kill them."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ INTERRUPTED = 128 + signal.SIGINT
 
 
 class BackgroundKeywords(Component):
-    """Operations in the background.
+    """Background operations.
 
-    What was begun must be let end or killed; `End Every Operation` does it in any case.
+    Put `End Every Operation` or `End The Story` in the teardown of a test that begins one.
     """
 
     def __init__(self, context: Context) -> None:
@@ -33,16 +33,17 @@ class BackgroundKeywords(Component):
 
     @keyword
     def begin_operation(self, *words: str) -> None:
-        """Begin ``sage-cluster`` with these words on the lab's configuration, and do not wait for its end.
+        """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
-        | Begin Operation | start |
+        Does not fail if the operation does: follow it with `Operation Should End` and `The Operation Should Succeed`.
+
         | Begin Operation | scale | add | new-worker |
         """
         self._operations.begin(*words)
 
     @keyword
     def operation_should_say(self, text: str, within: timedelta = MINUTE) -> None:
-        """The operation that was begun last says this within a time, as progress or as its answer.
+        """Fails unless the operation of the last `Begin Operation` prints ``text`` in the time ``within``.
 
         | Operation Should Say | worker-1: starting |
         """
@@ -62,12 +63,23 @@ class BackgroundKeywords(Component):
 
     @keyword
     def operation_should_end(self, within: timedelta = MINUTE) -> OperationResult:
-        """The operation that was begun last ends by itself. `The Operation Should Succeed` and others judge it."""
+        """Waits for the operation of the last `Begin Operation` to end. Fails if it still runs after ``within``.
+
+        Check its result with `The Operation Should Succeed`.
+
+        | Operation Should End | within=40 s |
+        """
         return self._operations.await_end(within)
 
     @keyword
     def kill_the_operation(self) -> None:
-        """Kill -9 the operation that was begun last, midway, and add what such an end can leave beside its files."""
+        """Kills the operation of the last `Begin Operation` with SIGKILL.
+
+        Also leaves what a crash can leave: a partial journal line and a stale lock. Fails if no operation was begun.
+        The test is inconclusive if it had already ended.
+
+        | Kill The Operation |
+        """
         operation = self._operations.last()
         ended = operation.process.poll()
         if ended is not None:
@@ -79,9 +91,11 @@ class BackgroundKeywords(Component):
 
     @keyword
     def interrupt_the_operation(self) -> None:
-        """Type Ctrl-C at the operation that was begun last. `Operation Should Say` has its last words.
+        """Sends Ctrl-C to the operation of the last `Begin Operation`, unless it has already ended.
 
-        Its exit status has to tell a script that it was interrupted. One that has ended already is left as it is.
+        Fails unless it exits with status 130 within a minute. Check its last output with `Operation Should Say`.
+
+        | Interrupt The Operation |
         """
         operation = self._operations.last()
         if operation.process.poll() is not None:
@@ -93,7 +107,10 @@ class BackgroundKeywords(Component):
 
     @keyword
     def end_every_operation(self) -> None:
-        """Kill what was begun and still runs: for teardowns."""
+        """Kills all operations of `Begin Operation` that still run, with a warning, for teardowns. Never fails.
+
+        | End Every Operation |
+        """
         self._operations.kill_all()
 
     def _add_leftovers(self, pid: int) -> None:

@@ -1,4 +1,4 @@
-"""Keywords for what an operator does to a cluster. Each keeps its result for the expectations that follow."""
+"""Keywords that start, stop and scale the cluster, and keep the result for later checks."""
 
 from __future__ import annotations
 
@@ -19,27 +19,40 @@ MINUTE = timedelta(minutes=1)
 
 
 class ClusterKeywords(Component):
-    """Operations."""
+    """Cluster operations.
+
+    An operation that fails on a node does not fail its keyword: `The Operation Should Succeed` and
+    `The Operation Should Fail` check the result. The cluster is busy while another operation is running.
+    """
 
     @keyword(tags=[OPERATION])
     def start_the_cluster(self) -> OperationResult:
-        """Start what does not run. The result is judged by `The Operation Should Succeed` and its neighbours."""
+        """Starts every node that is not running.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Start The Cluster |
+        | The Operation Should Succeed |
+        """
         return self.keep(self.context.cluster.start_cluster())
 
     @keyword(tags=[OPERATION])
     def let_the_cluster_run(self) -> None:
-        """Start what does not run, for the steps that follow; it fails when something does not run then.
+        """Starts every node that is not running, as a precondition. Fails if the start fails on any node.
 
-        Where all runs already, nothing is asked of managers without a supervisor: not all leave alone what runs.
+        Without a supervisor, a healthy cluster gets no start command, because some cluster managers would restart it.
+
+        | Let The Cluster Run |
         """
         ensure_running(self.context)
 
     @keyword(tags=[OPERATION])
     def let_nothing_run(self) -> None:
-        """Stop the cluster, for the steps that follow; it fails when something still runs then.
+        """Stops the cluster, as a precondition. Fails if the stop fails on any node.
 
-        Other managers that are known by their commands are not asked: what their stop leaves would fail tests of other
-        things.
+        Always uses the stop of ``sage-cluster``, so that another cluster manager's leftovers do not fail later tests.
+
+        | Let Nothing Run |
         """
         cluster = self.context.cluster
         result = self.keep(cluster.clear() if isinstance(cluster, ManagersByCommand) else cluster.stop_cluster())
@@ -48,18 +61,30 @@ class ClusterKeywords(Component):
 
     @keyword(tags=[OPERATION])
     def stop_the_cluster(self, force: bool = False) -> OperationResult:
-        """Stop all workers, then the head; with ``force`` at once."""
+        """Stops all workers, then the head. With ``force=True`` their processes are killed at once.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Stop The Cluster | force=True |
+        """
         return self.keep(self.context.cluster.stop_cluster(force=force))
 
     @keyword(tags=[OPERATION])
     def restart_the_cluster(self, rolling: bool = False) -> OperationResult:
-        """Stop everything, then start everything; ``rolling``: the workers one after another, while jobs go on."""
+        """Stops and starts the cluster. With ``rolling=True`` only the workers restart, one at a time.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Restart The Cluster | rolling=True |
+        """
         how = {"rolling": True} if rolling else {}
         return self.keep(self.context.cluster.restart_cluster(**how))
 
     @keyword(tags=[OPERATION])
     def scale_the_cluster(self, action: Literal["add", "remove"], *workers: Host) -> OperationResult:
-        """Add or remove workers given as ``host`` or ``host:port``: several at once.
+        """Adds or removes workers, given as ``host`` or ``host:port``, in parallel.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
 
         | Scale The Cluster | add | new-worker |
         | Scale The Cluster | remove | worker-1 | worker-2 |
@@ -68,35 +93,70 @@ class ClusterKeywords(Component):
 
     @keyword(tags=[OPERATION])
     def start_the_head(self) -> OperationResult:
-        """Start the head only."""
+        """Starts only the head.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Start The Head |
+        """
         return self.keep(self.context.cluster.head.start())
 
     @keyword(tags=[OPERATION])
     def stop_the_head(self) -> OperationResult:
-        """Stop the head only."""
+        """Stops only the head.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Stop The Head |
+        """
         return self.keep(self.context.cluster.head.stop())
 
     @keyword(tags=[OPERATION])
     def restart_the_head(self) -> OperationResult:
-        """Stop and start the head only; the workers have to join its new session."""
+        """Restarts only the head. This begins a new Ray session, which the workers must join.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Restart The Head |
+        """
         return self.keep(self.context.cluster.head.restart())
 
     @keyword(tags=[OPERATION])
     def start_workers(self, *names: NodeName) -> OperationResult:
-        """Start the named workers, or all."""
+        """Starts the named workers, or all workers if none is named.
+
+        Fails if the cluster is busy or a name is not configured. Check the result with `The Operation Should Succeed`.
+
+        | Start Workers | worker-1 |
+        """
         return self.keep(self.context.cluster.workers.start_workers(names=names or None))
 
     @keyword(tags=[OPERATION])
     def stop_workers(self, *names: NodeName) -> OperationResult:
-        """Stop the named workers, or all."""
+        """Stops the named workers, or all workers if none is named.
+
+        Fails if the cluster is busy or a name is not configured. Check the result with `The Operation Should Succeed`.
+
+        | Stop Workers | worker-1 |
+        """
         return self.keep(self.context.cluster.workers.stop_workers(names=names or None))
 
     @keyword(tags=[OPERATION])
     def restart_workers(self, *names: NodeName) -> OperationResult:
-        """Restart the named workers, or all."""
+        """Restarts the named workers, or all workers if none is named.
+
+        Fails if the cluster is busy or a name is not configured. Check the result with `The Operation Should Succeed`.
+
+        | Restart Workers | worker-1 | worker-2 |
+        """
         return self.keep(self.context.cluster.workers.restart_workers(names=names or None))
 
     @keyword(tags=[OPERATION])
     def start_the_cluster_when_it_is_free(self, within: timedelta = MINUTE) -> OperationResult:
-        """Start what does not run, after the operation or repair that is under way."""
+        """Waits for a running operation or repair to end, then starts every node that is not running.
+
+        Fails if the cluster is still busy after ``within``. Check the result with `The Operation Should Succeed`.
+
+        | Start The Cluster When It Is Free | within=2 minutes |
+        """
         return self.keep(self.context.cluster.start_cluster(wait=stretched(within).total_seconds()))

@@ -1,4 +1,4 @@
-"""Keywords for `sage-cluster` as a person types it: its exit status, what it prints, and what it did to which node."""
+"""Keywords that check the exit status, output and effects of ``sage-cluster`` commands."""
 
 from __future__ import annotations
 
@@ -14,15 +14,16 @@ from SageLibrary.tags import OPERATION
 
 
 class CommandLineKeywords(Component):
-    """The command line.
+    """Command line.
 
-    Commands run within this process, which spares the second that a Python of their own needs to import them;
-    `Begin Operation` begins a real one.
+    For speed, these keywords run ``sage-cluster`` inside the test process. `Begin Operation` starts a separate one.
     """
 
     @keyword
     def command_should_end_with(self, status: int, command: str, *parts: str) -> None:
-        """`sage-cluster` with these arguments ends with this status and prints each of the parts, and no traceback.
+        """Runs a ``sage-cluster`` command. Fails unless it exits with ``status`` and prints all ``parts``.
+
+        Also fails on a traceback, or if an error is not printed to standard error.
 
         | Command Should End With | 0 | worker list | worker-1 | worker-2 |
         """
@@ -30,7 +31,9 @@ class CommandLineKeywords(Component):
 
     @keyword
     def answer_in_json_should_have(self, command: str, key: str, value: str) -> None:
-        """With ``--json`` the command prints JSON alone; at this dotted key it has this value, read as YAML.
+        """Runs a ``sage-cluster`` command with ``--json``. Fails unless the output has ``value`` at the dotted ``key``.
+
+        ``value`` is read as YAML. Also fails if the output is not pure JSON.
 
         | Answer In Json Should Have | status | workers.0.state | running |
         """
@@ -43,9 +46,10 @@ class CommandLineKeywords(Component):
 
     @keyword(tags=[OPERATION])
     def command_should_touch_only(self, command: str, touched: str, *running: NodeName) -> None:
-        """The operation succeeds; the raylets of these nodes, in one word or none, came, went or are new, no others.
+        """Runs a ``sage-cluster`` operation and checks which raylets it started, stopped or replaced.
 
-        Afterwards Ray runs on the ``running`` nodes alone, and the result names each node that was touched.
+        Fails unless it succeeds, changes exactly the ``touched`` nodes and names them in its result, and leaves Ray on
+        exactly the ``running`` nodes. List nodes in the lab's order. With ``--rolling``, stopped nodes must be drained.
 
         | Command Should Touch Only | worker restart worker-1 | worker-1 | head | worker-1 | worker-2 |
         """

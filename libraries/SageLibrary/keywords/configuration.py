@@ -1,4 +1,4 @@
-"""Keywords for the configuration: the lab's own file, and files that are written to be judged, without a machine."""
+"""Keywords that change the cluster's configuration, or test the handling of configuration files without a lab."""
 
 from __future__ import annotations
 
@@ -50,16 +50,20 @@ AWAY_SECONDS = 0.5
 
 
 class ConfigurationKeywords(Component):
-    """The configuration."""
+    """Configuration.
+
+    Keywords with the argument ``text`` or ``before`` work on a new file and need no lab; ``\\n`` in the text starts a
+    new line. The keys are listed in ``docs/configuration.md``.
+    """
 
     @keyword
     def configure(self, key: str, value: str) -> None:
-        """Change one value of the lab's configuration file by its dotted key; the value is read as YAML.
+        """Sets a key in the cluster's configuration file. ``value`` is read as YAML.
+
+        Fails if the key is unknown or the value is invalid. Skips the test if the cluster manager does not support the
+        key. Timeouts are multiplied by the lab's slowdown. `Restore The Configuration` undoes the change.
 
         | Configure | head.dashboard | false |
-        | Configure | remote.conda_env | sage |
-
-        The test is skipped where the managers have nothing that corresponds to the key.
         """
         if self.context.managers_ignore(key):
             raise SkipExecution(f"the managers {chosen()} have nothing that corresponds to {key}")
@@ -73,7 +77,7 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def the_configured(self, key: str) -> Any:  # noqa: ANN401 - a value of the file
-        """The value of the lab's configuration file at a dotted key, or the built-in one.
+        """Returns the value of a key in the cluster's configuration, or its default. Fails if the key is unknown.
 
         | ${port}= | The Configured | head.head_port |
         """
@@ -83,19 +87,31 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def keep_the_configuration(self) -> None:
-        """From now on `Restore The Configuration` goes back to the configuration as it is now."""
+        """Saves the current configuration as the one that `Restore The Configuration` returns to.
+
+        Fails if no lab is up.
+
+        | Keep The Configuration |
+        """
         self.context.keep_configuration()
 
     @keyword
     def restore_the_configuration(self) -> None:
-        """Give the lab's configuration file the content that was kept, or that it had when the lab came up."""
+        """Resets the configuration file to its content at the last `Keep The Configuration` or `Bring The Lab Up`.
+
+        Restarts nothing. Fails if no lab is up.
+
+        | Restore The Configuration |
+        """
         self.context.restore_configuration()
 
     @keyword
     def write_into_the_configuration(self, worker: Host) -> None:
-        """Put a worker ``host`` into the configuration file as an editor would, and start nothing.
+        """Adds a worker to the configuration file as a text editor would, without starting it.
 
-        Editors may move the file away before they write it anew: for a moment there is none.
+        The file is missing for half a second, as with editors that replace it. Fails if the worker is already listed.
+
+        | Write Into The Configuration | new-worker |
         """
         config = self.context.cluster.config
         if not config.add_worker_ssh_host(str(worker), 22):
@@ -106,33 +122,49 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def only_these_are_configured(self, *workers: str) -> None:
-        """Write into the configuration that the workers are these; what runs stays as it is.
+        """Makes these the only workers in the configuration file. Starts and stops nothing.
 
-        The lab's other nodes are then spares.
+        Fails if a worker is not a valid ``host`` or ``host:port``.
+
+        | Only These Are Configured | worker-1 | new-worker |
         """
         configure_workers(self.context, *workers)
 
     @keyword
     def the_configured_workers_should_be(self, *workers: str) -> None:
-        """The workers of the configuration file are these, in its order."""
+        """Fails unless the configuration file lists exactly these workers, in this order.
+
+        | The Configured Workers Should Be | worker-1 | worker-2 |
+        """
         found = self.the_configured_workers()
         if found != list(workers):
             raise AssertionError(f"the configured workers were {as_text(found)}, should be {as_text(workers)}")
 
     @keyword
     def the_configured_workers(self) -> list[str]:
-        """The names of the workers in the configuration."""
+        """Returns the names of the workers in the configuration file. Fails if the file is invalid.
+
+        | @{workers}= | The Configured Workers |
+        """
         return configured_workers(self.context)
 
     @keyword
     def keep_workers_in_the_configuration(self, most: int) -> None:
-        """Leave the first so many workers in the configuration, or as many as there are; nothing is stopped."""
+        """Removes all but the first ``most`` workers from the configuration file. Stops nothing.
+
+        Does not fail if there are fewer workers.
+
+        | Keep Workers In The Configuration | 10 |
+        """
         for name in self.the_configured_workers()[most:]:
             self.context.cluster.config.remove_worker_ssh_host(name)
 
     @keyword
     def workers_should_load_as(self, text: str, expected: str) -> None:
-        """A file with this text (``\\n`` for a new line) loads, and its workers are ``host:port, host:port``."""
+        """Fails unless a configuration file with this ``text`` loads and has the ``expected`` workers.
+
+        | Workers Should Load As | workers_ssh_hosts: "a, b:2222" | a:22, b:2222 |
+        """
         manager = self._file(text)
         workers = ", ".join(f"{host}:{port}" for host, port in manager.get_workers_ssh_hosts())
         if workers != expected:
@@ -140,16 +172,24 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def file_should_be_refused(self, text: str, *parts: str) -> None:
-        """A file with this text is refused with an error that names the file and contains each of the parts."""
+        """Fails unless a configuration file with this ``text`` is rejected with an error containing all ``parts``.
+
+        The error must also name the file.
+
+        | File Should Be Refused | head: {head_port: 70000} | head.head_port | 1 to 65535 |
+        """
         manager = self._file(text)
         with _refused("the file was loaded", str(manager.path), *parts):
             manager.load()
 
     @keyword
     def adding_a_worker_should_give(self, before: str, worker: str, after: str) -> None:
-        """A file changes from one exact text to the other when the worker ``host:port`` is added; nothing else does.
+        """Fails unless adding the worker changes a configuration file from ``before`` to exactly ``after``.
 
-        One more on a host that has some is ``name=host:port``, one with a login name of its own ``user@host``.
+        ``worker`` is ``host``, ``host:port``, ``name=host:port`` or ``user@host``. The file must keep its mode and
+        owner.
+
+        | Adding A Worker Should Give | workers_ssh_hosts: a | b | workers_ssh_hosts: a,b:22 |
         """
         manager = self._file(before)
         new = parse_worker(worker)
@@ -160,7 +200,12 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def removing_a_worker_should_give(self, before: str, worker: str, after: str) -> None:
-        """A file changes from one exact text to the other when the worker ``host:port`` is removed, nothing else."""
+        """Fails unless removing the worker changes a configuration file from ``before`` to exactly ``after``.
+
+        ``worker`` is ``host`` or ``host:port``. The file must keep its mode and owner.
+
+        | Removing A Worker Should Give | workers_ssh_hosts: a,b | b | workers_ssh_hosts: a |
+        """
         manager = self._file(before)
         host, _, port = worker.partition(":")
         if not manager.remove_worker_ssh_host(host, int(port or 22)):
@@ -169,7 +214,12 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def setting_should_be_refused(self, key: str, value: str, *parts: str) -> None:
-        """Setting a key to a value is refused with this message, and the file stays as it was."""
+        """Fails unless setting the key to this value is rejected and leaves the configuration file unchanged.
+
+        The error must contain the key and all ``parts``.
+
+        | Setting Should Be Refused | head.head_port | 70000 | 1 to 65535 |
+        """
         manager = self._file("head:\n  host: head # keep me\n")
         before = manager.path.read_bytes()
         with _refused(f"{key}: {value} was accepted", key, *parts):
@@ -179,9 +229,12 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def setting_should_give(self, before: str, key: str, value: str, after: str) -> None:
-        """A file changes from one exact text to the other when a key is set to this value, in YAML; nothing else does.
+        """Fails unless setting the key changes a configuration file from ``before`` to exactly ``after``.
 
-        Without a key, the value is the whole content, as a program saves it.
+        ``value`` is read as YAML; with an empty ``key`` it is the whole configuration. The file must keep its mode and
+        owner.
+
+        | Setting Should Give | head: {host: a} | head.host | b | head: {host: b} |
         """
         manager = self._file(before)
         content = parse_value(key, value)
@@ -196,7 +249,10 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def writers_at_once_should_lose_nothing(self, writers: int) -> None:
-        """So many writers add a worker each at the same time; afterwards all are there."""
+        """Lets ``writers`` threads each add a worker to one configuration file. Fails if a worker is missing.
+
+        | Writers At Once Should Lose Nothing | 8 |
+        """
         manager = self._file("head: {host: head}\nworkers_ssh_hosts: ''\n")
         threads = [
             threading.Thread(target=config_manager(manager.path).add_worker_ssh_host, args=(f"w{number}",))
@@ -212,10 +268,11 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def command_on_file_should_end_with(self, text: str, status: int, command: str, *parts: str) -> None:
-        """As `Command Should End With`, on a configuration file with this text instead of the lab's; needs no machine.
+        """Like `Command Should End With`, but on a configuration file with this ``text``. Needs no lab.
 
-        The file keeps its mode. With an empty text there is no file yet, and only its owner may read the new one. To
-        import another program's file, write FILE in the command: it stands for the file with the text.
+        Also fails if the file's mode changes, or if others can read a new file. An empty ``text`` means that there is
+        no file yet. If ``command`` contains ``FILE``, that stands for the file with the text, and the configuration is
+        new.
 
         | Command On File Should End With | head: {host: a} | 0 | config get head.num_cpus | null |
         """
@@ -229,9 +286,10 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def command_should_wait(self, command: str, text: str = "") -> None:
-        """Typed with ``--wait`` while another operation runs, the command waits for that one; needs no machine.
+        """Fails unless the ``sage-cluster`` command with ``--wait`` waits while the cluster is busy. Needs no lab.
 
-        So it does where a machine that shares the directory of the configuration operates. ``text``: more of the file.
+        Checks this with an operation on this machine and with one on another machine that shares the configuration
+        directory. ``text`` is appended to the configuration file.
 
         | Command Should Wait | head restart |
         """
@@ -250,7 +308,9 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def terminal_should_ask(self, text: str, command: str, *parts: str) -> None:
-        """Typed at a terminal, `sage-cluster` with this configuration asks this and waits. It gets no answer.
+        """Runs a ``sage-cluster`` command in a terminal, on a configuration file with this ``text``.
+
+        Fails unless it shows all ``parts`` within 20 seconds. The prompt is never answered.
 
         | Terminal Should Ask | head: {host: a} | stop | Stop the cluster |
         """
@@ -275,7 +335,10 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def what_an_editor_saves_meanwhile_should_stay(self) -> None:
-        """While a value is being set, an editor, which takes no lock, saves another one: the file then has both."""
+        """Sets a key while a text editor saves the same configuration file. Fails if either change is lost.
+
+        | What An Editor Saves Meanwhile Should Stay |
+        """
         manager = self._file("head: {host: a}\n")
 
         class SavedMeanwhile(dict[str, str]):
@@ -294,7 +357,7 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def imported_file_should_give(self, text: str, expected: str) -> None:
-        """The configuration that is made of another program's file with this text has exactly these values, in YAML.
+        """Imports another tool's cluster file with this ``text``. Fails unless the result equals the YAML ``expected``.
 
         | Imported File Should Give | pool: {hosts: [a, b]} | {head: {host: a}, workers_ssh_hosts: [{host: b}]} |
         """
@@ -306,9 +369,9 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def file_should_be_found(self, *paths: str) -> None:
-        """Without ``--config`` the first of these files is the configuration. All are in the user's home directory.
+        """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
 
-        If the first one is not below ``.sage``, ``$SAGE_CONFIG`` names it.
+        If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 
         | File Should Be Found | .sage/config.yaml | .sage/cluster.yaml |
         """
@@ -324,7 +387,9 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def call_should_be_refused(self, command: str, value: str, *parts: str) -> None:
-        """The managers refuse a call with this option, ``name: value`` in YAML, before they contact any node.
+        """Calls the cluster manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
+
+        Fails unless the call is rejected with an error containing all ``parts``. Needs no lab.
 
         | Call Should Be Refused | stop_cluster | force: "no" | True or False |
         """
@@ -339,7 +404,9 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def call_should_touch_no_worker(self, command: str, value: str) -> None:
-        """The managers of workers accept a call with this option, ``name: value`` in YAML, and touch no worker.
+        """Calls the worker manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
+
+        Fails unless the call succeeds without acting on any worker. Needs no lab.
 
         | Call Should Touch No Worker | stop_workers | names: [] |
         """

@@ -1,4 +1,4 @@
-"""Keywords for SSH: what a connection does when all is well, and which error it gives when not."""
+"""Keywords that test the cluster manager's SSH connections and their errors."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ Host behind
 
 
 class SshProblem(Enum):
-    """The errors of SSH, each with its own cause and its own fix."""
+    """The ways in which an SSH connection can fail."""
 
     UNKNOWN_HOST = errors.UnknownHostError
     REFUSED = errors.ConnectionRefusedByHostError
@@ -79,7 +79,11 @@ class SshProblem(Enum):
 
 
 class ConnectionKeywords(Component):
-    """Connections. They are made with the lab's own SSH settings unless an argument differs."""
+    """SSH connections.
+
+    These keywords test the cluster manager's SSH client. They use the lab's SSH settings unless an argument overrides
+    them.
+    """
 
     @keyword
     def connecting_should_fail(
@@ -92,9 +96,11 @@ class ConnectionKeywords(Component):
         known_hosts: str | None = None,
         host_keys: str = "strict",
     ) -> None:
-        """Logging in fails with this very problem, and the error names the host and a fix.
+        """Fails unless an SSH login fails with this ``problem`` and the error names the host and a fix.
 
-        ``problem``: unknown host, refused, no answer, wrong key, unknown host key, changed host key.
+        ``problem`` is unknown host, refused, no answer, wrong key, unknown host key or changed host key.
+
+        | Connecting Should Fail | refused | head | port=2222 |
         """
         target = Target(host, port, user=user, key_path=key)  # these take precedence over the settings of all nodes
         changes = {"known_hosts": known_hosts, "connect_timeout": patient(3), "host_keys": host_keys}
@@ -106,7 +112,12 @@ class ConnectionKeywords(Component):
     def remote_command_should_give(
         self, node: NodeName, command: str, status: int = 0, output: str = "", timeout: timedelta = SHORT_WHILE
     ) -> None:
-        """A shell command over SSH ends with this status, and its output is exactly this text."""
+        """Runs a shell command over SSH. Fails unless it exits with ``status`` and prints exactly ``output``.
+
+        Leading and trailing whitespace of the output is ignored.
+
+        | Remote Command Should Give | worker-1 | hostname | 0 | worker-1 |
+        """
         with self._pool({}) as pool:
             done = pool.run(Target(node), ["sh", "-c", command], timeout=stretched(timeout).total_seconds())
         if (done.returncode, done.stdout.strip()) != (status, output):
@@ -117,9 +128,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def slow_command_should_be_ended(self, node: NodeName, deadline: timedelta, command: str = "exec") -> None:
-        """A command that would run for an hour is ended after its deadline, on the node too.
+        """Runs an hour-long ``sleep`` over SSH with the timeout ``deadline``.
 
-        ``command``: what a shell does with it, such as ``trap '' TERM;`` before it.
+        Fails unless it times out at most three seconds late and leaves no process on the node. ``command`` is shell
+        text to put before the ``sleep``, such as ``trap '' TERM;``.
+
+        | Slow Command Should Be Ended | worker-1 | 2 s |
         """
         marker = f"3600.{time.monotonic_ns() % 1_000_000}"
         seconds = deadline.total_seconds()
@@ -135,7 +149,10 @@ class ConnectionKeywords(Component):
 
     @keyword
     def broken_command_should_have_run_once(self, node: NodeName) -> None:
-        """The connection breaks while a command runs: the error says so, and the command is not run again."""
+        """Breaks the SSH connection during a command. Fails unless the error says so and the command ran only once.
+
+        | Broken Command Should Have Run Once | worker-1 |
+        """
         counter = f"/var/tmp/ran-{time.monotonic_ns()}"
         with self._pool({}) as pool, _failing("a command that breaks its connection", SshProblem.BROKEN, node):
             pool.run(Target(node), ["sh", "-c", BREAK_THE_CONNECTION, counter], timeout=patient(10))
@@ -145,7 +162,10 @@ class ConnectionKeywords(Component):
 
     @keyword
     def output_should_arrive_whole(self, node: NodeName, megabytes: int) -> None:
-        """So many megabytes on both standard output and standard error arrive, none lost, compared by digest."""
+        """Prints ``megabytes`` MiB to both standard output and standard error over SSH. Fails if any byte differs.
+
+        | Output Should Arrive Whole | worker-1 | 4 |
+        """
         program = (
             "import os, sys; n = int(sys.argv[1]); block = bytes(range(65, 91)) * 40330\n"
             "for _ in range(n):\n  os.write(1, block[:1048576]) ; os.write(2, block[:1048576])"
@@ -163,7 +183,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def commands_should_run_at_once(self, count: int, within: timedelta, *nodes: NodeName, port: int = 22) -> None:
-        """So many one-second commands, spread over the nodes, take no longer than this together."""
+        """Runs ``count`` one-second SSH commands in parallel, spread over the nodes.
+
+        Fails on an SSH error, or if together they take longer than ``within``.
+
+        | Commands Should Run At Once | 16 | 8 s | worker-1 | worker-2 |
+        """
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
         with self._pool({}) as pool:
             began = time.monotonic()
@@ -177,9 +202,11 @@ class ConnectionKeywords(Component):
 
     @keyword
     def busy_server_should_be_reached(self, node: NodeName, port: int) -> None:
-        """An SSH server that serves one login at a time is reached, though another client holds it up for a moment.
+        """Occupies the only login slot of an SSH server briefly. Fails unless a second client retries and gets in.
 
-        Its log is ``/run/PORT.log``: the other client goes when somebody was turned away.
+        First start a server on ``port`` with ``MaxStartups=1`` and the log file ``/run/PORT.log``.
+
+        | Busy Server Should Be Reached | worker-1 | 2222 |
         """
         place = self.context.lab.node(node).cluster_address, port
         refused = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
@@ -196,7 +223,12 @@ class ConnectionKeywords(Component):
 
     @keyword(tags=breaks("power cut"))
     def connection_should_survive_a_power_cycle(self, node: NodeName) -> None:
-        """After a node lost its power and came back, the same pool reaches it again."""
+        """Powers the node off and on. Fails unless the same SSH connection pool reaches it again.
+
+        Skips the test if the lab cannot switch power.
+
+        | Connection Should Survive A Power Cycle | worker-2 |
+        """
         self.need(Capability.POWER)
         with self._pool({}) as pool:
             pool.run(Target(node), ["true"], timeout=patient(10))
@@ -208,10 +240,11 @@ class ConnectionKeywords(Component):
 
     @keyword
     def new_host_key_should_be_accepted_and_kept(self, node: NodeName, known_hosts: Path) -> None:
-        """With host_keys accept-new a first contact is recorded in the file, and the second is checked against it.
+        """Logs in with ``host_keys: accept-new``, then again with the usual check. Fails if either login fails.
 
-        What an earlier run left in the file is removed first. The file's last line has no newline: some editors write
-        none.
+        The file ``known_hosts`` is first overwritten with a comment that has no final newline.
+
+        | New Host Key Should Be Accepted And Kept | worker-1 | ${OUTPUT DIR}/known_hosts |
         """
         known_hosts.write_text("# the hosts of this lab")
         with self._pool({"known_hosts": str(known_hosts), "host_keys": "accept-new"}) as pool:
@@ -223,7 +256,12 @@ class ConnectionKeywords(Component):
     def execute_remote_command_should_be(
         self, node: Host, command: str, answer: Literal["yes", "no"], within: timedelta = SHORT_WHILE, port: int = 22
     ) -> None:
-        """The managers' short question, whether a command works on a node within a time, has this answer: yes or no."""
+        """Fails unless the worker manager's ``execute_remote_command`` gives this ``answer``.
+
+        The answer is ``yes`` if the command succeeds on the node in the time ``within``, otherwise ``no``.
+
+        | Execute Remote Command Should Be | worker-1 | true | yes |
+        """
         timeout = stretched(within).total_seconds()
         works = self.context.cluster.workers.execute_remote_command(node, port, command, timeout=timeout)
         if works is not (answer == "yes"):
@@ -231,7 +269,10 @@ class ConnectionKeywords(Component):
 
     @keyword
     def make_key(self, path: Path) -> None:
-        """Make a fresh key pair at this path, known to no node."""
+        """Writes a new private SSH key, which no node accepts, to ``path``. Fails if the file cannot be written.
+
+        | Make Key | ${OUTPUT DIR}/wrong_key |
+        """
         path.unlink(missing_ok=True)
         key = Ed25519PrivateKey.generate()
         text = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
@@ -240,7 +281,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def known_hosts_with_the_keys_swapped(self, one: NodeName, other: NodeName) -> Path:
-        """A known hosts file in which two nodes have each other's keys. Returns its path."""
+        """Writes a known hosts file in which two nodes have each other's host keys, and returns its path.
+
+        Fails if no lab is up.
+
+        | ${file}= | Known Hosts With The Keys Swapped | worker-1 | worker-2 |
+        """
         keys = paramiko.HostKeys(str(self.context.lab.known_hosts_path))
         swapped = paramiko.HostKeys()
         for name, taken_from in ((one, other), (other, one)):
@@ -252,7 +298,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def known_hosts_with_every_key_revoked(self) -> Path:
-        """A known hosts file that still has the nodes' keys, and calls each of them revoked. Returns its path."""
+        """Writes a known hosts file that lists each node's host key and also revokes it, and returns its path.
+
+        Fails if no lab is up.
+
+        | ${file}= | Known Hosts With Every Key Revoked |
+        """
         known = Path(self.context.cluster.config.get("ssh.known_hosts")).read_text()
         path = self.context.results() / "revoked_known_hosts"
         path.write_text(known + "".join(f"@revoked {line}\n" for line in known.splitlines() if line))
@@ -260,10 +311,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def login_should_work_as_with_ssh(self, node: NodeName) -> None:
-        """A node is reached by what its user has set up for ``ssh``: `sage-cluster setup-ssh` says that it works.
+        """Fails unless ``sage-cluster setup-ssh`` reaches the node using only a user's OpenSSH setup.
 
-        ~/.ssh/config has the login name, a jump host and a file of known hosts, with hashed names. The key needs a
-        passphrase; the SSH agent holds it, behind more keys than a server lets anyone try.
+        That setup is temporary: a ``~/.ssh/config`` with a user name, a jump host and hashed known hosts, and an SSH
+        agent that holds a passphrase-protected key behind more keys than a server allows to try.
+
+        | Login Should Work As With Ssh | worker-1 |
         """
         with TemporaryDirectory() as home:
             directory = Path(home) / ".ssh"
@@ -297,7 +350,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def log_in_with_a_locked_key(self) -> None:
-        """Configure a copy of the lab's key that has a passphrase, and act as if that had been typed in this run."""
+        """Configures a passphrase-protected copy of the lab's SSH key, unlocked for this run only.
+
+        Fails if ``ssh-keygen`` cannot protect the copy. `Restore The Configuration` undoes the change.
+
+        | Log In With A Locked Key |
+        """
         path = self.context.results().absolute() / "locked_key"
         shutil.copy2(self.context.cluster.config.get("ssh.key_path"), path)
         subprocess.run(["ssh-keygen", "-p", "-N", LOCKED_WITH, "-f", path], capture_output=True, check=True)
@@ -324,15 +382,14 @@ class ConnectionKeywords(Component):
 
 
 class SshLoginKeywords(Component):
-    """Commands by SSHLibrary."""
+    """SSHLibrary login."""
 
     @keyword
     def log_in_to_node(self, node: NodeName) -> None:
-        """Log in to a node over the control link, with the lab's key and known hosts, by SSHLibrary's own means.
+        """Opens an SSHLibrary connection to the node over the control link. Needs ``resources/ssh.resource``.
 
-        `Execute Command` and the other keywords of SSHLibrary then work there; `Log Out Of Every Node` ends it. The
-        connection has the node's name: ``Switch Connection    worker-1`` goes back to it.
-        Import ``resources/ssh.resource``.
+        SSHLibrary's keywords then act on this node, until `Log Out Of Every Node`. The connection's alias for
+        ``Switch Connection`` is the node's name. Fails with an infrastructure error if the login is refused.
 
         | Log In To Node | worker-1 |
         | ${output}= | Execute Command | uptime |

@@ -1,4 +1,4 @@
-"""Keywords for deployments: a project of one's own or SAGE itself, sent to the nodes, and what they then have."""
+"""Keywords that deploy a project or SAGE itself to the nodes and check the result."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ MANY = 30
 
 
 class DeploymentKeywords(Component):
-    """Deployments."""
+    """Deployment."""
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -38,10 +38,12 @@ class DeploymentKeywords(Component):
 
     @keyword
     def fetch_wheels(self, *requirements: str) -> None:
-        """Fetch these and what they need from pip's package index, once for a results directory.
+        """Downloads packages and their dependencies on this machine. Later deployments use only these wheels.
 
-        This machine does it; the nodes have no internet. Deployments then take wheels from there and nowhere else.
-        ``sage-cluster`` alone stands for what ``supervisor install --on head`` needs; it only fills the cache.
+        Fails with an infrastructure error if pip cannot download them. The single requirement ``sage-cluster`` instead
+        caches the wheels that ``supervisor install --on head`` needs.
+
+        | Fetch Wheels | isage>=0.3.2,<0.4 | flit_core>=3.9,<4 |
         """
         if requirements == ("sage-cluster",):
             for platform in self.context.deployment.platforms():
@@ -57,12 +59,20 @@ class DeploymentKeywords(Component):
 
     @keyword
     def the_project_is_the_wheel_of(self, name: str) -> None:
-        """What is deployed from now on: the fetched wheel of this name."""
+        """Selects a wheel as the project to deploy. Fails unless `Fetch Wheels` fetched exactly one of this name.
+
+        | The Project Is The Wheel Of | isage |
+        """
         self._use(self._wheel(name))
 
     @keyword
     def the_project_is_a_damaged_wheel_of(self, name: str) -> None:
-        """What is deployed from now on: the wheel of this name, with one wrong byte in the middle."""
+        """Selects a copy of a wheel, with one corrupted byte, as the project to deploy.
+
+        Fails unless `Fetch Wheels` fetched exactly one wheel of this name.
+
+        | The Project Is A Damaged Wheel Of | isage |
+        """
         wheel = self._wheel(name)
         damaged = self._new_directory() / wheel.name
         data = bytearray(wheel.read_bytes())
@@ -72,7 +82,12 @@ class DeploymentKeywords(Component):
 
     @keyword
     def the_project_is_a_copy_of(self, name: str) -> None:
-        """What is deployed from now on: a fresh copy of a project in ``resources/projects``, or at a path."""
+        """Selects a fresh copy of a directory as the project to deploy.
+
+        ``name`` is a project in ``resources/projects``, or a path. Fails if it does not exist.
+
+        | The Project Is A Copy Of | greeting |
+        """
         project = find("resources/projects", name).resolve()
         copy = self._new_directory() / project.name
         above = copy.resolve().parents  # the results, which may lie in the project
@@ -85,14 +100,22 @@ class DeploymentKeywords(Component):
 
     @keyword
     def write_into_the_project(self, path: str, text: str) -> None:
-        """Change or add a file of the project; ``\\n`` in the text ends a line."""
+        """Creates or overwrites a file in the project of `The Project Is A Copy Of`. Fails if it cannot be written.
+
+        | Write Into The Project | src/greeting/words.py | GREETING = "Goodbye" |
+        """
         file = self._project / path
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text + "\n", encoding="utf-8")
 
     @keyword
     def put_random_files_into_the_project(self, count: int) -> None:
-        """Make the project large: so many files of a megabyte that cannot be compressed."""
+        """Adds ``count`` incompressible files of 1 MB to the project of `The Project Is A Copy Of`.
+
+        Fails if the project has no directory ``src/NAME``, or already has such files.
+
+        | Put Random Files Into The Project | 30 |
+        """
         directory = self._project / "src" / self._project.name / "random"
         directory.mkdir()
         for number in range(count):
@@ -100,22 +123,42 @@ class DeploymentKeywords(Component):
 
     @keyword
     def deploy_the_project(self, *nodes: NodeName) -> OperationResult:
-        """Deploy to all nodes, or to these. `The Operation Should Succeed` and its neighbours judge it."""
+        """Deploys the selected project to the named nodes, or to all nodes if none is named.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Deploy The Project | worker-1 |
+        """
         return self.keep(self.context.deployment.deploy(names=nodes or None))
 
     @keyword
     def plan_the_deployment(self) -> OperationResult:
-        """Ask what a deployment would send, and change nothing."""
+        """Determines which files a deployment would send, without changing any node.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Plan The Deployment |
+        """
         return self.keep(self.context.deployment.deploy(dry_run=True))
 
     @keyword
     def roll_the_deployment_back(self, *nodes: NodeName) -> OperationResult:
-        """Let all nodes, or these, go back to the release before."""
+        """Switches the named nodes, or all nodes if none is named, back to their previous release.
+
+        Fails if the cluster is busy. Check the result with `The Operation Should Succeed`.
+
+        | Roll The Deployment Back | worker-1 |
+        """
         return self.keep(self.context.deployment.rollback(names=nodes or None))
 
     @keyword
     def deployment_should_have_sent(self, *paths: str) -> None:
-        """The last deployment sent exactly these files to every node that succeeded; without any: nothing at all."""
+        """Fails unless the last deployment sent exactly these files to each node on which it succeeded.
+
+        Without ``paths``, it must have sent nothing.
+
+        | Deployment Should Have Sent | site/greeting/words.py | site/greeting-1.0.dist-info/RECORD |
+        """
         for node in self.last_result().nodes:
             if node.success and sorted(node.details["sent"]) != sorted(paths):
                 raise AssertionError(
@@ -126,14 +169,22 @@ class DeploymentKeywords(Component):
 
     @keyword
     def deployment_should_have_sent_fewer_files(self, node: NodeName, than: int) -> None:
-        """The last deployment sent fewer files to this node than so many, and some."""
+        """Fails unless the last deployment sent the node at least one file and fewer than the limit ``than``.
+
+        | Deployment Should Have Sent Fewer Files | worker-1 | than=121 |
+        """
         sent = next(one.details["files_sent"] for one in self.last_result().nodes if one.name == node)
         if not 0 < sent < than:
             raise AssertionError(f"the files sent to {node} were {as_text(sent)}, should be fewer than {than} and some")
 
     @keyword
     def project_should_reach_workers(self, *names: NodeName) -> None:
-        """Deployed by the calls that programs of SAGE use, to each worker and then to all, it reaches these alone."""
+        """Deploys with SAGE's Python calls, ``deploy_to_worker`` for each worker and then ``deploy_to_all_workers``.
+
+        Fails unless they succeed on exactly the named workers.
+
+        | Project Should Reach Workers | worker-1 | worker-2 |
+        """
         workers = self.context.cluster.workers.list_workers()
         reached = [worker for worker in workers if self.context.deployment.deploy_to_worker(worker)]
         found = reached, self.context.deployment.deploy_to_all_workers()
@@ -142,18 +193,28 @@ class DeploymentKeywords(Component):
 
     @keyword
     def remove_every_release(self) -> None:
-        """Take away what deployments left on all nodes that are up, the spare included: for teardowns."""
+        """Deletes all deployed releases from every node, including spares, for teardowns. Fails if a node is off.
+
+        | Remove Every Release |
+        """
         for node in self.context.lab.nodes:
             self._on(node.name, f"rm -rf {DEPLOY}; test -e {CONFIGURATION} || rm -f {CONFIGURATION}")
 
     @keyword
     def the_release_of(self, node: NodeName) -> str:
-        """The current release of a node; empty without one."""
+        """Returns the name of the node's current release, or an empty string. Fails if the node is off.
+
+        | ${release}= | The Release Of | worker-1 |
+        """
         return Path(self._on(node, f"readlink {CURRENT} || true").strip()).name
 
     @keyword
     def release_of_node_should_be(self, node: NodeName, release: str) -> None:
-        """The current release of a node is this one, and nothing half-made lies beside it."""
+        """Fails unless ``release`` is the node's current release and the node has no incomplete release.
+
+        | ${before}= | The Release Of | worker-1 |
+        | Release Of Node Should Be | worker-1 | ${before} |
+        """
         found = self.the_release_of(node)
         if found != release:
             raise AssertionError(f"the release of {node} was '{found}', should be '{release}'")
@@ -163,7 +224,12 @@ class DeploymentKeywords(Component):
 
     @keyword
     def command_should_say(self, command: str, text: str, *nodes: NodeName) -> None:
-        """A command of the deployed project writes this on these nodes, run as the cluster's user."""
+        """Runs a command of the deployed project, without arguments, on these nodes as the cluster's user.
+
+        Fails unless it succeeds and prints exactly ``text`` on each.
+
+        | Command Should Say | greet | Hello, world! | head | worker-1 |
+        """
         for node in nodes:
             output = self._on(node, f"{CURRENT}/bin/{shlex.quote(command)}").strip()
             if output != text:
@@ -171,7 +237,10 @@ class DeploymentKeywords(Component):
 
     @keyword
     def module_should_be_importable(self, module: str, *nodes: NodeName) -> None:
-        """Ray's Python on these nodes imports the module from the current release."""
+        """Fails unless Ray's Python on each of these nodes can import the module with the current release on its path.
+
+        | Module Should Be Importable | greeting | head | worker-1 |
+        """
         python = shlex.quote(str(self.context.cluster.config.get("remote.python_path")))
         for node in nodes:
             self._on(node, f"PYTHONPATH={CURRENT}/site {python} -c 'import {module}'")

@@ -1,4 +1,4 @@
-"""Keywords for what should be true: of the last operation, and of the cluster now or within a time."""
+"""Keywords that check the result of the last operation and the state of the cluster."""
 
 from __future__ import annotations
 
@@ -19,11 +19,19 @@ NOW = timedelta(seconds=0)
 
 
 class ExpectationKeywords(Component):
-    """Expectations. Status is always queried anew."""
+    """Cluster checks.
+
+    The last operation is that of the current test; a check of it fails if there is none. Each check of a state queries
+    the cluster manager again.
+    """
 
     @keyword
     def the_operation_should_succeed(self, within: timedelta | None = None) -> None:
-        """The last operation succeeded on every node, and took no longer than ``within``."""
+        """Fails unless the last operation succeeded on every node and, if ``within`` is given, took no longer.
+
+        | Start The Cluster |
+        | The Operation Should Succeed | within=45 s |
+        """
         result = self.last_result()
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
@@ -32,7 +40,10 @@ class ExpectationKeywords(Component):
 
     @keyword
     def the_operation_should_fail(self, *parts: str) -> None:
-        """The last operation failed, and its message contains each of the ``parts``."""
+        """Fails unless the last operation failed with a message containing all ``parts``.
+
+        | The Operation Should Fail | head.head_port | taken by |
+        """
         result = self.last_result()
         if result.success:
             raise AssertionError(f"'{result.operation}' succeeded, should have failed")
@@ -42,23 +53,31 @@ class ExpectationKeywords(Component):
 
     @keyword
     def the_operation_should_fail_only_on(self, node: NodeName) -> None:
-        """The last operation failed on this node, names it, and succeeded on all others."""
+        """Fails unless the last operation failed on this node and on no other.
+
+        | The Operation Should Fail Only On | worker-2 |
+        """
         failed = [result.name for result in self.last_result().failed]
         if failed != [node]:
             raise AssertionError(f"the nodes that failed were {as_text(failed)}, should be {node}")
 
     @keyword
     def nothing_should_have_been_started(self) -> None:
-        """The last operation succeeded because everything ran already."""
+        """Fails unless every node of the last operation was already running.
+
+        | Nothing Should Have Been Started |
+        """
         started = [n.name for n in self.last_result().nodes if not n.details.get("already_running")]
         if started:
             raise AssertionError(f"the nodes that were started were {as_text(started)}, should be none")
 
     @keyword
     def workers_should_have_started_at_once(self) -> None:
-        """In the last operation a second worker began to start before the first one ran.
+        """Fails unless the last operation began to start a second worker before the first one was running.
 
-        Managers that are known by their commands alone do not report it, and are not checked.
+        Passes with fewer than two workers, and with command-based cluster managers, which report no progress.
+
+        | Workers Should Have Started At Once |
         """
         if self.context.managers_by_command:
             return
@@ -70,9 +89,11 @@ class ExpectationKeywords(Component):
 
     @keyword
     def nodes_that_started_at_once_should_be(self, count: int) -> None:
-        """In the last operation this many nodes were starting at the same time, and never more.
+        """Fails unless the peak number of nodes starting in parallel in the last operation was exactly ``count``.
 
-        Managers that are known by their commands alone do not report it, and are not checked.
+        Passes with command-based cluster managers, which report no progress.
+
+        | Nodes That Started At Once Should Be | 2 |
         """
         if self.context.managers_by_command:
             return
@@ -86,9 +107,11 @@ class ExpectationKeywords(Component):
 
     @keyword
     def no_process_should_have_been_killed(self) -> None:
-        """In the last operation Ray's processes ended by themselves: Ray could save its state and announce its end.
+        """Fails if the last operation had to kill Ray processes that did not exit by themselves.
 
-        One process of the head may be killed: its GCS waits forever for raylets.
+        One killed process is allowed on the head, because its GCS can wait forever for raylets.
+
+        | No Process Should Have Been Killed |
         """
         for node in self.last_result().nodes:
             killed = len(node.details.get("forced", []))
@@ -98,9 +121,9 @@ class ExpectationKeywords(Component):
 
     @keyword
     def node_should_be(self, node: NodeName, state: NodeState, within: timedelta = NOW) -> None:
-        """A node is in this state now, or becomes so in time.
+        """Fails unless the node is in this state, or reaches it in the time ``within``.
 
-        ``state``: running, stopped, unreachable, cut off, unregistered, hung or incomplete.
+        ``state`` is running, stopped, unreachable, cut off, unregistered, hung or incomplete.
 
         | Node Should Be | worker-1 | running | within=1 minute |
         """
@@ -108,31 +131,45 @@ class ExpectationKeywords(Component):
 
     @keyword
     def node_should_stay(self, node: NodeName, state: NodeState, lasting: timedelta) -> None:
-        """A node is in this state now and for as long as this."""
+        """Fails unless the node is in this state now and throughout the time ``lasting``.
+
+        | Node Should Stay | worker-1 | stopped | 10 s |
+        """
         stays(f"the state of {node}", lambda: state_of(self.context, node), state.value, lasting)
 
     @keyword
     def every_node_should_be(self, state: NodeState, within: timedelta = NOW) -> None:
-        """The head and every configured worker are in this state now, or become so in time."""
+        """Fails unless the head and all configured workers are in this state, or reach it in the time ``within``.
+
+        | Every Node Should Be | running | within=2 minutes |
+        """
         await_state_of_all(self.context, state, within)
 
     @keyword
     def the_active_workers_should_be(self, *names: NodeName) -> None:
-        """The workers that run are these, in the order of the configuration."""
+        """Fails unless exactly these workers are running. List them in the order of the configuration file.
+
+        | The Active Workers Should Be | worker-1 | worker-2 |
+        """
         active = query_status(self.context).active_workers
         if active != list(names):
             raise AssertionError(f"the active workers were {as_text(active)}, should be {as_text(names)}")
 
     @keyword
     def the_session(self) -> str:
-        """The name of the head's Ray session; empty when it does not run."""
+        """Returns the name of the head's Ray session. Does not fail if the head is stopped: the name is then empty.
+
+        | ${session}= | The Session |
+        """
         return query_status(self.context).head.session
 
     @keyword
     def the_dashboard_should_answer(self) -> str:
-        """The dashboard answers over HTTP with the head's own session. Returns its address.
+        """Fails unless the Ray dashboard answers over HTTP and reports the head's session. Returns its URL.
 
-        The test is skipped when the lab's configuration turns the dashboard off, as under software emulation.
+        Skips the test if ``head.dashboard`` is false, as on emulated machines.
+
+        | ${url}= | The Dashboard Should Answer |
         """
         if self.context.cluster.config.get("head.dashboard") is False:
             raise SkipExecution("head.dashboard is false, as on emulated machines, where it would take too much CPU")

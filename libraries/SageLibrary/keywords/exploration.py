@@ -1,4 +1,4 @@
-"""A keyword that looks for faults which work does not survive, and makes what it finds small."""
+"""A keyword that searches for faults that a workload does not survive, and minimizes them."""
 
 from __future__ import annotations
 
@@ -32,12 +32,11 @@ class ExplorationKeywords(Component):
 
     @keyword(tags=breaks("faults at random"))
     def work_should_survive_whatever_comes(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
-        """For so long, work and faults that follow from the seed: the work keeps each time what it should.
+        """Runs random combinations of workloads and faults for the time ``lasting``.
 
-        What does harm is made smaller for as long as it still does harm, and reported as the steps of a suite that
-        reproduce it. Where the work alone fails as well, on a cluster that was restarted, this machine is too busy, and
-        nothing was found. Each schedule is kept in the results, and what the same seed had there before is not run
-        again.
+        Fails at the first combination that fails `The Work Should`, and reports the smallest one that still fails as
+        steps for a suite. A failure that also occurs without faults is put down to an overloaded machine and ignored. A
+        rerun with the same ``seed`` and output directory continues after the combinations already tried.
 
         | Work Should Survive Whatever Comes | 30 minutes | 4711 | lose nothing | fail as documented |
         """

@@ -1,4 +1,4 @@
-"""Keywords for breaking things on purpose, and for judging how the cluster took it."""
+"""Keywords that inject faults and check how the cluster handles them."""
 
 from __future__ import annotations
 
@@ -41,7 +41,11 @@ session. All are stopped first, so that none starts another one meanwhile; one t
 
 
 class FaultKeywords(Component):
-    """Faults, and how the cluster takes them."""
+    """Fault injection.
+
+    A test is skipped if the lab does not support its fault, and inconclusive if the fault has no effect. Every keyword
+    with the argument ``options`` takes the fault's options, such as ``percent=30``.
+    """
 
     @keyword(tags=breaks())
     @checked_by(fault_row)
@@ -54,14 +58,13 @@ class FaultKeywords(Component):
         repaired: timedelta = timedelta(seconds=60),
         **options: str,
     ) -> None:
-        """The supervisor notices the fault, repairs the target, and everything runs again.
+        """Injects a fault, heals it after ``lasting``, and expects the supervisor to repair the cluster.
 
-        ``lasting``: how long the fault stays, on slow nodes as much longer as the supervisor waits there. ``noticed``
-        counts from when it hit the first target, ``repaired`` from its end. Where there is no supervisor, everything
-        has to run again in time, whoever repaired it.
-        Each node that was repaired has a new raylet: one that only hung could have recovered by itself.
+        Fails unless the supervisor detects the fault within ``noticed`` of its start and makes a repair, and all nodes
+        run within ``repaired`` of its end. A repaired node must have a new raylet, unless only its dashboard was
+        repaired. Without a supervisor, only ``repaired`` is checked.
 
-        | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=1 s | repaired=30 s |
+        | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
         before = self.raylets()
         decisions = self._live_through(kind, target, lasting, noticed, repaired, options)
@@ -85,7 +88,13 @@ class FaultKeywords(Component):
         over: timedelta = timedelta(seconds=30),
         **options: str,
     ) -> None:
-        """The supervisor notices the fault, restarts nothing, and everything runs again ``over`` after its end."""
+        """Injects a fault, heals it after ``lasting``, and expects the cluster to recover without a repair.
+
+        Fails unless the supervisor detects the fault within ``noticed`` of its start and repairs nothing, and all nodes
+        run within ``over`` of its end. Without a supervisor, all nodes must run in time with their old raylets.
+
+        | Fault Should Be Waited Out | isolated | worker-1 | 3 s | noticed=5 s |
+        """
         decisions = self._live_through(kind, target, lasting, noticed, over, options)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
@@ -101,9 +110,12 @@ class FaultKeywords(Component):
         noticed: timedelta = timedelta(seconds=5),
         **options: str,
     ) -> None:
-        """The supervisor calls the target suspect, with this in its reason, and repairs nothing.
+        """Injects a fault, heals it after ``lasting``, and expects the supervisor to report it without a repair.
 
-        | Fault Should Be Reported | sshd down | one worker | 6 s | sshd does not listen |
+        Fails unless an alarm about the target contains ``reason`` within ``noticed``, nothing is repaired, and all
+        nodes run afterwards. Skips the test if there is no supervisor.
+
+        | Fault Should Be Reported | sshd down | one worker | 6 s | sshd does not listen | noticed=8 s |
         """
         if not self.context.is_supervised:
             raise SkipExecution("there is no supervisor, so nobody reports")
@@ -114,9 +126,12 @@ class FaultKeywords(Component):
     @keyword(tags=breaks())
     @checked_by(fault_row)
     def fault_should_do_no_harm(self, kind: FaultKind, target: Target, lasting: timedelta, **options: str) -> None:
-        """Every node is called running as long as the fault lasts and afterwards: no false alarm, no repair.
+        """Injects a fault and heals it after ``lasting``. Fails if the supervisor raises an alarm about any node.
 
-        It lasts for as long as the supervisor needs to notice a dead node at least: in less time nothing could fail.
+        The fault lasts at least as long as the supervisor needs to detect a dead node. Also fails unless all nodes run
+        afterwards. Without a supervisor, fails if a raylet was restarted.
+
+        | Fault Should Do No Harm | lossy | all workers | 4 s | percent=10 |
         """
         if not self.context.is_supervised:
             if restarted := self._live_through_unsupervised(kind, target, lasting, SHORT_WHILE, options):
@@ -137,7 +152,9 @@ class FaultKeywords(Component):
     @keyword(tags=breaks())
     @checked_by(fault_row)
     def fault_should_come_and_go(self, kind: FaultKind, target: Target, **options: str) -> None:
-        """The fault takes effect, seen from outside, and is healed, seen from outside; needs no cluster.
+        """Injects a fault and heals it at once, to test the lab itself. Needs no running cluster.
+
+        Fails if the fault cannot be healed. The test is inconclusive if the fault has no effect.
 
         | Fault Should Come And Go | kernel panic | one worker |
         """
@@ -154,9 +171,10 @@ class FaultKeywords(Component):
         within: timedelta = SHORT_WHILE,
         **options: str,
     ) -> None:
-        """While the fault lasts, the managers' status has the node in this state; the fault is healed then.
+        """Starts the cluster, injects a fault, checks the state of ``node``, and heals the fault.
 
-        It begins with a start of the cluster, so that every node runs. The supervisor has to be off: it would repair.
+        Fails unless the node reaches ``state`` in the time ``within``. Turn the supervisor off first, or it may repair
+        the node.
 
         | Fault Should Show As | gcs stopped | the head | worker-1 | unregistered |
         """
@@ -170,10 +188,10 @@ class FaultKeywords(Component):
     @keyword(tags=breaks(left_broken=True))
     @checked_by(fault_row)
     def inject_fault(self, kind: FaultKind, target: Target, **options: str) -> None:
-        """Break something and see that it is broken; `Heal Every Fault` heals it, a lease on the node does in any case.
+        """Injects a fault and verifies its effect. It lasts until `Heal Every Fault`, or five minutes at most.
 
-        A fault that does not take effect makes the test inconclusive; one that this lab cannot do skips it.
-        ``options`` are those of the fault: see ``sage-lab vocabulary fault``. Every keyword with a fault takes them.
+        Fails if no node matches ``target``. The test is inconclusive if the fault has no effect, and skipped if the lab
+        does not support it. ``sage-lab vocabulary fault`` lists the faults and their ``options``.
 
         | Inject Fault | lossy | worker-1 | percent=30 |
         """
@@ -181,18 +199,32 @@ class FaultKeywords(Component):
 
     @keyword
     def heal_every_fault(self) -> None:
-        """Heal everything that is broken. A node that is gone counts as healed."""
+        """Removes all injected faults. Use it in the teardown of every test that injects one.
+
+        Does not restart processes that a fault killed. Fails if a fault cannot be healed; a node that no longer exists
+        counts as healed.
+
+        | Heal Every Fault |
+        """
         for fault in heal_all(self.context.lab):
             logger.info(f"healed: {fault.kind.value} on {', '.join(fault.targets)}")
 
     @keyword(tags=breaks("raylet killed"))
     def simulate_failure(self, worker: NodeName) -> None:
-        """Kill a worker's raylet as a crash would."""
+        """Kills the worker's raylet with SIGKILL, through the cluster manager. Fails if no raylet runs there.
+
+        | Simulate Failure | worker-2 |
+        """
         self.context.cluster.workers.simulate_failure(worker)
 
     @keyword(tags=breaks("unplugged"))
     def link_flaps(self, node: NodeName, times: int, down: timedelta, up: timedelta) -> None:
-        """A node's cluster link goes down and comes up again, so many times; it is up at the end."""
+        """Takes the node's cluster link down for ``down`` and up for ``up``, ``times`` times. It ends up connected.
+
+        Fails if the link cannot be restored. Skips the test if the lab does not support it.
+
+        | Link Flaps | worker-2 | times=4 | down=3 s | up=1 s |
+        """
         self.need(Capability.UNPLUG)
         for _ in range(times):
             with inject(self.context.lab, FaultKind.UNPLUGGED, node, duration=down.total_seconds()):
@@ -201,7 +233,12 @@ class FaultKeywords(Component):
 
     @keyword(tags=breaks("everything killed"))
     def everything_on_node_is_killed(self, *nodes: NodeName) -> None:
-        """Kill -9 every process of the cluster's user on these nodes: an unclean death that leaves its files."""
+        """Kills all processes of the cluster's user on these nodes with SIGKILL, leaving their files behind.
+
+        Fails if a process of the cluster is still there after five seconds.
+
+        | Everything On Node Is Killed | worker-1 | worker-2 |
+        """
         for node in nodes:
             self.run_on(node, ["sh", "-c", KILL_ALL], "sage", END_SECONDS)
         for node in nodes:  # one that was killed takes a moment to end

@@ -1,4 +1,4 @@
-"""Keywords for Ray's jobs: drivers from ``resources/jobs`` on the head, and what they answer."""
+"""Keywords that run Ray driver scripts from ``resources/jobs`` on the head and check their output."""
 
 from __future__ import annotations
 
@@ -22,11 +22,14 @@ JOB_TIME = timedelta(seconds=JOB_SECONDS)
 
 
 class JobKeywords(Component):
-    """Jobs."""
+    """Driver scripts."""
 
     @keyword
     def ray_itself_should_know_nodes(self, *nodes: NodeName) -> None:
-        """A driver on the head sees exactly these nodes alive, at their addresses."""
+        """Fails unless a Ray driver on the head sees exactly these nodes alive.
+
+        | Ray Itself Should Know Nodes | head | worker-1 | worker-2 |
+        """
         by_name = {node.name: node.cluster_address for node in self.context.lab.nodes}
         answer = [by_name.get(one, one) for one in json.loads(self.run_job("nodes_alive.py").splitlines()[-1])]
         addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
@@ -35,14 +38,23 @@ class JobKeywords(Component):
 
     @keyword
     def a_task_should_run_on_nodes(self, *nodes: NodeName) -> None:
-        """A Ray job with one task bound to each node gets every node's own host name back."""
+        """Runs one Ray task on each node of the cluster. Fails unless the tasks ran on exactly these nodes.
+
+        | A Task Should Run On Nodes | head | worker-1 | worker-2 |
+        """
         hosts = json.loads(self.run_job("task_on_every_node.py").splitlines()[-1])
         if sorted(hosts) != sorted(nodes):
             raise AssertionError(f"the tasks ran on {as_text(sorted(hosts))}, should be {as_text(sorted(nodes))}")
 
     @keyword
     def run_job(self, script: str) -> str:
-        """Run a Ray driver from ``resources/jobs`` on the head as the cluster's user; returns what it printed."""
+        """Runs a driver script from ``resources/jobs`` on the head and returns its standard output.
+
+        The script gets the GCS address as its first argument. Fails if it exits with an error or takes over 90 seconds.
+        For your own application, use `Submit Job`.
+
+        | ${output}= | Run Job | nodes_alive.py |
+        """
         source = find(JOBS, script, ".py").read_text(encoding="utf-8")
         return self._run_driver(
             script, [driver_python(self.context), "-", gcs_address(self.context)], JOB_SECONDS, source
@@ -50,7 +62,13 @@ class JobKeywords(Component):
 
     @keyword
     def job_begins(self, script: str, *arguments: str) -> None:
-        """Begin a Ray driver from ``resources/jobs`` on the head, and return when it prints that its work runs."""
+        """Starts a driver script from ``resources/jobs`` on the head and waits until it prints ``running``.
+
+        The script gets the GCS address, then ``arguments``. Fails if it exits first or takes over 60 seconds to print
+        that. Check its result with `Job Should Answer`.
+
+        | Job Begins | sum_with_retries.py |
+        """
         begin = (
             'rm -f /tmp/job.*; setsid "$0" -c "$@" </dev/null >/tmp/job.out 2>&1 & echo $! >/tmp/job.pid; '
             + _until_job("grep -qs running /tmp/job.out")
@@ -65,7 +83,11 @@ class JobKeywords(Component):
 
     @keyword
     def job_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
-        """The driver that `Job Begins` began ends within ``timeout``, and its last line is this."""
+        """Waits for the script of `Job Begins`. Fails unless its last line is ``answer`` and this value in time.
+
+        | Job Begins | sum_with_retries.py |
+        | Job Should Answer | 333283335000 | timeout=2 minutes |
+        """
         seconds = stretched(timeout).total_seconds()
         wait = _until_job("tail -n 1 /tmp/job.out | grep -q '^answer '") + "; tail -n 1 /tmp/job.out"
         done = self.run_on("head", ["timeout", f"{seconds:g}", "sh", "-c", wait], "sage", timeout.total_seconds() + 5)
@@ -77,7 +99,13 @@ class JobKeywords(Component):
 
     @keyword
     def job_should_answer_on_nodes(self, answers: str, answer: str, *nodes: NodeName) -> None:
-        """A job's last line, a JSON object by host name, has this ``answer`` for exactly these nodes."""
+        """Fails unless the last line of ``answers`` is a JSON object that maps exactly these nodes to ``answer``.
+
+        ``answers`` is the output of `Run Job`; ``answer`` is read as JSON.
+
+        | ${output}= | Run Job | sage_on_every_node.py |
+        | Job Should Answer On Nodes | ${output} | [1, 4, 9, 16, 25] | head | worker-1 | worker-2 |
+        """
         found = json.loads(answers.splitlines()[-1])
         wanted = {node: json.loads(answer) for node in nodes}
         if found != wanted:

@@ -1,4 +1,4 @@
-"""Keywords for the machines: bring them up, cut their cables and their power, take them down."""
+"""Keywords that create and remove the lab, and switch its nodes' power and network."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ BUSY = timedelta(minutes=1)
 
 
 class LabKeywords(Component):
-    """The lab."""
+    """Lab."""
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -33,26 +33,23 @@ class LabKeywords(Component):
 
     @keyword
     def bring_the_lab_up(self, workers: int | None = None) -> None:
-        """Bring up a head, so many workers and the spare ``new-worker``, unless they are up already.
+        """Creates a lab with a head, ``workers`` workers and the spare ``new-worker``. Does not start Ray.
 
-        A lab that somebody else brought up, with ``vagrant up`` in this directory or with ``sage-lab up``, is used as
-        it is and stays up. A test that needs a node that it lacks is skipped, with the command that adds the node.
+        Fails if the lab cannot be built. A lab that is already up (``sage-lab up``, ``vagrant up``) is used as it is
+        and stays up; tests that need a node it lacks are skipped. Suites can nest: the outermost `Leave The Lab` takes
+        the lab down.
 
-        Without a number there are as many workers as the variable ``${WORKER COUNT}`` says: two, or what
-        ``robot --variable WORKER_COUNT:3`` says.
-        The environment variable SAGE_LAB_TOPOLOGY names a file that says how many nodes there are instead;
-        SAGE_LAB_PROVIDER names another kind of machine than containers (who is not root has full machines), and
-        SAGE_LAB_INVENTORY, for ``static``, the file of machines that exist; where there is no spare among them, tests
-        that need it are skipped.
-        SAGE_LAB_RAY is the release of Ray on the nodes, such as 2.49.2, when it is to be another than here.
+        These variables (``robot --variable NAME:value``) apply:
+        - ``WORKER_COUNT``: the default for ``workers``, normally 2.
+        - ``CONFIGURATION``: the seed for the cluster's random ports, directories and sizes, as shown on the console, or
+          ``documented`` for Ray's defaults.
+        - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes.
 
-        The cluster's configuration has unusual ports, directories and sizes. They are drawn from a
-        number, which the console shows; ``--variable CONFIGURATION:number`` has the same again, and
-        ``CONFIGURATION:documented`` those of Ray's documents.
+        The environment variables ``SAGE_LAB_TOPOLOGY``, ``SAGE_LAB_PROVIDER``, ``SAGE_LAB_INVENTORY`` and
+        ``SAGE_LAB_RAY`` select the nodes, the kind of machine, existing machines and the Ray release; see
+        ``docs/labs.md``.
 
-        ``--variable RAY_ENVIRONMENT:NAME=value`` puts a variable into the environment of Ray on all nodes.
-
-        Suites may nest: the lab goes when the outermost one calls `Leave The Lab`.
+        | Bring The Lab Up | workers=3 |
         """
         keep_lab.when()  # errors show now, not when the lab goes
         self._users += 1
@@ -77,10 +74,13 @@ class LabKeywords(Component):
 
     @keyword
     def leave_the_lab(self) -> None:
-        """Stop the cluster and, when no outer suite uses it, take the lab down, unless somebody else brought it up.
+        """Stops the cluster and takes the lab down, unless an outer suite uses it or this run did not build it.
 
-        With KEEP_LAB=1 in the environment the lab stays. With KEEP_LAB=on-fail it stays when a test failed, and its
-        cluster runs on as the last test left it, without a supervisor; commands to look into it are shown.
+        Fails if the lab cannot be taken down; a failed stop is only a warning. With the environment variable
+        ``KEEP_LAB=1`` the lab stays up. With ``KEEP_LAB=on-fail`` it stays up after a failed test, with the cluster as
+        the last test left it but without its supervisor.
+
+        | Leave The Lab |
         """
         self._users -= 1
         if self._users <= 0 and self.context.has_lab and self.context.failures and keep_lab.when() == keep_lab.ON_FAIL:
@@ -103,27 +103,43 @@ class LabKeywords(Component):
 
     @keyword
     def show_the_timeline(self) -> None:
-        """Draw the states of all nodes since the suite began into the log."""
+        """Adds a chart of the node states since the start of the suite to the log. Never fails.
+
+        | Show The Timeline |
+        """
         picture = self.context.timeline.picture()
         logger.info(picture or "no node was seen in any state", html=bool(picture))
 
     @keyword(tags=breaks("unplugged", left_broken=True))
     def unplug(self, node: NodeName) -> None:
-        """Pull a node's cluster cable. The lab's own control link stays."""
+        """Disconnects the node from the cluster network until `Plug In`. The lab's control link stays up.
+
+        Fails if the link cannot be changed. Skips the test if the lab does not support it.
+
+        | Unplug | worker-2 |
+        """
         self.need(Capability.UNPLUG)
         self.context.lab.node(node).unplug()
 
     @keyword
     def plug_in(self, node: NodeName) -> None:
-        """Plug a node's cluster cable in again."""
+        """Reconnects the node to the cluster network after `Unplug`.
+
+        Fails if the link cannot be changed. Skips the test if the lab does not support it.
+
+        | Plug In | worker-2 |
+        """
         self.need(Capability.UNPLUG)
         self.context.lab.node(node).plug()
 
     @keyword
     def install_ray(self, ray: str, *nodes: NodeName) -> None:
-        """Let these nodes have this release of Ray, such as 2.55.1, in ``/opt/ray``, in the place of the one there.
+        """Makes the Ray release ``ray`` available as ``/opt/ray`` on the nodes, replacing the one there.
 
-        What runs goes on as it is. The release is fetched once; the cluster's configuration has to name ``/opt/ray``.
+        Running processes are not affected, and the cluster uses it only if its configuration names ``/opt/ray``. Fails
+        if the release cannot be downloaded. Skips the test if the lab does not support it.
+
+        | Install Ray | 2.55.1 | worker-1 | worker-2 |
         """
         self.need(Capability.OTHER_RAY)
         directory = self.context.lab.offer_ray(ray)
@@ -132,13 +148,23 @@ class LabKeywords(Component):
 
     @keyword(tags=breaks("power cut", left_broken=True))
     def cut_the_power(self, node: NodeName) -> None:
-        """Cut a node's power: everything on it ends at once, its disk stays."""
+        """Powers the node off without a shutdown, until `Restore The Power`. Its disk is kept.
+
+        Fails if the node cannot be powered off. Skips the test if the lab does not support it.
+
+        | Cut The Power | worker-2 |
+        """
         self.need(Capability.POWER)
         self.context.lab.node(node).power_off()
 
     @keyword
     def restore_the_power(self, node: NodeName) -> None:
-        """Switch a node on again."""
+        """Powers the node on after `Cut The Power`. Does not start Ray.
+
+        Fails if the node does not boot. Skips the test if the lab does not support it.
+
+        | Restore The Power | worker-2 |
+        """
         self.need(Capability.POWER)
         self.context.lab.node(node).power_on()
 

@@ -1,4 +1,4 @@
-"""Keywords for a machine's own view, queried over the lab's own path, independent of the managers."""
+"""Keywords that inspect nodes directly, independently of the cluster manager."""
 
 from __future__ import annotations
 
@@ -24,19 +24,25 @@ RAY_PROGRAMS = ("raylet", "gcs_server")
 
 
 class NodeKeywords(Component):
-    """Observations on the nodes."""
+    """Node checks."""
 
     @keyword
     def run_on_node(self, node: NodeName, command: str, user: str = "root", timeout: timedelta = SHORT_WHILE) -> str:
-        """Run a shell command on a node, and return what it wrote; it fails when the command does.
+        """Runs a shell command on the node and returns its standard output.
 
-        ``user``: root or sage, who runs the cluster. Long output goes to a file that the log links.
+        Fails if the exit status is not 0 or the command exceeds ``timeout``. ``user`` is ``root`` or ``sage``, the
+        cluster's user. Long output goes to a file linked from the log.
+
+        | ${load}= | Run On Node | worker-1 | cat /proc/loadavg | user=sage |
         """
         return self.shell_on(node, command, user, timeout.total_seconds())
 
     @keyword
     def node_should_have_stale_session_files(self, node: NodeName) -> None:
-        """A Ray session without any process lies on the node's disk, sockets included."""
+        """Fails unless the node has the socket files of a Ray session but no process of the cluster.
+
+        | Node Should Have Stale Session Files | worker-1 |
+        """
         directory = shlex.quote(self.context.ray_directory(node))
         self.shell_on(node, f"test -n \"$(find {directory} -path '*session_*/sockets/*' | head -n 1)\"")
         left = cluster_processes(self.context.lab, node)
@@ -45,16 +51,19 @@ class NodeKeywords(Component):
 
     @keyword
     def node_should_run_ray_processes(self, node: NodeName, *programs: Literal["raylet", "gcs_server"]) -> None:
-        """The node's process table has exactly these Ray servers: ``raylet``, ``gcs_server``."""
+        """Fails unless exactly these of ``raylet`` and ``gcs_server`` run on the node. Name none to expect neither.
+
+        | Node Should Run Ray Processes | head | gcs_server | raylet |
+        """
         seen = sorted(name for _, name in cluster_processes(self.context.lab, node) if name in RAY_PROGRAMS)
         if seen != sorted(programs):
             raise AssertionError(f"Ray's servers on {node} were {as_text(seen)}, should be {as_text(sorted(programs))}")
 
     @keyword
     def node_should_be_clean(self, *nodes: NodeName) -> None:
-        """No process, session directory or listening port of the cluster's user is left on these nodes.
+        """Fails if a process, Ray session directory or listening port of the cluster's user is left on these nodes.
 
-        Other programs of a machine, such as its SSH server or a container engine's resolver, listen as other users.
+        | Node Should Be Clean | worker-1 | worker-2 |
         """
         for node in nodes:
             no_process_should_be_left(self.context.lab, node)
@@ -74,9 +83,11 @@ class NodeKeywords(Component):
 
     @keyword
     def every_node_should_be_as_configured(self) -> None:
-        """Ray has the CPUs and the memory on each node that the configuration gives it, and listens on its ports.
+        """Fails unless Ray has the configured CPUs and object store memory on each node, and ports on the head.
 
-        Of other managers only that is asked which they can be told.
+        Settings that the cluster manager does not support are not checked.
+
+        | Every Node Should Be As Configured |
         """
         config = self.context.cluster.config
         beside_gcs = ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
@@ -103,9 +114,13 @@ class NodeKeywords(Component):
 
     @keyword
     def logs_should_be_kept(self, session: str, *nodes: NodeName) -> None:
-        """The logs of a Ray session that ended lie where the configuration wants them on these nodes.
+        """Fails unless the logs of an ended Ray session are in the configured ``log_dir`` on these nodes.
 
-        Other managers that keep none anywhere ignore ``log_dir``; of them it is not asked.
+        Not checked if the cluster manager does not support ``log_dir``.
+
+        | ${session}= | The Session |
+        | Stop The Cluster |
+        | Logs Should Be Kept | ${session} | head | worker-1 |
         """
         for node in nodes:
             if self.context.managers_ignore(f"{self.section_of(node)}.log_dir"):
@@ -117,9 +132,11 @@ class NodeKeywords(Component):
 
     @keyword
     def ray_is_started_by_hand(self, worker: NodeName) -> float:
-        """Run on a stopped worker the plain `ray start` that an operator would type, without the managers.
+        """Runs a plain ``ray start`` on a stopped worker, bypassing the cluster manager. Returns the seconds it took.
 
-        Returns how many seconds it took; the page of the run keeps it, beside the times of repairs.
+        Fails if ``ray start`` fails. The report shows the time next to the repair times.
+
+        | ${seconds}= | Ray Is Started By Hand | worker-1 |
         """
         addresses = (self.context.lab.node(node).cluster_address for node in ("head", worker))
         command = plain_start(self.context.cluster.config, worker, *addresses)
@@ -133,7 +150,10 @@ class NodeKeywords(Component):
 
     @keyword
     def raylet_should_have_in_its_environment(self, node: NodeName, name: str, value: str) -> None:
-        """The raylet's own environment on the node has this variable with this value."""
+        """Fails unless one raylet runs on the node and its environment variable ``name`` has this value.
+
+        | Raylet Should Have In Its Environment | worker-2 | CONDA_DEFAULT_ENV | sage |
+        """
         pids = [pid for pid, program in cluster_processes(self.context.lab, node) if program == "raylet"]
         if len(pids) != 1:
             raise AssertionError(f"the raylets on {node} were {as_text(pids)}, should be one")
@@ -144,7 +164,10 @@ class NodeKeywords(Component):
 
     @keyword
     def node_should_stay_without_ray(self, node: NodeName, lasting: timedelta) -> None:
-        """No raylet runs on a node, and none begins for as long as this, by its process table."""
+        """Fails if a raylet runs on the node now or at any check during the time ``lasting``.
+
+        | Node Should Stay Without Ray | worker-2 | 15 s |
+        """
 
         def raylets() -> list[str]:
             return self.context.lab.run(node, ["ps", "-C", "raylet", "-o", "pid="]).stdout.split()

@@ -1,4 +1,4 @@
-"""Keywords for a user's own job: does it survive a fault, and what would help it."""
+"""Keywords that test whether a user's own job survives faults."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _job_of(arguments: Mapping[str, Any]) -> Job:
 class OwnJobKeywords(Component):
     """Your own job.
 
-    Any Ray program, unchanged. `sage-test try` runs these keywords without a suite.
+    These keywords take any Ray program, unchanged. ``sage-test try`` runs them without a suite.
     """
 
     def __init__(self, context: Context) -> None:
@@ -55,14 +55,14 @@ class OwnJobKeywords(Component):
         status: int = 0,
         timeout: timedelta = LONGEST,
     ) -> str:
-        """Run a job without faults, as ``ray job submit`` does, and return its output.
+        """Runs a job without faults, as ``ray job submit`` does, and returns its output.
 
-        Fails unless it ends with ``status``, has ``expect`` in its output or result files, and writes the ``results``.
-        This run is the baseline for `Job Should Survive`. Without ``working_dir`` only the command's script is sent.
-        ``$SHARED_DIR`` is a directory that all nodes share, empty at the start of each run.
+        Fails unless the job exits with ``status`` within ``timeout``, has ``expect`` in its output or result files, and
+        writes all ``results``. This run is the baseline for `Job Should Survive`. Without ``working_dir`` only the
+        command's script is uploaded. ``$SHARED_DIR`` is a directory that all nodes share, empty at the start of each
+        run.
 
-        | Submit Job | python report.py --rows 500 | working_dir=etl | requirements=ray[data] | expect=500 rows |
-        | Submit Job | python train.py $SHARED_DIR | working_dir=model | results=$SHARED_DIR/model.json |
+        | Submit Job | python sums.py --tasks 24 | working_dir=sums | expect=total 276 |
         """
         job = Job.of(
             command,
@@ -90,11 +90,12 @@ class OwnJobKeywords(Component):
         when: Moment = AT_ONCE,
         **options: str,
     ) -> None:
-        """Run the job of `Submit Job` again, and inject the fault while the job has work on the target.
+        """Runs the job of `Submit Job` again and injects a fault while the job has work on the target.
 
-        Fails unless the job ends as `Submit Job` requires, with the same result files as without faults; the message
-        names the setting that would help, where that is known. It is inconclusive when the fault met no work.
-        ``should``: ``same output``, ``finish within 60 s``. The other arguments are those of `Work Should Survive`.
+        Fails unless the job ends as `Submit Job` requires, writes the same result files as without faults, and keeps
+        the promises in ``should``: ``same output``, ``finish within 60 s``. The message suggests a Ray setting if one
+        is known to help. The test is inconclusive if the fault missed the job. For the other arguments, see
+        `Work Should Survive`.
 
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |

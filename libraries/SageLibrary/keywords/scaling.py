@@ -1,4 +1,4 @@
-"""Keywords for who is in the cluster: as the configuration says, and how many are away while it changes."""
+"""Keywords that check and limit which workers are in the cluster."""
 
 from __future__ import annotations
 
@@ -18,18 +18,26 @@ from SageLibrary.waiting import POLL_SECONDS, as_text, patient, stretched
 
 
 class ScalingKeywords(Component):
-    """Members of the cluster."""
+    """Cluster membership."""
 
     @keyword
     def the_lab_has_workers(self, count: int) -> None:
-        """The test is skipped on a lab with fewer workers."""
+        """Skips the test if the lab has fewer than ``count`` workers. Fails if no lab is up.
+
+        | The Lab Has Workers | 10 |
+        """
         have = sum(node.role == "worker" for node in self.context.lab.nodes)
         if have < count:
             skip_without(self.context.lab, [f"worker-{number}" for number in range(have + 1, count + 1)])
 
     @keyword
     def only_these_keep_running(self, *workers: str) -> None:
-        """Stop Ray on the lab's other nodes but the head; the configuration then names these workers."""
+        """Stops Ray on all other workers and spares, and makes these the only workers in the configuration file.
+
+        Starts nothing. Fails if a node cannot be stopped.
+
+        | Only These Keep Running | worker-1 | worker-2 |
+        """
         others = [node.name for node in self.context.lab.nodes if node.role != "head" and node.name not in workers]
         running = [name for name in others if self.context.lab.run(name, ["ps", "-C", "raylet"]).returncode == 0]
         if running:
@@ -41,7 +49,10 @@ class ScalingKeywords(Component):
 
     @keyword
     def worker_should_have_been_drained(self, *workers: str) -> None:
-        """The last operation let these workers end their work before it stopped them."""
+        """Fails unless the last operation drained these workers, letting their work finish before it stopped them.
+
+        | Worker Should Have Been Drained | worker-2 |
+        """
         drained = [node.name for node in self.last_result().nodes if node.details.get("drained")]
         missing = [worker for worker in workers if worker not in drained]
         if missing:
@@ -51,10 +62,12 @@ class ScalingKeywords(Component):
 
     @keyword
     def at_most_one_should_be_away(self, *workers: str, within: timedelta) -> None:
-        """Until the operation that runs has ended, Ray calls all of these workers but one ALIVE at any moment.
+        """Watches a rolling restart from `Begin Operation` until it ends.
 
-        Ray is queried all the while, beside the managers; each of the workers has to be seen away once, or nothing was
-        proven. The journal has to agree.
+        Fails if Ray or the journal shows two workers down at once, or if the operation outlasts ``within``. The test is
+        inconclusive unless each of the workers is seen down once.
+
+        | At Most One Should Be Away | worker-1 | worker-2 | within=2 minutes |
         """
         begin = self.events("begin")[-1]
         seconds = stretched(within).total_seconds()

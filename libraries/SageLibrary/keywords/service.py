@@ -1,4 +1,4 @@
-"""Keywords for a user's own Ray Serve application: does it keep answering under a fault."""
+"""Keywords that test whether a user's own Ray Serve application keeps answering during faults."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _check_service(arguments: Mapping[str, Any]) -> None:
 class ServiceKeywords(Component):
     """Your own service.
 
-    Any Ray Serve application, unchanged. `sage-test try` runs these keywords without a suite.
+    These keywords take any Ray Serve application, unchanged. ``sage-test try`` runs them without a suite.
     """
 
     def __init__(self, context: Context) -> None:
@@ -58,15 +58,14 @@ class ServiceKeywords(Component):
         rate: float = 10.0,
         timeout: timedelta = START,
     ) -> None:
-        """Deploy a Serve config file or an import path, in the place of the service before it.
+        """Deploys a Ray Serve config file or import path, replacing the previous service.
 
-        Fails unless all replicas run within ``timeout``, and the request ``ask`` gets ``status`` and has ``expect`` in
-        its body, or in that JSON ``field``. `Service Should Survive` sends this request ``rate`` times a second.
-        ``ray[serve]`` and the config's ``pip`` packages are installed for you. The service is deleted when the test
-        ends, or the suite if its setup deployed it.
+        Fails unless all replicas run within ``timeout`` and the request ``ask`` returns ``status`` with ``expect`` in
+        its body, or in the JSON ``field``. `Service Should Survive` sends this request ``rate`` times a second.
+        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. The service is deleted at the end
+        of the test, or of the suite if the suite setup deployed it.
 
-        | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | expect=42 |
-        | Serve Application | shop:app | ask=POST /order | body={"item": 3} | field=total | expect=42 |
+        | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
         """
         service = Service.of(application, working_dir=working_dir, requirements=requirements, environment=environment)
         for earlier in self._services:
@@ -87,12 +86,12 @@ class ServiceKeywords(Component):
         when: Moment = AT_ONCE,
         **options: str,
     ) -> None:
-        """Send requests to the service of `Serve Application` while a fault comes and goes.
+        """Sends requests to the service of `Serve Application` while a fault is injected and healed.
 
-        The requests come from this machine, through a proxy that the fault spares. Fails on a wrong answer, when the
-        replicas do not all return, or when a promise is broken: ``answer at least 99 %``, ``stall at most 5 s`` (the
-        longest gap between answers), ``p99 at most 500 ms``, ``replicas return within 60 s``. It is inconclusive when
-        the target had no replica. The other arguments are those of `Work Should Survive`.
+        Fails on a wrong answer, if a replica does not return, or if a promise in ``should`` is broken:
+        ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers), ``p99 at most 500 ms``,
+        ``replicas return within 60 s``. The test is inconclusive if the target had no replica. Requests go from this
+        machine to a proxy that the fault does not hit. For the other arguments, see `Work Should Survive`.
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |
         """

@@ -1,4 +1,4 @@
-"""Keywords for a soak: faults at random for a long time, and what must not have grown at its end."""
+"""A keyword that injects random faults for a long time and looks for resource leaks."""
 
 from __future__ import annotations
 
@@ -32,15 +32,17 @@ RUNS = ("running", "running")
 
 
 class SoakKeywords(Component):
-    """A soak."""
+    """Soak."""
 
     @keyword(tags=breaks("faults at random"))
     def nothing_should_grow_in_a_soak(self, lasting: timedelta, seed: str = "") -> None:
-        """Faults that follow from the seed for so long; after each all is healed, and nothing has grown at the end.
+        """Injects random faults into a running, supervised cluster for the time ``lasting``, and looks for leaks.
 
-        The supervisor repairs, and a manager in a process of its own does an operation after each fault. Measured when
-        all is well again: threads, file descriptors, connections and memory of both processes, processes and files on
-        the nodes. The slope over all of these samples is judged. It begins with a cluster of which everything runs.
+        After each fault a long-lived cluster manager runs one operation. Fails if the cluster does not recover within
+        five minutes, or on an upward trend in the threads, file descriptors, connections or memory of the manager or
+        the supervisor, or in the processes or files on the nodes.
+
+        | Nothing Should Grow In A Soak | 2 hours | seed=4711 |
         """
         workers = configured_workers(self.context)
         chance = random.Random(the_seed(seed))  # noqa: S311 - to be repeated, not to be secret

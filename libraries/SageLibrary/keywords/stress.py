@@ -1,4 +1,4 @@
-"""Keywords for stress: many workers, operations at random, callers at once."""
+"""Keywords for stress tests: many workers, random operations and parallel callers."""
 
 from __future__ import annotations
 
@@ -37,9 +37,11 @@ class StressKeywords(Component):
 
     @keyword
     def workers_that_fit_in_memory(self, wanted: int = 0) -> int:
-        """How many workers this machine's free memory has room for, unless a number is wanted.
+        """Returns how many workers fit in half of this machine's free memory, up to 60, or ``wanted`` if it is not 0.
 
-        It fails when there is no room for ten.
+        Without ``wanted``, fails with an infrastructure error if fewer than ten fit.
+
+        | ${count}= | Workers That Fit In Memory |
         """
         number = wanted or workers_that_fit()
         why = "as was wanted" if wanted else "as the free memory has room for them"
@@ -48,12 +50,11 @@ class StressKeywords(Component):
 
     @keyword
     def operations_at_random_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
-        """So many operations that follow from the seed; after each the cluster is what the model says.
+        """Runs ``number`` random operations, beginning with a stopped cluster.
 
-        Without a seed a new one is drawn; the log and the console name it, for the same again.
+        Fails as soon as the cluster status, Ray or a node's processes differ from a model of the expected state.
 
-        It begins with a cluster of which nothing runs. It is compared with the managers, Ray and the process
-        table of every node. The first difference ends it.
+        | Operations At Random Should Agree With The Model | 50 | seed=4711 |
         """
         rows: list[Row] = []
 
@@ -69,11 +70,12 @@ class StressKeywords(Component):
 
     @keyword
     def callers_at_once_should_agree_with_the_model(self, callers: int, rounds: int, seed: str = "") -> None:
-        """In each round so many callers, half of them threads and half processes, operate at the same moment.
+        """Lets ``callers`` threads and processes run random operations in parallel on a running cluster.
 
-        In every second round none waits: each succeeds or fails because the cluster is busy, and names by whom. In the
-        others all wait for the lock and succeed. After each round the cluster is what the model says.
-        It begins with a cluster of which everything runs.
+        In odd rounds they do not wait for the lock: each must succeed or be told who holds it. In even rounds all wait
+        and must succeed. Fails otherwise, or if the cluster differs from a model of the expected state after a round.
+
+        | Callers At Once Should Agree With The Model | 8 | 4 | seed=4711 |
         """
         model = self._model_of_nothing()
         model.apply(Operation(Action.START_ALL), time.monotonic())
@@ -94,10 +96,10 @@ class StressKeywords(Component):
 
     @keyword(tags=breaks("faults at random"))
     def two_controllers_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
-        """Runs this many random steps in which two controllers operate one cluster and are killed or cut off.
+        """Runs ``number`` random steps in which two controllers operate one cluster and are killed or cut off.
 
-        Fails when a stop is undone, or two heads stay up. It needs five workers, two of which play the controllers,
-        and begins with nothing running.
+        Fails if a stop is undone or two heads stay up. Needs a stopped cluster and five workers, two of which act as
+        the controllers.
 
         | Two Controllers Should Agree With The Model | 20 |
         """

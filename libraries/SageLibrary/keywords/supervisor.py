@@ -1,4 +1,4 @@
-"""Keywords for the supervisor: who it is, what it thinks of each node, and what it repaired."""
+"""Keywords for the supervisor: its process, its view of each node, and its repairs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,11 @@ NOTICED = timedelta(seconds=5)
 
 
 class SupervisorKeywords(Component):
-    """The supervisor."""
+    """Supervision.
+
+    The supervisor is the process that monitors the cluster and repairs it. If the cluster manager has none, keywords
+    that need it skip the test.
+    """
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -31,18 +35,29 @@ class SupervisorKeywords(Component):
 
     @keyword
     def the_supervisor(self) -> int:
-        """The process that supervises the cluster now, by its pid; it fails when there is none."""
+        """Returns the process ID of the supervisor. Fails if none is running.
+
+        | ${pid}= | The Supervisor |
+        """
         return supervisor_pid(self.context)
 
     @keyword(tags=breaks("supervisor killed"))
     def kill_the_supervisor(self) -> None:
-        """Kill -9 the supervisor, and see that it is gone."""
+        """Kills the supervisor with SIGKILL. Fails if none is running, or if one still runs after five seconds.
+
+        | Kill The Supervisor |
+        """
         self._signal(signal.SIGKILL)
         becomes("a supervisor", self.context.supervision.is_running, False, timedelta(seconds=5))
 
     @keyword(tags=breaks("supervisor stopped"))
     def supervisor_should_bear_a_pause(self, lasting: timedelta) -> None:
-        """The supervisor is paused for a time, as when a laptop sleeps. It raises no alarm about any node."""
+        """Suspends the supervisor for the time ``lasting``, as when a laptop sleeps.
+
+        Fails unless it notices the pause, raises no alarm about any node, and all nodes run afterwards.
+
+        | Supervisor Should Bear A Pause | 5 s |
+        """
         began = time.monotonic()
         self._signal(signal.SIGSTOP)
         try:
@@ -57,12 +72,18 @@ class SupervisorKeywords(Component):
 
     @keyword
     def end_the_supervisor(self) -> None:
-        """End the supervisor; the cluster runs on."""
+        """Stops the supervisor and leaves the cluster running. Does not fail if no supervisor is running.
+
+        | End The Supervisor |
+        """
         self.context.supervision.end()
 
     @keyword
     def supervisor_should_report(self, node: NodeName, reason: str, within: timedelta) -> None:
-        """The supervisor's reason for a node's state contains this text within a time."""
+        """Fails unless the supervisor's reason for the node's state contains ``reason`` in the time ``within``.
+
+        | Supervisor Should Report | worker-1 | sshd does not listen | within=20 s |
+        """
         wait_until(
             f"the supervisor's reason for {node}",
             lambda: view["reason"] if (view := self.context.supervision.states().get(node)) else "nothing",
@@ -73,17 +94,28 @@ class SupervisorKeywords(Component):
 
     @keyword
     def note_the_moment(self) -> None:
-        """From now on repairs count, for `Nothing Should Have Been Repaired` and `Repairs Should Have Been At Most`."""
+        """Marks the time from which the supervisor's repairs and events are counted. Never fails.
+
+        Used by `Nothing Should Have Been Repaired`, `Repairs Should Have Been At Most` and `Supervisor Should Record`.
+
+        | Note The Moment |
+        """
         self._moment = time.monotonic()
 
     @keyword
     def nothing_should_have_been_repaired(self) -> None:
-        """Since `Note The Moment` the supervisor decided on no repair."""
+        """Fails if the supervisor has decided on a repair since `Note The Moment`.
+
+        | Nothing Should Have Been Repaired |
+        """
         self.repairs_should_have_been_at_most(0)
 
     @keyword
     def repairs_should_have_been_at_most(self, count: int) -> None:
-        """Since `Note The Moment` the supervisor decided on this many repairs at most."""
+        """Fails if the supervisor has decided on more than ``count`` repairs since `Note The Moment`.
+
+        | Repairs Should Have Been At Most | 2 |
+        """
         decided = self.events("decided", since=self._moment)
         repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in decided]
         logger.info(f"repairs: {repairs}")
@@ -92,9 +124,9 @@ class SupervisorKeywords(Component):
 
     @keyword
     def supervisor_should_record(self, node: NodeName, event: str, text: str = "", within: timedelta = NOTICED) -> None:
-        """Since `Note The Moment` the journal has this event for a node, or gets it in time.
+        """Fails unless the journal has this event for the node since `Note The Moment`, or gets it in time.
 
-        ``text``: a part of the event's error or reason. The test is skipped where there is no supervisor.
+        The event's error or reason must contain ``text``. Skips the test if there is no supervisor.
 
         | Supervisor Should Record | worker-1 | repair failed | host key | within=30 s |
         """
@@ -112,12 +144,22 @@ class SupervisorKeywords(Component):
 
     @keyword
     def everything_should_run(self, within: timedelta = HEALTHY) -> None:
-        """The supervisor calls every node running, and so do the node and Ray; where there is none, they alone."""
+        """Waits until the supervisor sees all nodes running. Fails after ``within``, or if the status disagrees.
+
+        Without a supervisor, waits for the cluster status alone.
+
+        | Everything Should Run | within=60 s |
+        """
         await_healthy(self.context, within)
 
     @keyword
     def node_should_be_supervised_as(self, node: NodeName, state: Health, within: timedelta) -> None:
-        """The supervisor calls a node running, suspect, lost, recovering or quarantined within a time."""
+        """Fails unless the supervisor sees the node in this state in the time ``within``.
+
+        ``state`` is running, suspect, lost, recovering or quarantined.
+
+        | Node Should Be Supervised As | worker-1 | lost | within=6 s |
+        """
         becomes(
             f"the supervisor's view of {node}",
             lambda: supervised_states(self.context).get(node, "none"),
@@ -127,7 +169,10 @@ class SupervisorKeywords(Component):
 
     @keyword
     def worker_should_be_back_without_help(self, worker: NodeName, within: timedelta) -> None:
-        """A worker is active again within a time, by the supervisor alone."""
+        """Waits, without starting anything, until the worker is running. Fails after ``within``.
+
+        | Worker Should Be Back Without Help | worker-1 | within=60 s |
+        """
         wait_until(
             f"the active workers (waiting for {worker})",
             lambda: self.context.cluster.status_cluster().active_workers,

@@ -1,4 +1,4 @@
-"""Published bugs of Ray: whether the Ray on the nodes has them, as it is recorded."""
+"""A keyword that checks whether the nodes' Ray release has a published bug."""
 
 from __future__ import annotations
 
@@ -26,15 +26,16 @@ SECONDS = 180.0
 
 
 class TrackRecordKeywords(Component):
-    """What is known of Ray."""
+    """Known Ray bugs."""
 
     @keyword
     def ray_should_be_as_recorded(self, issue: int, since: str = "0", until: str = "") -> None:
-        """Reproduce a bug of Ray, by the number of its issue, on a new lab: it shows on the recorded releases alone.
+        """Runs the reproduction of a Ray issue from ``resources/track-record`` in a new lab.
+
+        Fails if the bug is missing on a release from ``since`` to ``until``, or shows on any other. Omit ``until`` for
+        a bug that is not fixed. The test is inconclusive if the reproduction cannot run.
 
         | Ray Should Be As Recorded | 63566 | since=2.51.0 | until=2.58.2 |
-
-        Without ``until`` it is not fixed yet. What is done is in ``resources/track-record``.
         """
         lab = build(Topology.of(workers=2), f"{default_name()}-record")
         try:

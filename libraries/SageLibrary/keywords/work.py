@@ -1,4 +1,4 @@
-"""Keywords for work that runs while things break: does it get through, is it right, how long does it stall."""
+"""Keywords that run workloads during faults and check their answers and delays."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from SageLibrary.work.promise import Promise
 
 
 class WorkKeywords(Component):
-    """Work that runs while things break.
+    """Workloads under faults.
 
-    Workloads are programs in ``resources/workloads``: tasks, actors, objects and others, each with what Ray promises of
-    it. What becomes of every request is written down, and judged when the work ends.
+    A workload is a program in ``resources/workloads`` that sends requests to Ray. Every request is recorded, and
+    checked when the workload ends.
     """
 
     def __init__(self, context: Context) -> None:
@@ -44,17 +44,14 @@ class WorkKeywords(Component):
         when: Moment = AT_ONCE,
         **options: str,
     ) -> None:
-        """Work runs, the fault comes and goes, and the work keeps what it should: see `The Work Should`.
+        """Runs a workload on a running cluster, injects a fault, heals it after ``lasting``, and checks the work.
 
-        It begins with a cluster of which everything runs, and ends with one. Where nobody supervises, what the fault
-        ended is started again after the work has been judged.
+        Fails as `The Work Should` does, or if the supervisor does not get all nodes running again. Without a
+        supervisor, the keyword starts them after the check. A failure message ends with a row that reproduces it.
 
-        ``during``: an operation of ``sage-cluster`` that the fault meets; what becomes of it is not judged. ``when``:
-        the moment of the fault: a time after the start of that operation, a node's phase, or a text in a log. The
-        message of a failure, and the history, have the row that repeats it, with the node's name and the second.
-
-        Several faults happen at once with ``+`` between them, on one target or on one each. ``options`` are those of
-        the faults, such as ``percent=30``.
+        ``during`` is a ``sage-cluster`` operation to run meanwhile; its result is not checked. ``when`` is the moment
+        of the fault: a delay, a node's phase in that operation, or a text in a Ray log. Join simultaneous faults with
+        ``+``, and give one target for all or one for each.
 
         | Work Should Survive | raylet killed | one worker | 0 s | tasks | lose nothing | stall at most 10 s |
         | Work Should Survive | reboot | worker-1 | 0 s | tasks | be right | during=restart --rolling | when=9 s |
@@ -66,7 +63,9 @@ class WorkKeywords(Component):
 
     @keyword
     def work_begins(self, workload: Workload) -> None:
-        """Let the cluster work from now on, until `The Work Should` judges how it got through.
+        """Starts a workload in the background. It runs until `The Work Should` or `End The Work`.
+
+        Fails if another workload is running or this one does not start.
 
         | Work Begins | tasks, objects |
         """
@@ -74,14 +73,11 @@ class WorkKeywords(Component):
 
     @keyword
     def the_work_should(self, *should: Promise) -> None:
-        """End the work that `Work Begins` began, once it goes on as before, and judge it.
+        """Stops the workload of `Work Begins` and checks its requests against the promises in ``should``.
 
-        ``be right``: each answer is right, nothing runs twice that must not, of one actor there are never two, and no
-        node runs more than it has CPUs for; this is looked for whatever is asked. ``lose nothing``: what Ray may
-        execute again gets its answer. ``fail as documented``: what fails does so by an error of Ray's, and nothing is
-        left without an end. ``stall at most 10 s``: nobody waits longer until what he asked answers anybody again;
-        the warm-up does not count. ``p99 at most 500 ms``: a percentile of the latency. A promise that applies to no
-        request, or work without any answer, is inconclusive.
+        Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails on a wrong answer, a
+        forbidden second execution, two live copies of one actor, or a node running more than its CPUs allow. The test
+        is inconclusive if no request was answered, a promise applies to no request, or a fault missed the work.
 
         | The Work Should | lose nothing | stall at most 10 s |
         """
@@ -89,5 +85,8 @@ class WorkKeywords(Component):
 
     @keyword
     def end_the_work(self) -> None:
-        """End what `Work Begins` began and nobody judged: for teardowns."""
+        """Stops the workload of `Work Begins` without checking it, for teardowns. Does not fail if none is running.
+
+        | End The Work |
+        """
         self._work.abandon()
