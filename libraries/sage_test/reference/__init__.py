@@ -1,1 +1,1 @@
-"""The reference of the vocabulary: all entries, the search, and the generated pages."""
+"""The keyword reference: its entries, the search, and the generated pages."""

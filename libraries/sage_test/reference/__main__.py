@@ -1,4 +1,4 @@
-"""``python -m sage_test.reference PAGE.md PAGE.html``: write the text that is kept, and libdoc's page."""
+"""``python -m sage_test.reference PAGE.md PAGE.html``: write the reference as Markdown and as libdoc's HTML."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command ``sage-lab vocabulary``: what a suite can say."""
+"""The command ``sage-lab vocabulary``: list and search keywords and their values."""
 
 from __future__ import annotations
 
@@ -26,8 +26,9 @@ NAME, TEXT = 1.0, 0.4  # what it counts to be met in a name, or only in the text
 @click.option("--chinese", is_flag=True, help="Show the Chinese names too.")
 @json_option()
 def vocabulary(query: tuple[str, ...], *, chinese: bool) -> None:
-    """Show what a suite can say: keywords with their arguments, faults, targets, nodes, states, problems, times.
+    """List or search the keywords and values that suites can use.
 
+    The values include faults, targets, nodes, states, SSH problems and times.
     SEARCH may be misspelt or in Chinese. An argument with '=' is optional, one with '*' may be repeated.
 
     \b

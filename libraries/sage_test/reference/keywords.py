@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
@@ -16,6 +17,29 @@ from SageLibrary.library import SageLibrary
 
 ROOT = shipped()
 RESOURCES = ROOT / "resources"
+FIRST = (
+    "Bring The Lab Up With A Running Cluster",
+    "Bring The Lab Up Without A Supervisor",
+    "Leave The Lab With A Timeline",
+    "The Cluster Is Running",
+    "The Cluster Is Stopped",
+    "Start The Cluster",
+    "Stop The Cluster",
+    "Start Workers",
+    "Stop Workers",
+    "The Operation Should Succeed",
+    "Node Should Be",
+    "Everything Should Run",
+    "A Task Should Run On Nodes",
+    "Run On Node",
+    "Inject Fault",
+    "Heal Every Fault",
+    "Fault Should Be Repaired",
+    "Fault Should Be Waited Out",
+    "Fault Should Do No Harm",
+    "Work Should Survive",
+)
+"""The keywords that a newcomer needs first: setups, operations, checks, then faults."""
 
 
 @dataclass(frozen=True)
@@ -30,7 +54,13 @@ class Keyword:
 
     @property
     def meaning(self) -> str:
+        """The first paragraph, on one line."""
         return " ".join(self.doc.split("\n\n")[0].split())
+
+    @property
+    def examples(self) -> list[list[str]]:
+        """The cells of each example row."""
+        return [line[2:-2].split(" | ") for line in self.doc.splitlines() if line.startswith("| ")]
 
 
 def keywords() -> list[Keyword]:
@@ -58,11 +88,22 @@ def resources() -> list[Path]:
 
 def groups() -> dict[str, str]:
     """The group of each keyword of the library, in the library's order."""
-    library = SageLibrary()  # touches no machine
-    return {
-        name.replace("_", " ").title(): (type(method.__self__).__doc__ or "").split("\n")[0].split(".")[0]
-        for name, method in library.keywords.items()
-    }
+    return {name: title for name, (title, _) in _group_docs().items()}
+
+
+def introductions() -> dict[str, str]:
+    """The text that introduces each group and each resource, in Robot's markup; it may be empty."""
+    of_resources = {str(path.relative_to(ROOT)): LibraryDocumentation(str(path)).doc for path in resources()}
+    return dict(_group_docs().values()) | of_resources
+
+
+def _group_docs() -> dict[str, tuple[str, str]]:
+    """Title and introduction of each library keyword's group: the first line of its class's docstring, and the rest."""
+    found = {}
+    for name, method in SageLibrary().keywords.items():  # touches no machine
+        title, _, introduction = (inspect.getdoc(type(method.__self__)) or "").partition("\n\n")
+        found[name.replace("_", " ").title()] = title.removesuffix("."), introduction
+    return found
 
 
 def write_page(path: Path) -> None:

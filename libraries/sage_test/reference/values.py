@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults.catalogue import catalogue
+from sage_lab.faults.kinds import Kind, Option
 from sage_test.reference.arguments import ARGUMENTS
 from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT
 from SageLibrary.arguments import times
@@ -18,70 +19,75 @@ from SageLibrary.arguments.vocabulary import plain, word_of
 from SageLibrary.arguments.workload import Workload, names
 from SageLibrary.chinese.words import words
 from SageLibrary.keywords.connection import SshProblem
-from SageLibrary.work.promise import ANSWER, LATENCY, REPLICAS, STALL, WORDS
+from SageLibrary.work.promise import ANSWER, LATENCY, REPLICAS, STALL
 
 TARGETS = {
-    "the head": "The head.",
-    "one worker": "The last worker of the lab.",
+    "the head": "The head node.",
+    "one worker": "The lab's last worker.",
     "two workers": "The first two workers.",
-    "all workers": "Every worker of the lab, without spares.",
+    "all workers": "Every worker, but no spare.",
     "every node": "The head and every worker.",
-    "the busiest worker": "The worker on which most of Ray's processes work when the fault is injected.",
+    "the busiest worker": "The worker with the most busy Ray processes when the fault is injected.",
     "a node with a replica": "A worker with a replica of the Ray Serve application; the head if no worker has one.",
-    REPLICA_OF: "The same for one deployment: 'a node with a replica of Prices'.",
-    "a node with a gpu": "The first worker that offers a GPU; see `Declare Worker`.",
+    REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
+    "a node with a gpu": "The first worker with a GPU; see 'Declare Worker'.",
     LABEL: "The first worker with this label: 'a node with label zone=east'.",
-    ACTOR: "The node where an actor of this class is when the fault is injected: 'the node of actor Counter'.",
+    ACTOR: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
 }
 PROMISES = {
-    **{words: judge.__doc__ or "" for words, judge in WORDS.items()},
-    ANSWER: "So many of all requests get an answer, whatever Ray may execute again: 'answer at least 99.9 %'.",
-    STALL: "Nobody waits longer than the time that follows: 'stall at most 10 s'.",
-    LATENCY: "A percentile of the latency, in which a failed request is the slowest: 'p99 at most 500 ms'.",
-    REPLICAS: "A service has all replicas again in this time after the fault's end: 'replicas return within 60 s'.",
+    "be right": "Only the checks that always apply, such as correct answers and no forbidden second execution.",
+    "lose nothing": "Every request that Ray may retry gets an answer.",
+    "fail as documented": "Every request ends with an answer or a Ray error.",
+    ANSWER: "This share of all requests gets an answer, whether Ray may retry them or not: 'answer at least 99.9 %'.",
+    STALL: "After the warm-up, no wait for an answer is longer than this: 'stall at most 10 s'.",
+    LATENCY: "A limit for any latency percentile; failed requests count as the slowest: 'p99 at most 500 ms'.",
+    REPLICAS: "A service has all its replicas this soon after the fault ends: 'replicas return within 60 s'.",
     SAME_OUTPUT: "A job's driver prints the same lines as without faults.",
-    FINISH: "A job takes at most this long, the fault included: 'finish within 60 s'.",
+    FINISH: "A job takes at most this long, including the fault: 'finish within 60 s'.",
 }
 MOMENTS = {
-    "worker-1 is starting": "When the operation says so of this node; so with stopping, draining and others.",
-    LOG: "When Ray writes this into a log, on any node: \"log says 'HandleDrainNode'\".",
+    "worker-1 is starting": "When the operation reports this phase of a node; also stopping, draining and others.",
+    LOG: "When Ray logs this text on any node: \"log says 'HandleDrainNode'\".",
 }
 STATES = {
-    NodeState.RUNNING: "Its raylet runs and Ray calls it ALIVE.",
-    NodeState.STOPPED: "It answers and has no process of this cluster.",
-    NodeState.UNREACHABLE: "It does not answer, and Ray does not call it ALIVE.",
-    NodeState.CUT_OFF: "It does not answer, though Ray calls it ALIVE.",
-    NodeState.UNREGISTERED: "Its raylet runs, but Ray does not call it ALIVE.",
-    NodeState.HUNG: "Its raylet, or the head's GCS, exists but does not answer.",
-    NodeState.INCOMPLETE: "Processes are left, but the raylet, its sockets or the head's GCS are gone.",
+    NodeState.RUNNING: "The raylet runs and Ray lists the node as ALIVE.",
+    NodeState.STOPPED: "The node is reachable and runs no process of this cluster.",
+    NodeState.UNREACHABLE: "The node does not answer, and Ray does not list it as ALIVE.",
+    NodeState.CUT_OFF: "The node does not answer, but Ray lists it as ALIVE.",
+    NodeState.UNREGISTERED: "The raylet runs, but Ray does not list the node as ALIVE.",
+    NodeState.HUNG: "The raylet, or the head's GCS, exists but does not answer.",
+    NodeState.INCOMPLETE: "Some processes run, but the raylet, its sockets or the head's GCS are gone.",
 }
 SUPERVISED = {
-    Health.RUNNING: "All is well.",
-    Health.SUSPECT: "Something is wrong, but it may pass, or is only reported.",
-    Health.LOST: "It does not work; it is repaired, or waited for while it cannot be reached.",
-    Health.RECOVERING: "It is being repaired.",
-    Health.QUARANTINED: "Repairs did not help: an operator has to look.",
+    Health.RUNNING: "The node is healthy.",
+    Health.SUSPECT: "The node has a problem that may be transient, or that is only reported.",
+    Health.LOST: "The node is down. The supervisor repairs it, or waits while it is unreachable.",
+    Health.RECOVERING: "A repair is in progress.",
+    Health.QUARANTINED: "Repairs did not help; the node needs an operator.",
 }
 PROBLEMS = {
-    SshProblem.UNKNOWN_HOST: "The name does not resolve.",
+    SshProblem.UNKNOWN_HOST: "The host name does not resolve.",
     SshProblem.REFUSED: "The machine answers, but no SSH server listens.",
-    SshProblem.NO_ANSWER: "Nothing answers: power, cable or firewall.",
-    SshProblem.WRONG_KEY: "The key or the user is refused.",
-    SshProblem.UNKNOWN_HOST_KEY: "The host's key is in no known hosts file.",
-    SshProblem.CHANGED_HOST_KEY: "The host shows another key than the one on file.",
-    SshProblem.COMMAND_TOO_SLOW: "The command ran beyond its deadline.",
-    SshProblem.BROKEN: "The connection ended midway.",
+    SshProblem.NO_ANSWER: "The connection times out: the machine is off, unplugged or behind a firewall.",
+    SshProblem.WRONG_KEY: "The server rejects the key or the user.",
+    SshProblem.UNKNOWN_HOST_KEY: "The host key is not in any known hosts file.",
+    SshProblem.CHANGED_HOST_KEY: "The host key differs from the known one.",
+    SshProblem.COMMAND_TOO_SLOW: "The command exceeded its timeout.",
+    SshProblem.BROKEN: "The connection was lost during a command.",
 }
 NODES = {
-    "head": "The head.",
-    "worker-1": "The first worker; worker-2 and so on are the others.",
+    "head": "The head node.",
+    "worker-1": "The first worker; the others are worker-2 and so on.",
     "new-worker": "The spare: up and reachable, but not in the cluster.",
 }
+_OF_CLUSTER = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
+_OF_MACHINE = {("cpu hog", "processes"): "this machine's CPU count"}
+"""Defaults by fault and option that are described instead of shown, so that the page is the same on every machine."""
 
 
 @dataclass(frozen=True)
 class Value:
-    """One word. ``kind`` is the set that it belongs to, ``chinese`` may be empty; keywords have ``arguments``."""
+    """An entry of the vocabulary. ``kind`` names its set, ``chinese`` may be empty; keywords have ``arguments``."""
 
     kind: str
     word: str
@@ -94,10 +100,10 @@ def values() -> list[Value]:
     chinese = words()
     found = []
     for kind in catalogue():
-        options = "".join(f" {option.name}={option.default}: {option.meaning}." for option in kind.options)
+        options = "".join(_option(kind, option) for option in kind.options)
         word = chinese.faults.get(plain(kind.name), "")
         found.append(Value(f"{kind.family.value} fault", kind.name, kind.does + options, word))
-    restart = "The target's workers are drained and restarted one after another. Only for work, jobs and services."
+    restart = "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
     found.append(Value("operation as a fault", ROLLING_RESTART, restart, chinese.operations[ROLLING_RESTART]))
     found += [Value("target", word, meaning, chinese.targets.get(word, "")) for word, meaning in TARGETS.items()]
     found += [Value("node", word, meaning) for word, meaning in NODES.items()]
@@ -115,5 +121,11 @@ def values() -> list[Value]:
         for member, meaning in members.items():
             found.append(Value(name, word_of(member), meaning, translated.get(word_of(member), "")))
     found += [Value("argument", name, said, chinese.arguments.get(name, "")) for name, said in ARGUMENTS.items()]
-    found += [Value("time", example, "A length of time; a bare number is seconds.") for example in times.EXAMPLES]
+    found += [Value("time", example, "A duration; a bare number is seconds.") for example in times.EXAMPLES]
     return found
+
+
+def _option(kind: Kind, option: Option) -> str:
+    """A sentence on a fault's option, with the default that applies in a suite."""
+    default = _OF_CLUSTER.get(option.of_cluster) or _OF_MACHINE.get((kind.name, option.name)) or option.default
+    return f" Option {option.name}: {option.meaning} (default: {default})."

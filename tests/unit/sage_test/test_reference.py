@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -14,12 +15,13 @@ from sage_lab.cli.main import main
 from sage_lab.faults import FaultKind
 from sage_test.reference.arguments import ARGUMENTS
 from sage_test.reference.cli import search
-from sage_test.reference.keywords import keywords, write_page
+from sage_test.reference.keywords import FIRST, Keyword, introductions, keywords, write_page
 from sage_test.reference.markdown import page
 from sage_test.reference.values import Value, values
 from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import plain, word_of
 from SageLibrary.keywords.connection import SshProblem
+from SageLibrary.work.promise import WORDS as PROMISES
 
 ROOT = Path(__file__).parents[3]
 PAGE = page()
@@ -40,11 +42,43 @@ def test_the_page_names_no_path_of_this_machine() -> None:
 
 
 @pytest.mark.parametrize("keyword", keywords(), ids=lambda keyword: keyword.name)
-def test_every_keyword_is_on_the_page_and_documented(keyword: object) -> None:
-    name, meaning = keyword.name, keyword.meaning  # type: ignore[attr-defined]
-    assert f"\n### {name}\n" in PAGE
-    assert len(meaning) > 10
-    assert meaning.endswith("."), meaning
+def test_every_keyword_is_on_the_page_and_documented(keyword: Keyword) -> None:
+    assert f"\n### {keyword.name}\n" in PAGE
+    assert len(keyword.meaning) > 10
+    assert keyword.meaning.endswith("."), keyword.meaning
+    assert re.search(r"\bfails?\b", keyword.doc.partition("\n| ")[0], re.IGNORECASE), "say when it fails"
+    assert all(f"\n{'    '.join(cells)}\n" in PAGE for cells in keyword.examples)
+
+
+def test_the_page_begins_with_twenty_keywords() -> None:
+    first_section = PAGE.split("\n## ")[1]
+    assert re.findall(r"^\| \[(.+?)\]", first_section, re.MULTILINE) == list(FIRST)
+    assert len(set(FIRST) & {one.name for one in keywords()}) == len(FIRST) == 20
+
+
+def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
+    template = (ROOT / "libraries/sage_test/project/templates/faults.robot").read_text(encoding="utf-8")
+    used = {one.name for one in keywords() if f"  {one.name}\n" in template}
+    assert used
+    assert used <= set(FIRST)
+
+
+def test_every_keyword_that_a_text_refers_to_exists() -> None:
+    texts = [*(one.doc for one in keywords()), *introductions().values()]
+    named = {name for text in texts for name in re.findall(r"`([^`]+)`", re.sub("``.+?``", "", text))}
+    assert named <= {one.name for one in keywords()}
+
+
+def test_no_two_headings_have_one_anchor() -> None:
+    headings = [line.lstrip("# ").lower() for line in PAGE.splitlines() if line.startswith("#")]
+    assert len(headings) == len(set(headings))
+
+
+def test_a_default_is_the_one_that_a_suite_gets_on_any_machine() -> None:
+    meanings = {one.word: one.meaning for one in values()}
+    assert "(default: this machine's CPU count)" in meanings["cpu hog"]
+    assert "(default: the cluster's GCS port)" in meanings["port taken"]
+    assert "(default: 10.0)" in meanings["lossy"]
 
 
 def test_every_link_of_the_page_has_its_heading() -> None:
@@ -57,7 +91,7 @@ def test_every_link_of_the_page_has_its_heading() -> None:
 def test_every_value_has_a_meaning() -> None:
     known = {plain(one.word) for one in values()}
     expected = [word_of(one) for kind in (FaultKind, NodeState, Health, SshProblem) for one in kind]
-    assert {*expected, *TARGETS} <= known
+    assert {*expected, *TARGETS, *PROMISES} <= known
     assert all(one.meaning.endswith(".") for one in values())
 
 
@@ -96,7 +130,7 @@ def test_the_list_has_every_word_and_is_not_cut_in_a_pipe() -> None:
     lines = [" ".join(line.split()) for line in words().stdout.splitlines()]
     text = "\n".join(lines)
     assert all(word in text for word, _ in WORDS)
-    assert "keyword Node Should Be node state within=0 seconds A node is in this state now" in text
+    assert "keyword Node Should Be node state within=0 seconds Fails unless the node is in this state" in text
 
 
 def test_chinese_is_shown_when_it_is_requested() -> None:
