@@ -99,7 +99,7 @@ class Work:
             if now - min([now, *self.waiting.values(), *self.failing.values()]) > slow:
                 calm = now
             if not enough and (HERE / "enough").exists():
-                enough = now
+                enough = calm = now  # a fault may have come just now, and not have made anything late yet
         _, open_ones = await asyncio.wait(requests, timeout=calmly + slow)
         for request in open_ones:
             request.cancel()

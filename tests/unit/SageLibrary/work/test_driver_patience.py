@@ -32,3 +32,24 @@ def test_slow_nodes_have_longer_for_an_answer(
     program = cast("ModuleType", SimpleNamespace(EVERY_SECONDS=0.01, answer=answer))
     asyncio.run(driver.Work("run", "tasks", program, slowdown).go())
     assert set(written) & {"answered", "unanswered"} == {end}
+
+
+def test_a_fault_just_before_the_end_is_waited_out(monkeypatch, tmp_path):
+    """Its first request fails at once, so nothing is late yet when the work is told to end."""
+    monkeypatch.setattr(driver, "HERE", tmp_path)
+    monkeypatch.setattr(driver, "SLOW_SECONDS", 0.05)
+    monkeypatch.setattr(driver, "CALM_SECONDS", 0.5)
+    monkeypatch.setattr(driver, "is_rays", lambda _: True)
+    written = []
+    monkeypatch.setattr(driver, "write", lambda event, **_: written.append(event))
+
+    async def answer(request):
+        request.ask(key="actor")
+        if 60 <= request.number < 70:
+            (tmp_path / "enough").touch()
+            raise ConnectionError
+        return 1
+
+    asyncio.run(driver.Work("run", "actors", SimpleNamespace(EVERY_SECONDS=0.01, answer=answer), 1.0).go())
+    assert written.count("failed") == 10
+    assert written[-2:] == ["answered", "over"]
