@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, ClassVar
 
 import click
 
-from sage_cli.completion import completion
+from sage_cli.completion import completion_command
 
 DISTRIBUTION = "sage-cluster-lab"
 VERSION = "0.2.0"
 INTERRUPTED = 130
 """128 + SIGINT, as in shells."""
 WIDEST_HELP = 110
+UNGROUPED = "Other"
+"""The heading for commands that no section lists."""
 
 Handler = Callable[..., Any]
 
@@ -42,7 +44,7 @@ def wants_json() -> bool:
 
 def json_option(*, hidden: bool = False) -> Callable[[Handler], Handler]:
     """The option `--json`; see `wants_json`."""
-    return switch("--json", hidden=hidden, help="Answer in JSON.")
+    return switch("--json", hidden=hidden, help="Print JSON.")
 
 
 def print_json(value: object) -> None:
@@ -53,14 +55,37 @@ def print_json(value: object) -> None:
 
 
 class Group(click.Group):
-    """A command group, whose list of commands has the first sentence of each in full."""
+    """A command group whose help lists the first sentence of each command in full.
+
+    ``sections`` groups that list by task: it maps each heading to the names of its commands, in order.
+    """
 
     group_class: type[click.Group] | type[type] | None = type
 
+    def __init__(
+        self,
+        *args: Any,  # noqa: ANN401 - click's own
+        sections: Mapping[str, Sequence[str]] | None = None,
+        **settings: Any,  # noqa: ANN401 - click's own
+    ) -> None:
+        super().__init__(*args, **settings)
+        self.sections = sections or {}
+
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         commands = [(name, self.get_command(ctx, name)) for name in self.list_commands(ctx)]
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, _first_sentence(one)) for name, one in commands if one and not one.hidden])
+        summaries = {name: _first_sentence(command) for name, command in commands if command and not command.hidden}
+        width = max(map(len, summaries), default=0)
+        for heading, names in self._headings(list(summaries)).items():
+            if rows := [(name.ljust(width), summaries[name]) for name in names if name in summaries]:
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
+
+    def _headings(self, names: Sequence[str]) -> dict[str, Sequence[str]]:
+        if not self.sections:
+            return {"Commands": names}
+        grouped = {name for section in self.sections.values() for name in section}
+        sections = {**self.sections, UNGROUPED: [name for name in names if name not in grouped]}
+        return {f"{task} Commands": section for task, section in sections.items()}
 
 
 class CommandLine(Group):
@@ -81,7 +106,7 @@ class CommandLine(Group):
         }
         super().__init__(*args, **settings)
         click.version_option(VERSION, prog_name=self.name)(self)
-        self.add_command(completion)
+        self.add_command(completion_command(self.name or ""))
 
     def invoke(self, ctx: click.Context) -> Any:  # noqa: ANN401 - click's own
         try:
@@ -115,5 +140,5 @@ def _plain(error: Exception) -> str:
 def _message(error: Exception) -> str:
     if isinstance(error, OSError) and error.strerror and not hasattr(error, "what"):
         place = f"{error.filename}: " if error.filename else ""
-        return f"{place}{error.strerror}\n  -> check the path and its rights, then try again"
+        return f"{place}{error.strerror}\n  -> check the path and its permissions, then try again"
     return str(error)

@@ -5,17 +5,25 @@ from __future__ import annotations
 import click
 from click.shell_completion import get_completion_class
 
+HELP = """\
+Print the shell completion script.
 
-@click.command("completion")
-@click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
-@click.pass_context
-def completion(context: click.Context, shell: str) -> None:
-    """Print the shell completion script of this command.
+\b
+Examples:
+  eval "$({program} completion bash)"    # in ~/.bashrc
+  eval "$({program} completion zsh)"     # in ~/.zshrc
+  {program} completion fish > ~/.config/fish/completions/{program}.fish
+"""
 
-    For bash, in ~/.bashrc: eval "$(COMMAND completion bash)". For zsh the same in ~/.zshrc. For fish, write it to
-    ~/.config/fish/completions/COMMAND.fish.
-    """
-    root = context.find_root()
+
+def completion_command(program: str) -> click.Command:
+    """The `completion` command, with the program's name in its help."""
+    shell = click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"]))
+    return click.Command("completion", params=[shell], callback=_print_script, help=HELP.format(program=program))
+
+
+def _print_script(shell: str) -> None:
+    root = click.get_current_context().find_root()
     name = root.info_name or ""
     made = get_completion_class(shell)
     if made is None:

@@ -39,7 +39,7 @@ def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
         metavar="FILE",
         expose_value=False,
         callback=write,
-        help=f"Write every step and the log of {more} to a file.",
+        help=f"Write a debug log, including that of {more}, to FILE.",
     )
     return lambda command: verbose(debug(command))
 

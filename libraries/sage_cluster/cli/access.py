@@ -24,19 +24,21 @@ COOKIE = "ray-authentication-token"
     "--working-dir",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     default=".",
-    help="The directory to upload and run in. Default: the current one.",
+    help="Directory to upload and run the job in.  [default: the current directory]",
 )
-@click.option("--no-upload", is_flag=True, help="Upload nothing: the code is on the nodes.")
+@click.option("--no-upload", is_flag=True, help="Skip the upload; the code is already on the nodes.")
 @click.argument("arguments", nargs=-1, required=True, type=click.UNPROCESSED, metavar="-- COMMAND...")
 @click.option("--no-wait", is_flag=True, help="Return once the job is submitted.")
 @click.option(
-    "--runtime-env", type=click.Path(exists=True, dir_okay=False), help="A YAML file with a runtime environment."
+    "--runtime-env", type=click.Path(exists=True, dir_okay=False), help="YAML file with a Ray runtime environment."
 )
 @click.pass_obj
 def submit(
     call: Call, working_dir: Path, no_upload: bool, no_wait: bool, runtime_env: str | None, arguments: tuple[str, ...]
 ) -> None:
-    """Run a job on the cluster and show its output, by `ray job submit`. Exit status 0 if it succeeds.
+    """Run a job on the cluster and stream its output.
+
+    Uses `ray job submit` through an SSH tunnel. Exits with 0 if the job succeeds.
 
     \b
     Examples:
@@ -55,12 +57,12 @@ def submit(
 
 
 @click.command()
-@click.option("--port", type=click.IntRange(0, 65535), help="The local port. Default: the dashboard's, or a free one.")
+@click.option("--port", type=click.IntRange(0, 65535), help="Local port.  [default: the dashboard's, or a free one]")
 @click.pass_obj
 def dashboard(call: Call, port: int | None) -> None:
-    """Open an SSH tunnel to Ray's dashboard and print its address; Ctrl-C closes it.
+    """Open an SSH tunnel to the Ray dashboard and print its URL.
 
-    On a cluster with a token, the printed link logs one browser in.
+    Ctrl-C closes the tunnel. With token authentication, the URL logs in the first browser that opens it.
     """
     with closing(call.manager()) as manager, ExitStack() as opened:
         login = OneTimeLogin(manager.head.token())

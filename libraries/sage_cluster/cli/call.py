@@ -80,11 +80,11 @@ class Seconds(click.ParamType[float]):
         return seconds
 
 
-WAIT: dict[str, Any] = {"type": Seconds(), "metavar": "SECONDS", "help": "Wait for another operation to end."}
+WAIT: dict[str, Any] = {"type": Seconds(), "metavar": "SECONDS", "help": "How long to wait if the cluster is busy."}
 """The option `--wait`, which may stand before a command or after it."""
 
 
-yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask.")
+yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
 
 
 def sure(question: str, yes: bool) -> None:
@@ -142,7 +142,7 @@ def operate(
         reached = "; ".join(f"{node}: {phase}" for node, phase in phases.items()) or "no node was touched"
         click.echo(f"interrupted. {reached}", err=True)
         if phases.keys() - {"cluster"}:  # the wait for another operation, which touches no node
-            click.echo("A node completes what it has begun: see 'sage-cluster status'", err=True)
+            click.echo("Steps already begun on a node run to completion: see 'sage-cluster status'", err=True)
         sys.exit(INTERRUPTED)
     if wants_json():
         print_json(result.to_dict())

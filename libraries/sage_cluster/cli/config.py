@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _MISSING = object()
 NOTHING: tuple[object, ...] = (None, [], {})
 """Empty values: in a file they mean the same. 0 and false are not empty."""
-INVALID = "a value that could not be used"
+INVALID = "an invalid value"
 BY_RAY = (
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
     *("cluster.auth_token_path", "recovery.keep_workers"),
@@ -38,7 +38,7 @@ def _keys(_context: click.Context, _parameter: click.Parameter, begun: str) -> l
 
 
 key_argument = click.argument("key", shell_complete=_keys)
-no_auth_option = click.option("--no-auth", is_flag=True, help="Use no token: anyone who reaches Ray can run code.")
+no_auth_option = click.option("--no-auth", is_flag=True, help="No token: anyone who can reach Ray can run code.")
 
 NEAR_MISS = 0.75
 """How alike two keys are, from 0 to 1, when one is taken for a misspelling of the other."""
@@ -46,14 +46,17 @@ NEAR_MISS = 0.75
 
 @click.group(cls=Group)
 def config() -> None:
-    """The configuration file: create, check, read, change."""
+    """Create, check, read and edit the configuration file."""
 
 
 @config.command("init")
 @no_auth_option
 @click.pass_obj
 def config_init(call: Call, no_auth: bool) -> None:
-    """Write a first configuration file with comments; an existing one is left alone."""
+    """Create a commented configuration file.
+
+    An existing file is never overwritten.
+    """
     click.echo(f"written: {call.config.create_default_config(auth=not no_auth)}")
 
 
@@ -63,10 +66,12 @@ def config_init(call: Call, no_auth: bool) -> None:
 @no_auth_option
 @click.pass_obj
 def config_import(call: Call, file: Path, pool: str, no_auth: bool) -> None:
-    """Convert a file of `ray up`, SkyPilot or SAGE, or an Ansible inventory, and list what is left out.
+    """Import a `ray up`, SkyPilot or SAGE configuration, or an Ansible inventory.
+
+    Lists the settings that could not be converted.
 
     \b
-    Example:
+    Examples:
       sage-cluster --config cluster.yaml config import ray.yaml
       sage-cluster --config cluster.yaml config import hosts.ini --pool gpu
     """
@@ -79,24 +84,24 @@ def config_import(call: Call, file: Path, pool: str, no_auth: bool) -> None:
 
 
 @config.command("check")
-@click.option("--resolve", is_flag=True, help="Show where each setting comes from, and how SSH reaches each node.")
+@click.option("--resolve", is_flag=True, help="Show the source of each setting and each node's SSH options.")
 @json_option()
 @click.pass_obj
 def config_check(call: Call, resolve: bool) -> None:
-    """List every error in the file, what may not be intended, and the settings of each node."""
+    """Validate the file: list errors, warnings and the settings of each node."""
     _check(call.config, resolve=resolve)
 
 
 @config.command("path")
 @click.pass_obj
 def config_path(call: Call) -> None:
-    """Print where the file is."""
+    """Print the path of the configuration file."""
     click.echo(call.config.path)
 
 
 @config.command("reference")
 def config_reference() -> None:
-    """Print every key with its default and its meaning, as Markdown."""
+    """Print the reference of all keys as Markdown."""
     from sage_cluster.config.reference import reference
 
     click.echo(reference(), nl=False)
@@ -107,7 +112,7 @@ def config_reference() -> None:
 @json_option()
 @click.pass_obj
 def config_get(call: Call, key: str) -> None:
-    """One value by its dotted key, such as head.head_port."""
+    """Print the value of a dotted key, such as head.head_port."""
     value = call.config.get(key, _MISSING)
     if value is _MISSING:
         raise unknown_key(key)
@@ -120,7 +125,10 @@ def config_get(call: Call, key: str) -> None:
 @click.option("--force", is_flag=True, help="Allow a key that looks like a misspelling of a known one.")
 @click.pass_obj
 def config_set(call: Call, key: str, value: str, force: bool) -> None:
-    """Set one value, read as YAML: `sage-cluster config set head.head_port 6380`."""
+    """Set the value of a key.
+
+    VALUE is parsed as YAML. Example: `sage-cluster config set head.head_port 6380`.
+    """
     from sage_cluster.config.document import parse_value
 
     if not force and not is_known(key) and is_near_miss(key):
@@ -135,7 +143,7 @@ def config_set(call: Call, key: str, value: str, force: bool) -> None:
 @key_argument
 @click.pass_obj
 def config_unset(call: Call, key: str) -> None:
-    """Remove one value from the file, so that the default applies."""
+    """Remove a key from the file, so that its default applies."""
     manager = call.config
     before = _before(manager, key)
     if not manager.unset(key):
@@ -147,7 +155,7 @@ def config_unset(call: Call, key: str) -> None:
 @json_option()
 @click.pass_obj
 def config_list(call: Call) -> None:
-    """Every key with its effective value."""
+    """List every key with its effective value."""
     settings = _settings(call.config)
     rows = [(key, _shown(value)) for key, value in settings.items()]
     print_value(settings, lambda: print_table(("KEY", "VALUE"), rows))
@@ -157,7 +165,7 @@ def config_list(call: Call) -> None:
 @json_option()
 @click.pass_obj
 def config_diff(call: Call) -> None:
-    """The values that are not the defaults."""
+    """List the values that differ from the defaults."""
     from sage_cluster.config.reference import defaults
 
     usual = defaults()

@@ -103,7 +103,7 @@ def print_status(status: ClusterStatus) -> None:
     print_problems(status.nodes)
     for unknown in status.unknown_nodes:
         click.secho(f"{unknown}: Ray calls it ALIVE, but it is not in the configuration", fg="yellow")
-        click.secho("  -> put it there: sage-cluster scale add; or drain it: sage-cluster reconcile", fg="yellow")
+        click.secho("  -> add it: sage-cluster scale add; or drain it: sage-cluster reconcile", fg="yellow")
 
 
 def print_work(work: Sequence[WorkStatus]) -> None:

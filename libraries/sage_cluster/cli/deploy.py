@@ -17,17 +17,17 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.option(
-    "--project", type=click.Path(path_type=Path), help="A project's directory or a wheel, else deploy.project."
+    "--project", type=click.Path(path_type=Path), help="Project directory or wheel.  [default: deploy.project]"
 )
-@click.option("--dry-run", is_flag=True, help="Show what would be sent, and change nothing on the nodes.")
-@click.option("--rollback", is_flag=True, help="Switch back to the release before.")
+@click.option("--dry-run", is_flag=True, help="Show what would be sent without changing the nodes.")
+@click.option("--rollback", is_flag=True, help="Switch back to the previous release.")
 @click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=node_names)
 @operation
 def deploy(call: Call, project: Path | None, dry_run: bool, rollback: bool, nodes: tuple[str, ...]) -> None:
-    """Send a project and what it needs to the head and all workers, or to some nodes.
+    """Deploy a project and its dependencies to all nodes, or to those named.
 
-    Only missing files are sent. A node switches once the project works there; one that fails keeps its release.
-    A Ray that runs sees the new release after `sage-cluster restart`.
+    Only missing files are sent. A node switches to the new release once the project works there; a node that fails
+    keeps its current release. A running cluster uses the new release after `sage-cluster restart`.
 
     \b
     Examples:
@@ -36,7 +36,7 @@ def deploy(call: Call, project: Path | None, dry_run: bool, rollback: bool, node
       sage-cluster deploy --rollback
     """
     if rollback and (project or dry_run):
-        raise click.UsageError("--rollback goes with neither --project nor --dry-run")
+        raise click.UsageError("--rollback cannot be combined with --project or --dry-run")
 
     names = [call.node(name).name for name in nodes] or None
 

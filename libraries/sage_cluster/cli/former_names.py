@@ -48,19 +48,19 @@ def _find(main: click.Group, path: str) -> click.Command:
 
 @click.command("version", hidden=True)
 def _version() -> None:
-    """As `sage-cluster --version`."""
+    """Alias of `sage-cluster --version`."""
     click.echo(f"sage-cluster, version {VERSION}")
 
 
 @click.command("config", hidden=True)
 @click.pass_obj
 def _config(call: Call) -> None:
-    """As `sage-cluster config get worker`."""
+    """Alias of `sage-cluster config get worker`."""
     print_json(call.config.get_worker_config())
 
 
 def _scale(action: str) -> click.Command:
-    @click.command(action, hidden=True, help=f"As `sage-cluster scale {action}`.")
+    @click.command(action, hidden=True, help=f"Alias of `sage-cluster scale {action}`.")
     @addresses_argument
     @click.pass_context
     def command(context: click.Context, addresses: tuple[str, ...]) -> None:
@@ -71,12 +71,12 @@ def _scale(action: str) -> click.Command:
 
 
 @click.command("logs", hidden=True)
-@click.option("--log")
-@click.option("--lines", type=click.IntRange(min=1), default=100)
-@click.option("--follow", is_flag=True)
+@click.option("--log", help="Name of the log file.")
+@click.option("--lines", type=click.IntRange(min=1), default=100, help="Number of lines to show.")
+@click.option("--follow", is_flag=True, help="Follow the log as it grows.")
 @click.pass_context
 def _logs(context: click.Context, log: str | None, lines: int, follow: bool) -> None:
-    """As `sage-cluster logs head`."""
+    """Alias of `sage-cluster logs head`."""
     context.invoke(logs, nodes=("head",), log=log, lines=lines, follow=follow)
 
 
@@ -84,7 +84,7 @@ def _logs(context: click.Context, log: str | None, lines: int, follow: bool) -> 
 @addresses_argument
 @click.pass_obj
 def _add_to_file(call: Call, addresses: tuple[str, ...]) -> None:
-    """Write workers into the file; `sage-cluster start` starts them."""
+    """Add workers to the configuration file; `sage-cluster start` starts them."""
     from sage_cluster.config.workers import parse_worker
 
     for address in addresses:
@@ -97,7 +97,7 @@ def _add_to_file(call: Call, addresses: tuple[str, ...]) -> None:
 @addresses_argument
 @click.pass_obj
 def _remove_from_file(call: Call, addresses: tuple[str, ...]) -> None:
-    """Take workers out of the file; `sage-cluster scale remove` drains and stops them first."""
+    """Remove workers from the configuration file; `sage-cluster scale remove` drains and stops them first."""
     from sage_cluster.config.workers import parse_worker
 
     for address in addresses:

@@ -39,10 +39,10 @@ def quoted(value: str) -> str:
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 @click.pass_obj
 def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
-    """Log in to a node, or run a command there, with the user, key and known hosts of the configuration.
+    """Log in to a node, or run a command on it.
 
-    Without a node it is the head. On a cluster with a token, Ray's programs there get its address and token.
-    The exit status is the command's own; 255 when the node cannot be reached.
+    Uses the configured user, key and known hosts. NODE defaults to the head. With token authentication, Ray commands on
+    the node get the cluster's address and token. Exits with the command's status, or 255 if the node is unreachable.
 
     \b
     Examples:

@@ -20,13 +20,13 @@ USUAL = {"head": "gcs_server.out", "worker": "raylet.out"}
 
 @click.command()
 @click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=node_names)
-@click.option("--log", help="Which log; else gcs_server.out of the head and raylet.out of a worker.")
-@click.option("--lines", type=click.IntRange(min=1), default=100, show_default=True, help="How many lines of each.")
-@click.option("--grep", metavar="TEXT", default="", help="Only lines with this text.")
+@click.option("--log", help="Name of the log file.  [default: gcs_server.out on the head, raylet.out on a worker]")
+@click.option("--lines", type=click.IntRange(min=1), default=100, show_default=True, help="Lines to show per node.")
+@click.option("--grep", metavar="TEXT", default="", help="Show only lines that contain TEXT.")
 @click.option("--follow", "-f", is_flag=True, help="Follow the logs as they grow.")
 @click.pass_obj
 def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: str, follow: bool) -> None:
-    """The end of a log of every node, or of those named.
+    """Show the last lines of a Ray log on all nodes, or on those named.
 
     \b
     Examples:

@@ -25,9 +25,14 @@ from sage_cluster.errors import SageError
 
 OPEN_FILES = 65536
 """Each connection is one. By default 1,024 are allowed: too few for a supervisor that starts 500 workers again."""
-dry_run_option = click.option(
-    "--dry-run", is_flag=True, help="Show what would be done to each node, and change nothing."
-)
+dry_run_option = click.option("--dry-run", is_flag=True, help="Show the planned steps per node without running them.")
+SECTIONS = {
+    "Setup": ("config", "setup-ssh", "completion"),
+    "Lifecycle": ("start", "stop", "restart", "scale", "reconcile", "head", "worker"),
+    "Application": ("deploy", "submit"),
+    "Inspection": ("status", "wait", "info", "logs", "journal", "dashboard", "ssh"),
+    "Supervision": ("supervisor", "supervise", "pause", "resume"),
+}
 
 
 class ClusterCommandLine(CommandLine):
@@ -36,11 +41,11 @@ class ClusterCommandLine(CommandLine):
     failures: ClassVar[tuple[type[Exception], ...]] = (SageError, ValueError, OSError)
 
 
-@click.group("sage-cluster", cls=ClusterCommandLine)
+@click.group("sage-cluster", cls=ClusterCommandLine, sections=SECTIONS)
 @click.option(
     "--config",
     type=click.Path(path_type=Path),
-    help="The configuration file, else $SAGE_CONFIG, else ~/.sage/config.yaml, else ~/.sage/cluster.yaml.",
+    help="Configuration file.  [default: $SAGE_CONFIG, ~/.sage/config.yaml or ~/.sage/cluster.yaml]",
 )
 @json_option(hidden=True)
 @quiet_option()
@@ -52,9 +57,9 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
 
     \b
     Examples:
-      sage-cluster config init            write a first configuration file
+      sage-cluster config init            create a configuration file
       sage-cluster start                  start the head and all workers
-      sage-cluster status                 the state of every node, and Ray's view of it
+      sage-cluster status                 show the state of every node
       sage-cluster scale add node7:22     add a worker
       sage-cluster status --json | jq .active_workers
     """
@@ -76,12 +81,15 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
 @dry_run_option
 @operation
 def start(call: Call, dry_run: bool) -> None:
-    """Start what does not run yet: the head, then all workers at once."""
+    """Start the head and all workers.
+
+    Workers start in parallel. Nodes that are already running are left alone.
+    """
     operate(call, lambda manager: manager.start_cluster(wait=call.wait, dry_run=dry_run))
 
 
 @main.command()
-@click.option("--force", is_flag=True, help="Kill the processes at once (SIGKILL).")
+@click.option("--force", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @dry_run_option
 @operation
@@ -92,13 +100,13 @@ def stop(call: Call, force: bool, yes: bool, dry_run: bool) -> None:
 
 
 @main.command()
-@click.option("--rolling", is_flag=True, help="Only the workers, one after another, each drained first: jobs go on.")
-@click.option("--auth", is_flag=True, help="Require a token from now on: sets cluster.auth_token_path.")
+@click.option("--rolling", is_flag=True, help="Drain and restart the workers one at a time; jobs keep running.")
+@click.option("--auth", is_flag=True, help="Turn on token authentication (sets cluster.auth_token_path).")
 @yes_option
 @dry_run_option
 @operation
 def restart(call: Call, rolling: bool, auth: bool, yes: bool, dry_run: bool) -> None:
-    """Stop everything, then start everything."""
+    """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
         raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
     sure("Restart the cluster, and end its jobs?", yes or rolling or dry_run)
@@ -110,9 +118,10 @@ def restart(call: Call, rolling: bool, auth: bool, yes: bool, dry_run: bool) -> 
 @dry_run_option
 @operation
 def reconcile(call: Call, yes: bool, dry_run: bool) -> None:
-    """Make the cluster match the file: start what does not run, drain workers that are not in it.
+    """Make the cluster match the configuration.
 
-    What runs keeps the settings that it was started with: "restart --rolling" gives the workers new ones.
+    Starts the configured nodes that are not running, and drains workers that are not configured. Running nodes keep the
+    settings they were started with; `restart --rolling` applies new settings to the workers.
     """
     sure("Take workers out of the cluster that the configuration does not name?", yes or dry_run)
     operate(call, lambda manager: manager.reconcile_cluster(wait=call.wait, dry_run=dry_run))
@@ -125,7 +134,9 @@ def reconcile(call: Call, yes: bool, dry_run: bool) -> None:
 @dry_run_option
 @operation
 def scale(call: Call, action: str, addresses: tuple[str, ...], yes: bool, dry_run: bool) -> None:
-    """Add workers to the running cluster, or drain some and remove them. Several come or go at once.
+    """Add workers to a running cluster, or drain and remove them.
+
+    Several workers are added or removed in parallel.
 
     \b
     Examples:
@@ -141,7 +152,7 @@ def scale(call: Call, action: str, addresses: tuple[str, ...], yes: bool, dry_ru
 @json_option()
 @click.pass_obj
 def info(call: Call) -> None:
-    """Where things are: configuration, addresses, dashboard, session, versions."""
+    """Show the configuration path, addresses, dashboard URL, session and versions."""
     answer = query(call, lambda manager: manager.cluster_info())
     if wants_json():
         print_json(answer)
@@ -151,11 +162,11 @@ def info(call: Call) -> None:
 
 
 @main.command()
-@click.option("--last", type=click.IntRange(min=0), default=20, show_default=True, help="How many events.")
+@click.option("--last", type=click.IntRange(min=0), default=20, show_default=True, help="Number of events to show.")
 @json_option()
 @click.pass_obj
 def journal(call: Call, last: int) -> None:
-    """What was done on this cluster, newest last."""
+    """Show the history of operations and repairs, oldest first."""
     from sage_cluster.cli.console import local_time
     from sage_cluster.operations.journal import Journal
 
@@ -168,7 +179,7 @@ def journal(call: Call, last: int) -> None:
         details = (str(event.get(key, "")) for key in ("operation", "node", "state", "action", "reason", "error"))
         click.echo("  ".join(filter(None, (local_time(event["time"]), event["event"], *details, success))))
     if not events:
-        click.echo("nothing was done on this cluster yet", err=True)
+        click.echo("the journal of this cluster is empty", err=True)
 
 
 def _allow_open_files() -> None:

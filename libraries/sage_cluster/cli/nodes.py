@@ -11,18 +11,21 @@ from sage_cluster.cli.call import Call, operate, operation, print_value, show_no
 
 @click.group(cls=Group)
 def head() -> None:
-    """Only the head."""
+    """Start, stop, inspect or move the head."""
 
 
 @head.command("start")
 @operation
 def head_start(call: Call) -> None:
-    """Start the head unless it runs, and the supervisor (see recovery.enabled)."""
+    """Start the head if it is not running.
+
+    Also starts the supervisor, unless recovery.enabled is false.
+    """
     operate(call, lambda manager: manager.supervised(manager.head.start(wait=call.wait)))
 
 
 @head.command("stop")
-@click.option("--force", is_flag=True, help="Kill the processes at once (SIGKILL).")
+@click.option("--force", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @operation
 def head_stop(call: Call, force: bool, yes: bool) -> None:
@@ -45,9 +48,10 @@ def head_restart(call: Call, yes: bool) -> None:
 @yes_option
 @operation
 def head_move(call: Call, address: str, yes: bool) -> None:
-    """Make another machine the head: workers rejoin and declared work is restored.
+    """Move the head to another machine.
 
-    The old head is stopped now, or by the supervisor when it answers again.
+    The workers rejoin and the declared work is restored. The old head is stopped now or, if it is unreachable, by the
+    supervisor when it comes back.
     """
     sure(f"Move the head to {address}, and end the cluster's jobs?", yes)
     operate(call, lambda manager: manager.move_head(address, wait=call.wait))
@@ -57,20 +61,20 @@ def head_move(call: Call, address: str, yes: bool) -> None:
 @json_option()
 @click.pass_obj
 def head_status(call: Call) -> None:
-    """The state of the head."""
+    """Show the state of the head."""
     show_nodes(call, lambda manager: [manager.head.status()])
 
 
 @click.group(cls=Group)
 def worker() -> None:
-    """Only the workers, all or some."""
+    """List, start, stop or inspect workers."""
 
 
 @worker.command("list")
 @json_option()
 @click.pass_obj
 def worker_list(call: Call) -> None:
-    """The configured workers."""
+    """List the configured workers."""
     names = list(call.config.load().worker_names().values())
     print_value(names, lambda: click.echo("\n".join(names)))
 
@@ -79,13 +83,16 @@ def worker_list(call: Call) -> None:
 @click.argument("names", nargs=-1)
 @operation
 def worker_start(call: Call, names: tuple[str, ...]) -> None:
-    """Start all workers, or those named, and the supervisor (see recovery.enabled)."""
+    """Start all workers, or those named.
+
+    Also starts the supervisor, unless recovery.enabled is false.
+    """
     operate(call, lambda m: m.supervised(m.workers.start_workers(names=names or None, wait=call.wait)))
 
 
 @worker.command("stop")
 @click.argument("names", nargs=-1)
-@click.option("--force", is_flag=True, help="Kill the processes at once (SIGKILL).")
+@click.option("--force", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @operation
 def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> None:
@@ -96,7 +103,7 @@ def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> N
 
 @worker.command("restart")
 @click.argument("names", nargs=-1)
-@click.option("--rolling", is_flag=True, help="One after another, each drained first: jobs go on.")
+@click.option("--rolling", is_flag=True, help="Drain and restart one worker at a time; jobs keep running.")
 @yes_option
 @operation
 def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, yes: bool) -> None:
@@ -109,5 +116,5 @@ def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, yes: bool)
 @json_option()
 @click.pass_obj
 def worker_status(call: Call) -> None:
-    """The state of every worker."""
+    """Show the state of every worker."""
     show_nodes(call, lambda manager: manager.workers.status_workers())

@@ -56,6 +56,6 @@ def _prompt(path: Path) -> None:
         try:
             open_with(path, passphrase)
         except ValueError:
-            click.echo("It does not open the key.", err=True)
+            click.echo("Wrong passphrase.", err=True)
         else:
             return

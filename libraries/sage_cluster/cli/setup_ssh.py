@@ -24,10 +24,10 @@ FIXED_BY_A_KEY = (AuthenticationError, HostKeyUnknownError)
 @click.command("setup-ssh")
 @click.pass_obj
 def setup_ssh(call: Call) -> None:
-    """Set up key login on every node that still asks for a password.
+    """Set up SSH key login on every node that still asks for a password.
 
-    A key is made if there is none. OpenSSH itself prompts for passwords and unknown host keys; none of them is kept
-    here. Without a terminal the commands are printed instead. The exit status is 0 when you can log in to every node.
+    Generates a key if there is none. OpenSSH itself prompts for passwords and unknown host keys; sage-cluster stores no
+    password. Without a terminal, the commands are printed instead of run. Exits with 0 if you can log in to every node.
     """
     nodes, usual = call.nodes(), _key(call)
     keys = {name: Path(node.target.key_path or usual).expanduser() for name, node in nodes.items()}
@@ -45,7 +45,7 @@ def setup_ssh(call: Call) -> None:
             _run(command)
         closed = _closed(call)
     elif commands:
-        click.echo("run these at a terminal, then this again:")
+        click.echo("run these commands in a terminal, then run setup-ssh again:")
         for command in commands:
             click.echo(f"  {shlex.join(command)}")
     for name in nodes:

@@ -17,11 +17,14 @@ EVERY_SECONDS = 2.0
 
 
 @click.command()
-@click.option("--watch", "-w", is_flag=True, help=f"Again every {EVERY_SECONDS:g} s, until Ctrl-C.")
+@click.option("--watch", "-w", is_flag=True, help=f"Refresh every {EVERY_SECONDS:g} s, until Ctrl-C.")
 @json_option()
 @click.pass_obj
 def status(call: Call, watch: bool) -> None:
-    """The state of every node. Exit status 1 unless all nodes and all declared work run."""
+    """Show the state of every node.
+
+    Exits with 1 unless all nodes and all declared work are running.
+    """
     answer = query(call, lambda manager: _watch(manager.status_cluster) if watch else manager.status_cluster())
     _show(answer)
     sys.exit(0 if answer.healthy and all(part.is_well for part in answer.work) else 1)
@@ -31,11 +34,13 @@ def status(call: Call, watch: bool) -> None:
 @click.argument("node", shell_complete=node_names)
 @click.argument("state", type=click.Choice([state.value for state in NodeState]), metavar="STATE")
 @click.option(
-    "--within", type=Seconds(), default=60.0, show_default=True, metavar="SECONDS", help="For at most so long."
+    "--within", type=Seconds(), default=60.0, show_default=True, metavar="SECONDS", help="Timeout in seconds."
 )
 @click.pass_obj
 def wait(call: Call, node: str, state: str, within: float) -> None:
-    """Wait until a node is in a state. Exit status 1 when it was not within the time.
+    """Wait until a node reaches a state.
+
+    Exits with 1 on timeout.
 
     \b
     Examples:

@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.option("--service", is_flag=True, help="For an init system: keep running while the cluster is stopped.")
-@click.option("--keys-on-stdin", is_flag=True, hidden=True)
+@click.option("--keys-on-stdin", is_flag=True, hidden=True, help="Read unlocked SSH keys from standard input.")
 @click.pass_obj
 def supervise(call: Call, service: bool, keys_on_stdin: bool) -> None:
-    """Watch the started nodes and bring failed ones back, in this process, until it is stopped.
+    """Run the supervisor in the foreground: monitor the nodes and repair failed ones.
 
-    "start" begins one in the background, unless recovery.enabled is false.
+    `sage-cluster start` runs a supervisor in the background, unless recovery.enabled is false.
     """
     import json
 
@@ -38,7 +38,10 @@ def supervise(call: Call, service: bool, keys_on_stdin: bool) -> None:
 
 @click.group(cls=Group)
 def supervisor() -> None:
-    """Run the supervisor as a systemd service, which survives logouts and reboots."""
+    """Install or remove the supervisor as a systemd service.
+
+    The service survives logouts and reboots.
+    """
 
 
 @supervisor.command()
@@ -48,11 +51,14 @@ def supervisor() -> None:
     type=click.Choice(["here", "head"]),
     default="here",
     show_default=True,
-    help="The machine to run on.",
+    help="Where the service runs: on this machine or on the head.",
 )
 @operation
 def install(call: Call, place: str) -> None:
-    """Install or upgrade the service. On the head it gets an SSH key of its own; yours is never copied."""
+    """Install or upgrade the service.
+
+    On the head, the service gets its own SSH key; yours is never copied.
+    """
     operate(call, lambda manager: manager.install_supervisor(on_head=place == "head", wait=call.wait), _print_installed)
 
 
@@ -66,14 +72,14 @@ def uninstall(call: Call) -> None:
 @click.command()
 @operation
 def pause(call: Call) -> None:
-    """Hold the repairs of every supervisor, for maintenance."""
+    """Pause automatic repairs by all supervisors, for maintenance."""
     operate(call, lambda manager: manager.pause_cluster(wait=call.wait))
 
 
 @click.command()
 @operation
 def resume(call: Call) -> None:
-    """Let supervisors repair again after a pause."""
+    """Resume automatic repairs after a pause."""
     operate(call, lambda manager: manager.resume_cluster(wait=call.wait))
 
 

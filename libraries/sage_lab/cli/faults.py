@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @click.group("faults", cls=Group)
 def faults() -> None:
-    """Break nodes of the lab on purpose, see that they are broken, and heal them.
+    """Inject, list and heal faults.
 
     \b
     Examples:
@@ -33,7 +33,7 @@ def faults() -> None:
 @faults.command("list")
 @json_option()
 def list_command() -> None:
-    """Show every fault, what it does, and its options.
+    """List every fault with its effect and options.
 
     \b
     Examples:
@@ -49,19 +49,21 @@ def list_command() -> None:
     for kind in catalogue():
         options = [f"{option.name}={option.default}: {option.meaning}" for option in kind.options]
         rows.append([kind.family.value, kind.name, "\n".join([kind.does, *options])])
-    print_table(("FAMILY", "FAULT", "WHAT IT DOES, AND ITS OPTIONS"), rows, text=True)
+    print_table(("FAMILY", "FAULT", "EFFECT AND OPTIONS"), rows, text=True)
 
 
 @faults.command("inject")
 @click.argument("kind", shell_complete=complete.faults)
 @click.argument("nodes", nargs=-1, required=True, metavar="NODE...", shell_complete=complete.nodes)
-@click.option("--for", "how_long", default="30s", show_default=True, metavar="TIME", help="Until it is healed.")
-@click.option("--option", "options", multiple=True, metavar="NAME=VALUE", help="An option of the fault.")
+@click.option("--for", "how_long", default="30s", show_default=True, metavar="TIME", help="Duration of the fault.")
+@click.option("--option", "options", multiple=True, metavar="NAME=VALUE", help="Set a fault option (repeatable).")
 @name_option
 def inject_command(
     kind: str, nodes: tuple[str, ...], how_long: str, options: tuple[str, ...], name: str | None
 ) -> None:
-    """Inject a fault, report its effect, wait, and heal it; Ctrl-C heals at once.
+    """Inject a fault, verify its effect, wait, then heal it.
+
+    KIND is a name from `sage-lab faults list`. Ctrl-C heals the fault immediately.
 
     \b
     Examples:
@@ -92,7 +94,7 @@ def inject_command(
 @name_option
 @json_option()
 def active_command(name: str | None) -> None:
-    """Show the faults that are not healed.
+    """List the active faults.
 
     \b
     Examples:
@@ -115,7 +117,7 @@ def active_command(name: str | None) -> None:
 @click.argument("ids", nargs=-1, metavar="[ID]...")
 @name_option
 def heal_command(ids: tuple[str, ...], name: str | None) -> None:
-    """Heal the faults of these ids, or all, the newest first.
+    """Heal all faults, or those with the given IDs, newest first.
 
     \b
     Examples:
@@ -137,9 +139,9 @@ def heal_command(ids: tuple[str, ...], name: str | None) -> None:
 @name_option
 @json_option()
 def matrix_command(name: str | None) -> None:
-    """Show which faults each kind of lab can have, and why not the others.
+    """Show which faults each provider supports, and why not the others.
 
-    For the lab that is up, if any, the limits of its machines are shown too.
+    If a lab is up, the limitations of its machines are included.
 
     \b
     Examples:

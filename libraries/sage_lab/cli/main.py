@@ -18,12 +18,18 @@ from sage_lab.cli.up import describe, up
 
 NO_SUCH_PROGRAM, NOT_EXECUTABLE = 127, 126
 """The exit status of a shell for a command that it cannot run."""
+SECTIONS = {
+    "Setup": ("doctor", "completion"),
+    "Lifecycle": ("up", "down", "sweep", "save", "rollback"),
+    "Inspection": ("status", "watch", "ssh", "exec"),
+    "Testing": ("faults", "vocabulary"),
+}
 
 
-@click.group("sage-lab", cls=OpenCommandLine)
+@click.group("sage-lab", cls=OpenCommandLine, sections=SECTIONS)
 @log_options("sage_lab", "paramiko")
 def main() -> None:
-    """A lab of real nodes on this machine: a head, workers and spares, each with its own SSH server."""
+    """Create and manage a test lab: a head, workers and spare nodes, each with its own SSH server."""
 
 
 main.add_command(faults)
@@ -34,7 +40,7 @@ main.add_command(up)
 @name_option
 @json_option()
 def status(name: str | None) -> None:
-    """Show each node: its state, links, memory and disk.
+    """Show the state, links, memory and disk of each node.
 
     \b
     Examples:
@@ -58,9 +64,9 @@ def status(name: str | None) -> None:
 @click.argument("node", shell_complete=nodes)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 def ssh(name: str | None, node: str, command: tuple[str, ...]) -> None:
-    """Log in to a node as user sage over the control link, or run a command there.
+    """Log in to a node, or run a command on it.
 
-    The exit status is the command's own; 255 when the node cannot be reached.
+    Connects as user sage over the control link. Exits with the command's status, or 255 if the node is unreachable.
 
     \b
     Examples:
@@ -80,9 +86,10 @@ def ssh(name: str | None, node: str, command: tuple[str, ...]) -> None:
 @name_option
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def execute(name: str | None, command: tuple[str, ...]) -> None:
-    """Run a command on this machine inside the lab's network, where the nodes' names resolve.
+    """Run a local command inside the lab's network, where node names resolve.
 
-    SAGE_CONFIG names the lab's configuration, SAGE_LAB the lab; this environment's programs come first.
+    Sets SAGE_CONFIG to the lab's cluster configuration and SAGE_LAB to its name, and puts this Python environment first
+    on PATH.
 
     \b
     Examples:
@@ -104,7 +111,9 @@ def execute(name: str | None, command: tuple[str, ...]) -> None:
 @name_option
 @json_option()
 def down(name: str | None) -> None:
-    """Remove the lab and everything that it made, if it exists.
+    """Remove the lab and everything it created.
+
+    Does nothing if the lab does not exist.
 
     \b
     Examples:
@@ -121,13 +130,13 @@ def down(name: str | None) -> None:
 
 @main.command("sweep")
 @name_option
-@click.option("--all", "everything", is_flag=True, help="Every unfinished lab of this machine.")
+@click.option("--all", "everything", is_flag=True, help="Sweep every unfinished lab on this machine.")
 @json_option()
 def sweep_command(name: str | None, everything: bool) -> None:
-    """Remove one lab and what it left behind, whatever ended it; nothing else is touched.
+    """Remove a lab and its leftovers, for example after a crash.
 
-    With --all, every unfinished lab on which no process works; a lab that is up stays, since it may be
-    in use: 'sage-lab down --name NAME' removes it.
+    Nothing else is touched. With --all, removes every unfinished lab that no process is working on. Labs that are up
+    may be in use, so --all keeps them; remove one with `sage-lab down --name NAME`.
 
     \b
     Examples:
@@ -138,7 +147,7 @@ def sweep_command(name: str | None, everything: bool) -> None:
     from sage_lab.state import default_name, leftovers, sweep
 
     if everything and name is not None:
-        raise click.UsageError("--all and --name exclude each other")
+        raise click.UsageError("--all and --name are mutually exclusive")
     if not everything:
         _print_removed({name or default_name(): sweep(name)})
         return
@@ -159,7 +168,9 @@ def sweep_command(name: str | None, everything: bool) -> None:
 @click.argument("snapshot")
 @name_option
 def save(snapshot: str, name: str | None) -> None:
-    """Keep all nodes as they are now, memory and disks, for 'rollback'; virtual machines only.
+    """Take a snapshot of all nodes (virtual machines only).
+
+    The snapshot includes memory and disks. `sage-lab rollback` restores it.
 
     \b
     Examples:
@@ -177,7 +188,9 @@ def save(snapshot: str, name: str | None) -> None:
 @click.argument("snapshot")
 @name_option
 def rollback(snapshot: str, name: str | None) -> None:
-    """Bring all nodes back to how 'save' kept them; their clocks show today's time.
+    """Restore all nodes from a snapshot.
+
+    SNAPSHOT is a name given to `sage-lab save`. The nodes' clocks are set to the current time.
 
     \b
     Examples:
@@ -192,14 +205,14 @@ def rollback(snapshot: str, name: str | None) -> None:
 
 
 @main.command("doctor")
-@click.option("--workers", type=click.IntRange(min=0), help="For how many; 2 by default.")
+@click.option("--workers", type=click.IntRange(min=0), help="Number of workers to check for.  [default: 2]")
 @topology_option
 @json_option()
 def doctor_command(workers: int | None, topology: str | None) -> None:
-    """Check whether this machine can run a lab, and print the fix for what is missing.
+    """Check that this machine can run a lab, and print how to fix what is missing.
 
-    For root that is a container lab; what only a lab of virtual machines needs is listed separately and does not affect
-    the exit status. For any other user it is a lab of full machines, which needs no root.
+    For root, checks for a container lab; the requirements of virtual machines are listed separately and do not affect
+    the exit status. For other users, checks for a lab of full machines, which needs no root.
 
     \b
     Examples:
@@ -213,7 +226,7 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     from sage_lab.topology import Topology
 
     if topology is not None and workers is not None:
-        raise click.UsageError("--topology already says how many workers and spares there are")
+        raise click.UsageError("--topology already sets the number of workers and spares")
     wanted = Topology.load(topology) if topology else Topology.of(2 if workers is None else workers)
     findings = container.examine(wanted) + vm.examine(wanted) if is_root() else vm.examine_for_user(wanted)
     fit = container.fit(findings)
@@ -229,7 +242,7 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
 
 @main.command("vagrantfile", hidden=True)
 def vagrantfile() -> None:
-    """Print, as JSON, what the Vagrantfile of `sage-test init` needs: the product's own, and this Python."""
+    """Print the paths that the Vagrantfile of `sage-test init` needs, as JSON."""
     from sage_cli.data import shipped
 
     print_json({"vagrantfile": str(shipped("Vagrantfile")), "python": sys.executable})
@@ -244,7 +257,7 @@ def _print_removed(removed: dict[str, list[str]]) -> None:
     for lab, things in removed.items():
         left = [thing for thing in things if isinstance(thing, Left)]
         gone = len(things) - len(left)
-        click.echo(f"lab {lab}: {gone} things removed" if things else f"lab {lab}: nothing there")
+        click.echo(f"lab {lab}: {gone} resources removed" if things else f"lab {lab}: nothing there")
         for thing in left:
             click.echo(f"  left as it is: {thing}")
     if not removed:

@@ -49,10 +49,12 @@ name_option = click.option(
     *("--name", "name"),
     callback=_not_empty,
     shell_complete=labs,
-    help="The lab's name; else $SAGE_LAB, else one for this environment.",
+    help="Name of the lab.  [default: $SAGE_LAB, the Vagrant lab of this directory, or one per Python environment]",
 )
 
 
 topology_option = click.option(
-    "--topology", type=NamedFile("resources/topologies", ".yaml"), help="A YAML file, or its name."
+    "--topology",
+    type=NamedFile("resources/topologies", ".yaml"),
+    help="Topology that defines the nodes: a YAML file, or the name of one in resources/topologies.",
 )

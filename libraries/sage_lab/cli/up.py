@@ -17,28 +17,33 @@ if TYPE_CHECKING:
 
 
 @click.command("up")
-@click.option("--workers", type=click.IntRange(min=0), help="How many workers; 2, or all of an inventory.")
-@click.option("--spare", "spares", multiple=True, metavar="NAME", help="A node outside of the cluster.")
+@click.option("--workers", type=click.IntRange(min=0), help="Number of workers.  [default: 2, or all in the inventory]")
+@click.option("--spare", "spares", multiple=True, metavar="NAME", help="Add a node outside the cluster (repeatable).")
 @topology_option
 @click.option(
     "--provider",
     type=click.Choice([*PROVIDERS, FULL_MACHINES]),
     envvar="SAGE_LAB_PROVIDER",
-    show_default="the machines of 'vagrant up' here; else container for root, else uml",
-    help="What kind of machine; else $SAGE_LAB_PROVIDER. 'vm' takes the quickest full machines that work here.",
+    show_envvar=True,
+    show_default="vagrant after 'vagrant up' in this directory, otherwise container for root and uml for other users",
+    help="Kind of machine for the nodes. 'vm' picks the fastest full machines available.",
 )
 @click.option(
     "--inventory",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     envvar="SAGE_LAB_INVENTORY",
-    help="A YAML file of machines that exist, for the provider static; else $SAGE_LAB_INVENTORY.",
+    show_envvar=True,
+    help="YAML file that lists existing machines, for --provider static.",
 )
 @click.option(
     "--ray",
     envvar="SAGE_LAB_RAY",
-    help="The release of Ray on the nodes, such as 2.49.2, fetched once; else $SAGE_LAB_RAY, else this environment's.",
+    metavar="RELEASE",
+    show_envvar=True,
+    show_default="the installed release",
+    help="Ray release for the nodes, such as 2.49.2; it is downloaded once.",
 )
-@click.option("--replace", is_flag=True, help="Remove a lab that is up and differs.")
+@click.option("--replace", is_flag=True, help="Replace a running lab that has different settings.")
 @name_option
 @json_option()
 def up(
@@ -51,7 +56,9 @@ def up(
     replace: bool,
     name: str | None,
 ) -> None:
-    """Build the lab, or reuse it when it is up and the same. One that differs stays, without --replace.
+    """Create the lab, or reuse an identical one that is up.
+
+    Fails if a different lab of this name is up, unless --replace is given.
 
     \b
     Examples:
@@ -66,7 +73,7 @@ def up(
     from sage_lab.topology import Topology
 
     if topology is not None and (workers is not None or spares):
-        raise click.UsageError("--topology already says how many workers and spares there are")
+        raise click.UsageError("--topology already sets the number of workers and spares")
     fewest = 0 if provider == STATIC else 2
     wanted = Topology.load(topology) if topology else Topology.of(fewest if workers is None else workers, spares)
     started = time.monotonic()

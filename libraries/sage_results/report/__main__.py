@@ -13,13 +13,15 @@ from sage_results.recording.text import one_line
 
 @click.command()
 @click.argument("output", type=click.Path(path_type=Path, exists=True, dir_okay=False))
-@click.option("--markdown", type=click.Path(path_type=Path), help="Write a summary for a job page there.")
-@click.option("--json", "json_file", type=click.Path(path_type=Path), help="Write the summary for programs there.")
+@click.option("--markdown", type=click.Path(path_type=Path), help="Write a Markdown summary for CI to this file.")
+@click.option("--json", "json_file", type=click.Path(path_type=Path), help="Write a JSON summary to this file.")
 def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
-    """Say how the run that left this output.xml ended.
+    """Print the verdict of a finished run.
 
-    Exit status: 0 passed, 1 failed, 2 wrong usage, 3 infra (the lab broke), 4 inconclusive (a fault did not take
-    effect, or no test was run), 5 flaky (all passed, some only when they were run again).
+    OUTPUT is the run's output.xml.
+
+    Exit status: 0 passed, 1 failed, 2 usage error, 3 infra (the lab broke), 4 inconclusive (a fault did not take
+    effect, or no test ran), 5 flaky (all tests passed, some only on a rerun).
     """
     from sage_results.recording.verdict import BAD, STATUS, verdict_of
     from sage_results.report.summary import (

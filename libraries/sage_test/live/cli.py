@@ -11,11 +11,13 @@ PORT = 8300
 
 @click.command("watch")
 @name_option
-@click.option("--port", type=click.IntRange(0, 65535), default=PORT, show_default=True, help="0 takes a free one.")
+@click.option(
+    "--port", type=click.IntRange(0, 65535), default=PORT, show_default=True, help="Local port; 0 picks a free one."
+)
 def watch(name: str | None, port: int) -> None:
-    """Serve a live page of the lab on this machine's loopback, until Ctrl-C.
+    """Serve a live view of the lab on localhost, until Ctrl-C.
 
-    Run suites in another terminal; the page shows nodes, cut links, faults, the current test and the events.
+    Run suites in another terminal. The page shows the nodes, cut links, faults, the current test and events.
 
     \b
     Examples:

@@ -111,4 +111,4 @@ One
     assert f"'{name}' failed: the state was 'lost'" in " ".join(shown.split())
     assert order.read_text() == "step,teardown"
     refused = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    assert "needs one process, and a terminal" in refused.stderr
+    assert "needs a terminal and a single process" in refused.stderr

@@ -167,7 +167,7 @@ def test_who_interrupts_hears_of_nodes_only_when_one_was_touched(
     monkeypatch.setattr(ClusterManager, "stop_cluster", stop)
     result = call("--config", config, "stop")
     assert f"interrupted. {name}: waiting" in result.output
-    assert ("A node completes what it has begun" in result.output) == touched
+    assert ("Steps already begun on a node run to completion" in result.output) == touched
 
 
 @pytest.mark.parametrize(

@@ -77,7 +77,7 @@ def test_a_status_is_a_row_per_node_and_what_is_wrong_in_words(lines: Callable[[
         "worker-1 worker unreachable - - - - 0 -",
         "worker-1: [timeout] no answer",
         "intruder: Ray calls it ALIVE, but it is not in the configuration",
-        "-> put it there: sage-cluster scale add; or drain it: sage-cluster reconcile",
+        "-> add it: sage-cluster scale add; or drain it: sage-cluster reconcile",
     ]
 
 

@@ -12,10 +12,21 @@ from sage_test.running.cli.plan import check, plan
 from sage_test.running.cli.run import explore, merge, rerun, run
 from sage_test.running.cli.try_application import try_job
 
+SECTIONS = {
+    "Setup": ("init", "completion"),
+    "Run": ("check", "plan", "run", "rerun", "try", "explore"),
+    "Result": ("verdict", "merge", "compare"),
+    "Diagnosis": ("investigate", "bisect", "vary"),
+    "Test Quality": ("negative-control", "defects"),
+}
 
-@click.group("sage-test", cls=CommandLine)
+
+@click.group("sage-test", cls=CommandLine, sections=SECTIONS)
 def main() -> None:
-    """Check, run and plan suites, rerun what failed, judge a finished run. Plain `robot` runs suites as well."""
+    """Run Robot Framework suites against a Ray cluster in a lab, and analyse the results.
+
+    The suites also run with plain `robot`.
+    """
 
 
 main.add_command(verdict, "verdict")

@@ -12,14 +12,15 @@ from sage_test.running.cli.options import SUITE, finished_run, one_test, outputd
 
 @click.command("compare")
 @click.argument("runs", nargs=-1, required=True, type=SUITE, metavar="RUN|SUITE...")
-@click.option("--ray", "releases", multiple=True, metavar="RELEASE", help="Run the suites on this release of Ray.")
+@click.option("--ray", "releases", multiple=True, metavar="RELEASE", help="Run the suites on this Ray release.")
 @click.option("--managers", multiple=True, metavar="FILE|MODULE", help="Run the suites with these managers.")
 @outputdir("results/compare")
 def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[str, ...], outputdir: Path) -> None:
-    """Print runs side by side, as a table in Markdown: the seconds of each test, or how it ended, and why.
+    """Compare runs in a Markdown table: each test's duration, or its outcome and reason.
 
-    A RUN is the directory where a run left its files; its name is the column's. With --ray or --managers these are
-    suites, which are run for each of them first, into a directory of its name. The exit status does not judge them.
+    RUN is the output directory of a run; its name heads the column. With --ray or --managers (both repeatable), the
+    arguments are suites, which first run once per value, each time into a directory of that name. Failed tests do not
+    affect the exit status.
 
     \b
     Examples:
@@ -32,27 +33,27 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
     from sage_test.running.side_by_side import run_on_ray, run_with_managers
 
     if releases and managers:
-        raise click.UsageError("--ray and --managers are compared apart; name either")
+        raise click.UsageError("--ray and --managers are mutually exclusive")
     directories = [run_on_ray(release, outputdir, runs) for release in releases]
     directories += [run_with_managers(name, outputdir, runs) for name in managers]
     directories = directories or [Path(run) for run in runs]
     names = [directory.name for directory in directories]
     if len({*names}) < len(names):
-        raise click.UsageError(f"two of {', '.join(map(str, directories))} have one name; rename a directory")
+        raise click.UsageError(f"two of {', '.join(map(str, directories))} have the same name; rename a directory")
     click.echo(side_by_side(dict(zip(names, map(ended_tests, directories), strict=True))))
 
 
 @click.command("bisect")
 @click.argument("suite", type=SUITE)
-@click.option("--good", required=True, metavar="RELEASE", help="A release of Ray on which the test passes.")
-@click.option("--bad", required=True, metavar="RELEASE", help="A later one on which it fails.")
+@click.option("--good", required=True, metavar="RELEASE", help="A Ray release on which the test passes.")
+@click.option("--bad", required=True, metavar="RELEASE", help="A later release on which it fails.")
 @one_test
-@whole_number("--tries", 3, "So many on each release.")
+@whole_number("--tries", 3, "Runs per release.")
 @outputdir("results/bisect")
 def bisect(suite: str, good: str, bad: str, test: str, tries: int, outputdir: Path) -> None:
-    """Find the release of Ray since which a test fails, on as few releases as can be.
+    """Find the first Ray release on which a test fails, by binary search.
 
-    It counts as failed on a release when more than half of the tries there fail.
+    A release counts as bad if more than half of its runs fail.
 
     \b
     Examples:
@@ -60,19 +61,20 @@ def bisect(suite: str, good: str, bad: str, test: str, tries: int, outputdir: Pa
     """
     from sage_test.running.side_by_side import first_bad
 
-    click.echo(f"it fails since Ray {first_bad(good, bad, test, suite, tries, outputdir)}")
+    click.echo(f"the first failing release is Ray {first_bad(good, bad, test, suite, tries, outputdir)}")
 
 
 @click.command("vary")
 @click.argument("suite", type=SUITE)
-@click.option("--env", "setting", required=True, metavar="NAME=VALUE,...", help="A variable of Ray's, and its values.")
+@click.option("--env", "setting", required=True, metavar="NAME=VALUE,...", help="Variable and the values to try.")
 @one_test
-@whole_number("--times", 20, "So many with each value.")
+@whole_number("--times", 20, "Runs per value.")
 @outputdir("results/vary")
 def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> None:
-    """Print how often a test passes with each value of a variable in the environment of Ray on all nodes.
+    """Measure a test's pass rate for each value of an environment variable.
 
-    Each share has its 95 % interval: where two of them overlap, the values may make no difference.
+    The variable is set for Ray on all nodes. Pass rates have 95% confidence intervals; if two intervals overlap, the
+    values may make no difference.
 
     \b
     Examples:
@@ -91,12 +93,12 @@ def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> No
 
 @click.command("investigate")
 @finished_run
-@whole_number("--times", 5, "So many tries with each.")
+@whole_number("--times", 5, "Runs per variant.")
 def investigate(directory: Path, times: int) -> None:
-    """Find out whose fault a failure is: the suites', the managers', Ray's, or none.
+    """Find what caused a failure: a change in the suites, the managers or Ray.
 
-    Each test that failed in this directory runs again as it is, and with the suites, the managers and the Ray of the
-    last green run of its suite there.
+    Each test that failed in DIRECTORY (default: results) is rerun unchanged, and then with the suites, the managers and
+    the Ray release of its suite's last green run in that directory.
 
     \b
     Examples:
@@ -110,7 +112,7 @@ def investigate(directory: Path, times: int) -> None:
     failed = [test for test in ended_tests(directory) if test.outcome is Outcome.FAILED]
     green = last_green(directory, failed[0].name.partition(".")[0]) if failed else None
     if failed and not green:
-        raise click.ClickException(f"{directory} knows no green run of this suite to compare with")
+        raise click.ClickException(f"{directory} has no green run of this suite to compare with")
     for test in failed:
         click.echo(f"{test.name}: {test.reason}")
         found = investigate(test, green or {}, times, Path.cwd(), directory / "investigation")
@@ -159,10 +161,10 @@ def defects(numbers: tuple[int, ...], suite: str | None, lanes: int, only_list: 
 @click.argument("suites", nargs=-1, required=True, type=SUITE)
 @outputdir("results/negative-control")
 def negative_control(suites: tuple[str, ...], outputdir: Path) -> None:
-    """Run suites with managers that do nothing at each `When` and say that it worked: every test has to fail.
+    """Check that tests fail when the managers do nothing.
 
-    Tests without such a step, and those tagged idempotent, in which nothing has to happen, are skipped. Tests that
-    pass prove nothing: they are listed, and the exit status is 1.
+    Runs the suites with managers that skip each `When` step and report success. Tests without such a step, and tests
+    tagged idempotent, are skipped. A test that still passes proves nothing: it is listed, and the exit status is 1.
 
     \b
     Examples:

@@ -10,9 +10,10 @@ import click
 @click.command("init")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=Path())
 def init(directory: Path) -> None:
-    """Write a small working project: two suites, a topology, a Vagrantfile, a CI workflow and editor settings.
+    """Create a test project with example suites.
 
-    Files that exist stay as they are. The suites use the vocabulary of the installed package.
+    Writes two suites, a topology, a Vagrantfile, a CI workflow and editor settings to DIRECTORY (default: the current
+    one). Existing files are kept. The suites use the keywords of the installed package.
 
     \b
     Examples:
@@ -25,5 +26,5 @@ def init(directory: Path) -> None:
     for name, is_new in written.items():
         click.echo(f"{'wrote' if is_new else 'kept '}  {directory / name}")
     if not written[".gitignore"]:
-        click.echo("see that your .gitignore has results/ and .vagrant/")
+        click.echo("make sure that your .gitignore lists results/ and .vagrant/")
     click.echo(f"next, in {directory.resolve()}: sage-lab doctor, then sage-test run robot/lifecycle.robot")

@@ -19,17 +19,19 @@ SUITE = NamedFile("robot", ".robot", dir_okay=True)
 def selection(command: Command) -> Command:
     """The options that choose tests: robot's own."""
     for option in (
-        click.option("--include", "-i", multiple=True, metavar="TAG", help="Only tests with this tag."),
-        click.option("--exclude", "-e", multiple=True, metavar="TAG", help="No tests with this tag."),
-        click.option("--test", "-t", "tests", multiple=True, metavar="NAME", help="Only tests of this name."),
+        click.option("--include", "-i", multiple=True, metavar="TAG", help="Select tests with this tag."),
+        click.option("--exclude", "-e", multiple=True, metavar="TAG", help="Exclude tests with this tag."),
+        click.option("--test", "-t", "tests", multiple=True, metavar="NAME", help="Select tests by name."),
         click.argument("suites", nargs=-1, required=True, type=SUITE),
     ):
         command = option(command)
     return command
 
 
-variables = click.option("--variable", "-v", "variables", multiple=True, metavar="NAME:VALUE", help="Set a variable.")
-one_test = click.option("--test", "-t", required=True, metavar="NAME", help="The test, as for `sage-test run`.")
+variables = click.option(
+    "--variable", "-v", "variables", multiple=True, metavar="NAME:VALUE", help="Set a Robot Framework variable."
+)
+one_test = click.option("--test", "-t", required=True, metavar="NAME", help="Name of the test, as for `sage-test run`.")
 finished_run = click.argument(
     "directory", type=click.Path(path_type=Path, exists=True, file_okay=False), default=Path("results")
 )
@@ -37,7 +39,9 @@ finished_run = click.argument(
 
 def outputdir(default: str) -> Callable[[Command], Command]:
     path = click.Path(path_type=Path)
-    return click.option("--outputdir", "-d", type=path, default=Path(default), show_default=True)
+    return click.option(
+        "--outputdir", "-d", type=path, default=Path(default), show_default=True, help="Directory for the results."
+    )
 
 
 def whole_number(name: str, default: int, help: str, least: int = 1, envvar: str = "") -> Callable[[Command], Command]:

@@ -23,10 +23,11 @@ HISTORY = ".jsonl"
 @selection
 @variables
 def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
-    """Find misspelt keywords, arguments, faults, nodes and times, and missing files. Touches no machine and no results.
+    """Check suites for mistakes without running them.
 
-    A history of work that a run left (results/work/*.jsonl) is judged again. The exit status is 1 when something is
-    wrong, and 4 for a history that proves nothing.
+    Finds misspelt keywords, arguments, faults, nodes and durations, and missing files. Needs no lab and writes no
+    results. Given the work history of a run (results/work/*.jsonl), checks that history again. Exits with 1 on errors,
+    and with 4 if a history is inconclusive.
 
     \b
     Examples:
@@ -39,7 +40,7 @@ def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
     histories = [Path(suite) for suite in suites if suite.endswith(HISTORY)]
     if histories:
         if len(histories) < len(suites):
-            raise click.UsageError("suites and histories are checked apart; name either")
+            raise click.UsageError("suites and histories cannot be checked in one command")
         sys.exit(_judge_again(histories))
     planned = _planned(suites, {}, **chosen)
     wrong = [test for test in planned if test.problem]
@@ -54,13 +55,17 @@ def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
 @selection
 @variables
 @click.option(
-    "--results", type=click.Path(path_type=Path), default=Path("results"), help="The directory of earlier runs."
+    "--results",
+    type=click.Path(path_type=Path),
+    default=Path("results"),
+    show_default=True,
+    help="Earlier runs, for the estimates.",
 )
 @json_option()
 def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> None:
-    """Print the tests, the nodes and faults in them, and the expected minutes. Touches no machine.
+    """List the tests with their nodes, faults and estimated duration.
 
-    The exit status is 1 when a test could not run, because of a misspelt word for example.
+    Needs no lab. Exits with 1 if a test cannot run, for example because of a misspelt keyword.
 
     \b
     Examples:
@@ -81,7 +86,7 @@ def _planned(suites: tuple[str, ...], durations: Durations, **chosen: tuple[str,
     from sage_test.running.plan import plan, typing_mistakes
 
     if mistakes := typing_mistakes(suites):
-        raise click.ClickException("\n".join(["the suites cannot be read as they were meant:", *mistakes]))
+        raise click.ClickException("\n".join(["the suites have encoding errors or look-alike characters:", *mistakes]))
     try:
         return plan(suites, durations, **chosen)
     except DataError as error:

@@ -20,12 +20,12 @@ OWN_SUITES = shipped("resources")
 @click.command("run")
 @selection
 @outputdir("results")
-@whole_number("--rerun", 0, "Run tests that failed up to so many times more.", least=0, envvar="RERUN")
-@whole_number("--processes", 1, "How many suites run at once, each on its own lab.", envvar="PROCESSES")
-@click.option("--shard", metavar="K/N", help="Run part K of N that take about as long, such as 2/3; see 'merge'.")
-@click.option("--repeat", type=click.IntRange(min=1), default=1, metavar="TIMES", help="How often each test is run.")
-@click.option("--exitonfailure", "-X", is_flag=True, help="Stop at the first test that fails.")
-@click.option("--pause-on-fail", is_flag=True, help="Wait for Enter at a failed step, and print how to inspect it.")
+@whole_number("--rerun", 0, "Maximum reruns of a failed test.", least=0, envvar="RERUN")
+@whole_number("--processes", 1, "Suites to run in parallel, each in its own lab.", envvar="PROCESSES")
+@click.option("--shard", metavar="K/N", help="Run shard K of N, balanced by duration; see `sage-test merge`.")
+@click.option("--repeat", type=click.IntRange(min=1), default=1, metavar="TIMES", help="Runs per test.")
+@click.option("--exitonfailure", "-X", is_flag=True, help="Stop after the first failed test.")
+@click.option("--pause-on-fail", is_flag=True, help="Pause at a failed step and print how to inspect the lab.")
 @variables
 def run(
     suites: tuple[str, ...],
@@ -41,17 +41,16 @@ def run(
     exitonfailure: bool,
     pause_on_fail: bool,
 ) -> None:
-    """Run suites with a line per test, and end with the verdict as text and exit status.
+    """Run suites and print the verdict.
 
-    The statuses are those of `sage-test verdict`. A test that failed and passed when it was run again is flaky, which
-    is a verdict of its own; the files of each attempt are kept in attempt-1, attempt-2 and so on.
+    A suite is a path, or the name of a suite in your project's robot/ directory or among the standard suites. To select
+    one row of a table, give --test the table's name and the row's first words.
 
-    KEEP_LAB=1 in the environment keeps the lab, KEEP_LAB=on-fail keeps it when a test failed. Any other option of
-    robot may stand in ROBOT_OPTIONS.
+    The exit status is that of `sage-test verdict`. A test that fails and then passes on a rerun is flaky. The files of
+    each attempt are kept in attempt-1, attempt-2 and so on.
 
-    A suite is a path, or the name of one in your project's robot/ or among the standard ones.
-
-    A row of a table is chosen by the table's name and the row's first words.
+    Environment: KEEP_LAB=1 keeps the lab after the run, KEEP_LAB=on-fail only if a test failed. ROBOT_OPTIONS passes
+    any other option to robot.
 
     \b
     Examples:
@@ -73,7 +72,7 @@ def run(
     options = [*(["--exitonfailure"] if exitonfailure else []), *robot_options(variable=variables)]
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
-            raise click.UsageError("--pause-on-fail needs one process, and a terminal to press Enter at")
+            raise click.UsageError("--pause-on-fail needs a terminal and a single process")
         os.environ[PAUSE] = "1"
     if processes > 1 and importlib.util.find_spec("pabot") is None:
         raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
@@ -87,13 +86,13 @@ def run(
 
 @click.command("rerun")
 @finished_run
-@whole_number("--times", 1, "At most so often.")
+@whole_number("--times", 1, "Maximum reruns of a failed test.")
 @variables
 def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
-    """Run those tests again that failed in a finished run, and merge the results there.
+    """Rerun the failed tests of a finished run and merge the results.
 
-    DIRECTORY is where that run left its files: results, unless another is named. Each attempt is kept; the verdict is
-    as that of `sage-test run --rerun`.
+    DIRECTORY is the run's output directory (default: results). Every attempt is kept, and the verdict is the same as
+    with `sage-test run --rerun`.
     """
     from sage_results.report.summary import ended_run
     from sage_test.running.attempts import run_failed_again
@@ -109,9 +108,9 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
 @click.argument("runs", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True, file_okay=False))
 @outputdir("results")
 def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
-    """Make one result of the parts of a run, and end with its verdict.
+    """Merge the shards of a run and print the verdict.
 
-    RUNS are the directories where the parts left their files; they stay, as the page leads there.
+    RUNS are the output directories of the shards. Keep them: the report links to them.
 
     \b
     Examples:
@@ -126,13 +125,20 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
 
 
 @click.command("explore")
-@click.option("--minutes", type=click.FloatRange(min=0, min_open=True), default=30.0, show_default=True)
-@click.option("--seed", type=click.IntRange(min=0), help="What an earlier exploration drew; else a new one.")
+@click.option(
+    "--minutes",
+    type=click.FloatRange(min=0, min_open=True),
+    default=30.0,
+    show_default=True,
+    help="How long to search.",
+)
+@click.option("--seed", type=click.IntRange(min=0), help="Random seed.  [default: a new one]")
 @outputdir("results/explore")
 def explore(minutes: float, seed: int | None, outputdir: Path) -> None:
-    """Look for faults that work does not survive, and make what is found small enough for a row of a suite.
+    """Search for random faults that a workload does not survive.
 
-    With the seed of an exploration that was ended it goes on where that one was.
+    Each finding is reduced to a minimal case that fits in one row of a suite. With the seed of an interrupted search,
+    it resumes where that one stopped.
 
     \b
     Examples:

@@ -17,20 +17,27 @@ FOR_JOBS, FOR_SERVICES = ("results",), ("ask", "body", "field", "rate")
 
 @click.command("try")
 @click.argument("job", nargs=-1, required=True, metavar="APPLICATION")
-@click.option("--working-dir", default="", metavar="DIRECTORY", help="The application's files; else only its script.")
+@click.option("--working-dir", default="", metavar="DIRECTORY", help="Directory to upload.  [default: only the script]")
 @click.option("--requirements", "-r", multiple=True, metavar="FILE", help="A requirements file, or a package.")
-@click.option("--env", multiple=True, metavar="NAME=VALUE", help="An environment variable of the application.")
-@click.option("--expect", default="", metavar="TEXT", help="Text that the output, or each response, has to contain.")
-@click.option("--status", type=int, help="The right exit status, or HTTP status.  [default: 0, or 200]")
+@click.option("--env", multiple=True, metavar="NAME=VALUE", help="Set an environment variable for the application.")
+@click.option("--expect", default="", metavar="TEXT", help="Text that the output, or each response, must contain.")
+@click.option("--status", type=int, help="Expected exit status or HTTP status.  [default: 0, or 200]")
 @click.option("--results", multiple=True, metavar="PATTERN", help="Job: files to compare with the run without faults.")
 @click.option("--ask", metavar="REQUEST", help="Service: the request to send.  [default: GET /]")
 @click.option("--body", metavar="TEXT", help="Service: the body of the request.")
 @click.option("--field", metavar="PATH", help="Service: the JSON field that --expect is compared with.")
 @click.option("--rate", type=float, help="Service: requests per second.  [default: 10]")
-@click.option("--fault", "faults", multiple=True, metavar="NAME", help="A fault to try, instead of the usual seven.")
-@click.option("--should", multiple=True, metavar="PROMISE", help="Such as 'same output', or 'answer at least 99 %'.")
+@click.option(
+    "--fault", "faults", multiple=True, metavar="NAME", help="Fault to inject instead of the default set (repeatable)."
+)
+@click.option(
+    "--should",
+    multiple=True,
+    metavar="PROMISE",
+    help="Promise to check under each fault, such as 'same output' or 'answer at least 99 %'.",
+)
 @whole_number("--workers", 2, "Number of workers.")
-@click.option("--cpus", type=click.IntRange(min=1), help="Logical CPUs of each worker.  [default: 1]")
+@click.option("--cpus", type=click.IntRange(min=1), help="Logical CPUs per worker.  [default: 1]")
 @click.option("--save", type=click.Path(path_type=Path, dir_okay=False), help="Also write the suite to this new file.")
 @outputdir("results/try")
 def try_job(
@@ -48,9 +55,9 @@ def try_job(
 ) -> None:
     """Run your Ray application without faults, then once under each fault.
 
-    APPLICATION is a script, a command line after `--`, a Ray Serve config file, or a Serve import path. For each fault
-    you learn whether it survived, and if not, which setting would help. A fault that met none of its work is
-    inconclusive. The exit statuses are those of `sage-test verdict`.
+    APPLICATION is a script, a command line after `--`, a Ray Serve config file, or a Serve import path. Reports for
+    each fault whether the application survived and, if not, which setting would help. A fault that hit none of its work
+    is inconclusive. The exit status is that of `sage-test verdict`.
 
     \b
     Examples:

@@ -1,0 +1,67 @@
+"""`--help`: every command is listed under a task, and every command and option has a description."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from sage_cli import CommandLine
+from sage_cli.command import UNGROUPED
+from sage_cluster.cli.main import main as sage_cluster
+from sage_lab.cli.main import main as sage_lab
+from sage_test.running.cli import main as sage_test
+
+each_program = pytest.mark.parametrize("program", [sage_cluster, sage_lab, sage_test], ids=lambda program: program.name)
+
+
+def subcommands(group: click.Group) -> dict[str, click.Command]:
+    context = click.Context(group)
+    return {name: command for name in group.list_commands(context) if (command := group.get_command(context, name))}
+
+
+def walk(command: click.Command, path: str) -> Iterator[tuple[str, click.Command]]:
+    yield path, command
+    if isinstance(command, click.Group):
+        for name, subcommand in subcommands(command).items():
+            yield from walk(subcommand, f"{path} {name}")
+
+
+def listed(program: click.Group) -> dict[str, list[str]]:
+    """The names under each heading of the help's list of commands."""
+    text = CliRunner().invoke(program, ["--help"]).stdout
+    sections = re.findall(r"^(\w.*) Commands:\n((?:  .*\n)+)", text, re.MULTILINE)
+    return {heading: re.findall(r"^  (\S+)", rows, re.MULTILINE) for heading, rows in sections}
+
+
+@each_program
+def test_every_command_is_in_exactly_one_section(program: CommandLine) -> None:
+    visible = [name for name, command in subcommands(program).items() if not command.hidden]
+    assert sorted(name for section in program.sections.values() for name in section) == sorted(visible)
+    assert list(listed(program).items()) == [(task, list(names)) for task, names in program.sections.items()]
+
+
+def test_a_command_without_a_section_is_still_listed() -> None:
+    commands = [click.Command("start"), click.Command("extra"), click.Command("alias", hidden=True)]
+    program = CommandLine("tool", commands, sections={"Run": ("start", "alias"), "Plug-in": ("missing",)})
+    assert listed(program) == {"Run": ["start"], UNGROUPED: ["completion", "extra"]}
+
+
+@each_program
+def test_every_command_and_option_has_help(program: CommandLine) -> None:
+    commands = dict(walk(program, str(program.name)))
+    assert not [path for path, command in commands.items() if not command.help]
+    assert not [
+        f"{path} {option.opts[0]}"
+        for path, command in commands.items()
+        for option in command.params
+        if isinstance(option, click.Option) and not option.help
+    ]
+
+
+@each_program
+def test_the_help_of_completion_names_its_program(program: CommandLine) -> None:
+    assert f'eval "$({program.name} completion bash)"' in CliRunner().invoke(program, ["completion", "--help"]).stdout
