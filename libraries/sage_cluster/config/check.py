@@ -108,7 +108,7 @@ def doubts(config: Config) -> Iterator[str]:
     ports = {"head_port": head.head_port, **({"dashboard_port": head.dashboard_port} if head.dashboard else {})}
     for key, port in ports.items():
         if port == head.ssh_port:
-            yield f"head.{key} is {port}, as head.ssh_port is: unless SSH is forwarded there, give one another port"
+            yield f"head.{key} is {port}, as head.ssh_port is: unless SSH is port-forwarded, change one of them"
 
 
 def dotted(key: Sequence[object]) -> str:

@@ -9,21 +9,21 @@ head:
   dashboard: true
   dashboard_port: 8265
   dashboard_host: 127.0.0.1   # anyone who reaches it can run code as the cluster's user, see cluster.auth_token_path
-  temp_dir: /tmp/ray_{user}_{name}   # Ray's files on the head: {user} logs in there, {name} is the node's
+  temp_dir: /tmp/ray_{user}_{name}   # Ray's temporary directory; {user} is the SSH user, {name} the node's name
   log_dir: ~/.sage/logs
   # conda_env: sage           # or python_path, or ray_command: where the head finds Ray
-  # num_cpus: 4               # otherwise all
+  # num_cpus: 4               # default: all
   # object_store_memory: 2 GB
-  # ray_args: []              # further arguments for "ray start"
+  # ray_args: []              # extra arguments for "ray start"
 
 worker:
   # bind_host: 10.0.0.2       # the address that Ray binds to
-  temp_dir: /tmp/ray_{user}_{name}   # Ray's files on each worker
+  temp_dir: /tmp/ray_{user}_{name}   # Ray's temporary directory on each worker
   log_dir: ~/.sage/logs
 
 ssh:
-  # user: sage                # otherwise your own user name
-  # key_path: ~/.ssh/id_ed25519   # otherwise the keys of the SSH agent
+  # user: sage                # default: your user name
+  # key_path: ~/.ssh/id_ed25519   # default: the keys of the SSH agent
   connect_timeout: 10
   command_timeout: 60
   known_hosts: ~/.ssh/known_hosts
@@ -34,28 +34,28 @@ ssh:
 remote: {}                    # the workers' sage_home, python_path, ray_command, conda_env
 
 cluster:
-  start_concurrency: 8        # workers that start at once; fewer where nodes share a machine
+  start_concurrency: 8        # workers that start in parallel; lower it if nodes share a machine
   start_timeout: 120
   stop_timeout: 20
-  drain_timeout: 30           # how long running work may take to end before its worker is removed
+  drain_timeout: 30           # time for running work to finish before its worker is removed
   # auth_token_path: ~/.sage/token   # Ray requires the token in this file; the first start makes it
-  version_check: true         # a worker whose Ray or Python are not the head's is refused before anything starts there
+  version_check: true         # refuse a worker whose Ray or Python version differs from the head's
 
 recovery:
-  enabled: true               # "start" begins a supervisor that brings failed nodes back
-  keep_workers: false         # true: workers live on while a dead head is brought back (Ray's RocksDB storage: alpha)
-  attempts: 5                 # repairs without success until a node is left to an operator
-  # on_event: ./notify.sh     # gets each incident, repair and quarantine as JSON on its input
+  enabled: true               # "start" runs a supervisor that repairs failed nodes
+  keep_workers: false         # true: workers keep running while a failed head restarts (Ray's RocksDB storage: alpha)
+  attempts: 5                 # consecutive failed repairs until a node is quarantined
+  # on_event: ./notify.sh     # gets each incident, repair and quarantine as JSON on stdin
   # metrics_port: 9265        # Prometheus metrics, on 127.0.0.1
 
-# work:                       # what "start" and every repair of the head bring back
+# work:                       # restored by "start" and after every repair of the head
 #   serve: serve.yaml
 #   jobs: {ingest: python -m ingest}
 
 deploy:
   # project: ~/my-project     # what "sage-cluster deploy" sends: a project's directory, or a wheel
-  # wheels: ~/wheels          # a directory with all wheels that it needs; then no package index is asked
-  # exclude: ["*.bin"]        # what stays here beside what git ignores, secrets, caches and data
+  # wheels: ~/wheels          # a directory with all wheels that it needs; no package index is used then
+  # exclude: ["*.bin"]        # not deployed, like git-ignored files, secrets, caches and data
   keep: 3                     # releases that each node keeps, for rollback
   timeout: 300                # per node
 

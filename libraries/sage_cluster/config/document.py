@@ -59,7 +59,7 @@ def read_text(path: Path) -> str:
         raise ConfigNotFoundError(
             "there is no configuration file",
             where=str(path),
-            fix="write a first one with 'sage-cluster config init', or name another with SAGE_CONFIG",
+            fix="create one with 'sage-cluster config init', or point SAGE_CONFIG to another file",
         ) from error
     except OSError as error:
         raise cannot("be opened", path, error) from error
@@ -107,7 +107,7 @@ def parse_value(key: str, text: str) -> Any:  # noqa: ANN401 - any value that YA
         root, data = _read(key, text)
     except ConfigError as error:
         if error.fix == _CORRECT:
-            error.fix = "give a plain value, in quotes where it is a text"
+            error.fix = "give a plain value, and quote it if it is a string"
         raise
     if isinstance(root, ScalarNode) and root.style is None and text[root.end_mark.index :].lstrip().startswith("#"):
         raise ConfigError(

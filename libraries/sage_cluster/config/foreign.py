@@ -43,7 +43,7 @@ def needs_import(path: Path, kind: str) -> ConfigError:
     return ConfigError(
         f"is a cluster file of {LAUNCHERS[kind]}",
         where=str(path),
-        fix=f"make a configuration of it: sage-cluster --config NEW.yaml config import {path}",
+        fix=f"convert it: sage-cluster --config NEW.yaml config import {path}",
     )
 
 
@@ -72,6 +72,6 @@ def converted(where: str, data: Mapping[Any, Any], pool: str = "", cluster: dict
             raise ConfigError(
                 "is not a cluster file of Ray or SkyPilot, a static Ansible inventory, or in SAGE's later format",
                 where=where,
-                fix="a file with 'head:' needs no import, name it by --config; else see 'sage-cluster config init'",
+                fix="a file with 'head:' needs no import: pass it with --config; or see 'sage-cluster config init'",
             )
     return draft.text(where, cluster)

@@ -25,50 +25,50 @@ class Section(BaseModel):
 
 
 class NodeSettings(Section):
-    """Settings of `head`, of `worker` for all workers, of a group of them, or of one worker.
+    """Keys that are valid in `head`, in `worker` (all workers), in a worker group and in a single worker's entry.
 
-    The nearest takes precedence; `resources`, `labels` and `env` are put together. Paths are the node's, but for
-    `key_path`.
+    The most specific level takes precedence; `resources`, `labels` and `env` are merged. Paths are on the node,
+    except `key_path`.
     """
 
     user: values.OptionalUser = None
-    """Who logs in there; otherwise `ssh.user`."""
+    """SSH user. Default: `ssh.user`."""
     key_path: values.KeyPath = None
-    """The private key for it, on this machine; otherwise `ssh.key_path`."""
+    """SSH private key, on this machine. Default: `ssh.key_path`."""
     bind_host: values.OptionalHost = None
-    """The node's address that Ray uses; otherwise `head.host`, and on a worker the one that leads to the head."""
+    """Address that Ray uses on the node. Default: `head.host`; on a worker, the address that routes to the head."""
     temp_dir: values.OptionalTempDir = None
-    """Ray's files."""
+    """Ray's temporary directory."""
     log_dir: values.OptionalLine = None
-    """Where Ray's logs are kept when a session has ended."""
+    """Directory for the logs of finished Ray sessions."""
     sage_home: values.OptionalLine = None
-    """Where deployed releases lie; otherwise `~/.sage`. Nodes that share a home need `~/.sage/{name}` to go back."""
+    """Directory for deployed releases. Default: `~/.sage`. With a shared home, rollback needs `~/.sage/{name}`."""
     conda_env: values.OptionalLine = None
-    """The conda environment that has Ray; it is activated."""
+    """Conda environment with Ray; it is activated before Ray runs."""
     python_path: values.OptionalLine = None
-    """The Python that has Ray: `ray` lies beside it."""
+    """Python interpreter with Ray; `ray` must be in the same directory."""
     ray_command: values.OptionalLine = None
-    """The `ray` program, or `uv run ray`; otherwise the one of `conda_env`, beside `python_path`, or on the PATH."""
+    """The `ray` executable, or `uv run ray`. Default: found in `conda_env`, next to `python_path`, or on PATH."""
     setup_commands: values.Commands = ()
-    """Commands for a login shell (bash) before Ray is looked for and run; `ulimit`, `umask` and `cd` hold for Ray."""
+    """Commands run in a bash login shell before Ray is located and run. Ray inherits `ulimit`, `umask` and `cd`."""
     num_cpus: values.OptionalCpus = None
-    """How many CPUs Ray may use; otherwise all."""
+    """Number of CPUs that Ray may use. Default: all."""
     num_gpus: values.OptionalGpus = None
-    """How many GPUs Ray may use; otherwise all."""
+    """Number of GPUs that Ray may use. Default: all."""
     memory: values.OptionalBytes = None
-    """Memory that tasks and actors may request; otherwise Ray decides."""
+    """Memory that tasks and actors may request. Default: chosen by Ray."""
     object_store_memory: values.OptionalBytes = None
-    """The size of Ray's object store; otherwise Ray decides."""
+    """Size of Ray's object store. Default: chosen by Ray."""
     resources: values.Resources = {}
-    """Resources of your own that tasks and actors may request: `{fast_disk: 1}`."""
+    """Custom resources that tasks and actors may request: `{fast_disk: 1}`."""
     labels: values.Labels = {}
-    """Labels by which tasks and actors may choose a node: `{zone: east}`."""
+    """Node labels that tasks and actors can select on: `{zone: east}`."""
     env: values.Environ = {}
-    """Variables of the environment that Ray is started with. They appear in no command line."""
+    """Environment variables for Ray. They never appear on a command line."""
     expand_env: Annotated[bool | None, Field(strict=True, description="true or false")] = None
-    """Whether `$NAME`, `${NAME}` and `~` in `env` are expanded on the node (`$$` is a `$`); otherwise they are not."""
+    """Expand `$NAME`, `${NAME}` and `~` in `env` on the node (`$$` is a literal `$`). Default: no expansion."""
     ray_args: values.Arguments = ()
-    """Further arguments of `ray start`."""
+    """Extra arguments for `ray start`."""
 
 
 def nearest(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any, str]]:

@@ -20,20 +20,20 @@ from sage_cluster.config.workers import Worker, WorkerGroup
 HEADER = """\
 # The configuration file
 
-`~/.sage/config.yaml` (`~/.sage/cluster.yaml` where that alone is there), or what `--config` or `$SAGE_CONFIG` names.
-`sage-cluster config init` writes a first one with comments, `config check` lists all errors of one, `config set
-KEY VALUE` changes one value and nothing else.
+`sage-cluster` reads the file given by `--config` or `$SAGE_CONFIG`. The default is `~/.sage/config.yaml`, or
+`~/.sage/cluster.yaml` if only that exists. `sage-cluster config init` creates a commented file, `config check`
+validates it, and `config set KEY VALUE` changes one value and leaves the rest untouched.
 
-Every key may be left out. Seconds may be fractions. Other keys than these are kept and not used, with a warning.
-This page is made from the program's own model by `make docs`.
+Every key is optional. Seconds may be fractional. Unknown keys are kept but ignored, with a warning.
+`make docs` generates this page from the configuration schema.
 
-Values mean what was typed. In `env`, `labels` and names, `3.10`, `0022` and `no` are that text. Where a number is
+Values are read as typed. In `env`, `labels` and names, `3.10`, `0022` and `no` stay strings. Where a number is
 expected, `0022` is 22, quotes are allowed, and `1:30` is refused. Sizes are bytes, or have a unit: `2 GB` is 2 * 10^9
 bytes, `2 GiB` is 2 * 2^30. Between braces a value with a comma needs quotes: `{CARDS: "0,1"}`. A no-break space, an
 ideographic space or a full-width colon in the file's structure is refused with its line.
 
-Each worker may have settings of its own, and so may a group; the nearest counts. `config check` prints what each node
-gets, `config check --resolve` from where.
+A worker's own settings override those of its group, which override the `worker` section. `config check` prints each
+node's effective settings, and `config check --resolve` their sources.
 
 ```yaml
 worker: {num_gpus: 0}                        # every worker
@@ -86,7 +86,7 @@ def defaults() -> dict[str, Any]:
 
 
 def _table(title: str, text: str, rows: list[str]) -> str:
-    head = ["| key | default | may be | meaning |", "|---|---|---|---|"]
+    head = ["| key | default | allowed values | description |", "|---|---|---|---|"]
     return "\n".join([title, "", *([text, ""] if text else []), *head, *rows, ""])
 
 

@@ -60,10 +60,10 @@ def is_loopback(host: str) -> bool:
 
 
 Switch = Annotated[bool, Field(strict=True, description="true or false")]
-Count = Annotated[int, Field(strict=True, ge=1, description="a whole number from 1"), values.NUMBER_IN_QUOTES]
-Retries = Annotated[int, Field(strict=True, ge=0, description="a whole number from 0"), values.NUMBER_IN_QUOTES]
+Count = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), values.NUMBER_IN_QUOTES]
+Retries = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), values.NUMBER_IN_QUOTES]
 Seconds = values.Seconds
-Unjudged = Annotated[Any, Field(description="anything: it belongs to SAGE and is kept as it is")]
+Unjudged = Annotated[Any, Field(description="any value (used only by SAGE)")]
 Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
 Specifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
 LOG_DIR = "~/.sage/logs"
@@ -78,36 +78,36 @@ _ALSO_DEFAULT = Field(validate_default=True)
 
 class _HeadServers(Section):
     host: values.Host = "localhost"
-    """Where the head is. It is reached over SSH, also when it is this machine."""
+    """Host of the head. It is reached over SSH, even if it is this machine."""
     ssh_port: values.Port = SSH_PORT
-    """Its SSH port."""
+    """SSH port of the head."""
     head_port: values.Port = 6379
-    """The port of Ray's GCS: workers join there."""
+    """Port of Ray's GCS, which the workers connect to."""
     dashboard: Switch = True
-    """Whether Ray's dashboard runs."""
+    """Run the Ray dashboard."""
     dashboard_port: Annotated[values.Port, _ALSO_DEFAULT] = 8265
-    """The dashboard's port on the head."""
+    """Port of the dashboard."""
     dashboard_host: values.Host = "127.0.0.1"
-    """Where the dashboard listens on the head. Who can connect can run code there, see `cluster.auth_token_path`."""
+    """Address that the dashboard binds to. Anyone who can connect can run code; see `cluster.auth_token_path`."""
     ray_client_server_port: values.OptionalPort = None
-    """The port for `ray.init("ray://...")`; otherwise Ray's own, 10001."""
+    """Ray Client port, for `ray.init("ray://...")`. Default: Ray's 10001."""
 
 
 class HeadConfig(NodeSettings, _HeadServers):
-    """The head: where it is, and how Ray is started there; with the settings that every node may have."""
+    """The head's address and Ray settings. All node settings are valid here too."""
 
     temp_dir: values.TempDir = "/tmp/ray_{user}_{name}"  # noqa: S108 - on the node, made there with its owner checked
-    """Ray's files on the head. `{user}` is who logs in there, `{name}` the node's name; a long one is shortened."""
+    """Ray's temporary directory. `{user}` is the SSH user and `{name}` the node's name; a long one is shortened."""
     log_dir: values.Line = LOG_DIR
-    """Where Ray's logs on the head are kept when a session has ended, in a directory of the node's name."""
+    """Directory for the logs of finished Ray sessions, with a subdirectory per node."""
     ray_args: Annotated[values.Arguments, _ALSO_DEFAULT] = ()
-    """Further arguments of `ray start`."""
+    """Extra arguments for `ray start`."""
 
     @field_validator("dashboard_port")
     @classmethod
     def _other_port(cls, port: int, info: ValidationInfo) -> int:
         if info.data.get("dashboard") and port == info.data.get("head_port"):
-            raise ValueError("a port of its own: head.head_port is the same")
+            raise ValueError("a port other than head.head_port")
         return port
 
     @field_validator("temp_dir")
@@ -139,104 +139,104 @@ class HeadConfig(NodeSettings, _HeadServers):
 
 
 class WorkerConfig(NodeSettings):
-    """Settings of every worker, unless its group or its own entry sets them; any setting that a node may have."""
+    """Defaults for all workers; a group or a worker's own entry overrides them. All node settings are valid here."""
 
     temp_dir: values.TempDir = "/tmp/ray_{user}_{name}"  # noqa: S108 - on the node, made there with its owner checked
-    """Ray's files on each worker. Without `{name}`, `-NAME` is added for a worker that is not named by its host."""
+    """Ray's temporary directory. Without `{name}`, `-NAME` is appended for a worker whose name is not its host."""
     log_dir: values.Line = LOG_DIR
-    """Where Ray's logs on a worker are kept when a session has ended, in a directory of the node's name."""
+    """Directory for the logs of finished Ray sessions, with a subdirectory per worker."""
 
 
 class SshConfig(Section):
-    """How nodes are reached; timeouts in seconds, paths on this machine ("~" is expanded)."""
+    """SSH access to the nodes. Timeouts are in seconds; paths are on this machine, and `~` is expanded."""
 
     user: values.User = Field(default_factory=getpass.getuser, description="a user's login name")
-    """Who logs in on the nodes; otherwise your own user name."""
+    """SSH user. Default: your user name."""
     key_path: values.KeyPath = None
-    """The private key; otherwise the keys of the SSH agent."""
+    """SSH private key. Default: the keys of the SSH agent."""
     connect_timeout: Seconds = 10.0
     """SSH login timeout."""
     command_timeout: Seconds = 60.0
-    """How long a command on a node may take by default."""
+    """Default timeout of a command on a node."""
     known_hosts: values.LocalPath = Field(default="~/.ssh/known_hosts", validate_default=True, description="a path")
-    """The file of known host keys."""
+    """Known hosts file."""
     host_keys: Annotated[Literal["strict", "accept-new"], Field(description="strict or accept-new")] = "strict"
-    """`strict`: only known keys are accepted. `accept-new`: the key of a host is recorded at first contact."""
+    """`strict` accepts only known host keys. `accept-new` records a host's key on the first connection."""
     max_connections: Count = 50
-    """How many connections may be open at once."""
+    """Maximum number of open connections."""
     retries: Retries = 3
-    """How often a connection that failed for a passing reason is tried again."""
+    """Number of retries of a connection that failed with a transient error."""
     workers: WorkerList = None
-    """The workers. Used instead of `workers_ssh_hosts` where both name some."""
+    """The workers. Takes precedence over `workers_ssh_hosts` if both list workers."""
 
 
 class RemoteConfig(Section):
-    """Where things are on the workers, as SAGE names it. The same keys in `worker` take precedence."""
+    """Paths on the workers, under SAGE's key names. The same keys in `worker` take precedence."""
 
     sage_home: values.OptionalLine = None
-    """Where deployed releases lie on the workers; otherwise `~/.sage`."""
+    """Directory for deployed releases. Default: `~/.sage`."""
     python_path: values.OptionalLine = None
-    """The Python that has Ray: `ray` lies beside it."""
+    """Python interpreter with Ray; `ray` must be in the same directory."""
     ray_command: values.OptionalLine = None
-    """The `ray` program; otherwise the one of `conda_env`, beside `python_path`, or on the PATH."""
+    """The `ray` executable. Default: found in `conda_env`, next to `python_path`, or on PATH."""
     conda_env: values.OptionalLine = None
-    """The conda environment that has Ray; it is activated."""
+    """Conda environment with Ray; it is activated before Ray runs."""
 
 
 class ClusterConfig(Section):
-    """How many workers start at once, and how long starting, stopping and draining may take, in seconds."""
+    """Concurrency, timeouts (in seconds), authentication and version checks."""
 
     start_concurrency: Count = 8
-    """How many workers start at once. Fewer where nodes share a machine."""
+    """Number of workers that start in parallel. Lower it if nodes share a machine."""
     start_timeout: Seconds = 120.0
-    """How long a node may take to start. Ray shows it within `answer_timeout` more."""
+    """Timeout for starting a node. Ray then has another `answer_timeout` to list it."""
     answer_timeout: Seconds = 15.0
-    """How long a node may take to answer a question about itself. More on slow machines."""
+    """Timeout for a status query to a node. Raise it on slow machines."""
     stop_timeout: Seconds = 20.0
-    """How long a node's processes may take to end before they are forced."""
+    """Grace period for a node's processes to exit before they are killed."""
     drain_timeout: Seconds = 30.0
-    """How long running work may take to end before its worker is removed."""
+    """Time for running work to finish before its worker is removed."""
     lease_timeout: Seconds = 20.0
-    """How long a controller that is silent keeps others from operating or supervising."""
+    """Time until an unresponsive controller's lease expires and another controller may operate or supervise."""
     auth_token_path: values.OptionalLocalPath = None
-    """A local file with Ray's token, made or fetched from the head when missing. Without it, Ray requires no token."""
+    """Local file with Ray's token; created, or fetched from the head, if missing. If unset, Ray requires no token."""
     auth_fallback: Switch = False
-    """Whether a Ray without token authentication (before 2.52) starts with a warning instead of being refused."""
+    """Start a Ray that lacks token authentication (before 2.52) with a warning instead of refusing it."""
     version_check: Switch = True
-    """Whether a worker with another Ray or Python than the head is refused before anything starts there."""
+    """Refuse a worker whose Ray or Python version differs from the head's, before anything starts on it."""
 
 
 class RecoveryConfig(Section):
-    """The supervisor: whether `start` starts it, when a node counts as failed, and how it repairs. Times in seconds."""
+    """Failure detection and automatic repair by the supervisor. Times are in seconds."""
 
     enabled: Switch = True
-    """Whether `start` starts a supervisor. A running one ends when this is set to false."""
+    """Run a supervisor after `start`. A running supervisor exits when this becomes false."""
     keep_workers: Switch = False
-    """Whether workers live on while a dead head is brought back (Ray's RocksDB storage: alpha in Ray)."""
+    """Keep the workers running while a failed head is restarted. Uses Ray's RocksDB storage, which is alpha."""
     heartbeat_interval: Annotated[Seconds, Field(validation_alias=AliasChoices("heartbeat_interval", "beat"))] = 1.0
-    """How often each node sends a heartbeat. Its former name `beat` is still read."""
+    """Interval between a node's heartbeats. `beat` is a deprecated alias."""
     suspect_after: Seconds = 2.5
-    """A node is suspect after this much silence."""
+    """Time without a heartbeat until a node is suspect."""
     silent_after: Seconds = 4.0
-    """A node is lost after this much silence."""
+    """Time without a heartbeat until a node is lost."""
     hung_after: Seconds = 2.0
-    """A stopped raylet or GCS is called hung after this time; one that only answers late after five times this."""
+    """Time until a suspended raylet or GCS counts as hung. One that is only slow to answer gets five times as long."""
     attempts: Count = 5
-    """Failed repairs in a row until a node is left to its operator."""
+    """Consecutive failed repairs until a node is quarantined and left to the operator."""
     backoff: Seconds = 2.0
-    """About how long after the first repair the next may start; it doubles with each repair."""
+    """Approximate delay between the first and second repair; it doubles with each repair."""
     backoff_limit: Seconds = 60.0
-    """The longest that this time becomes."""
+    """Maximum delay between repairs."""
     stable_after: Seconds = 60.0
-    """A node that ran this long is healthy again: its earlier repairs no longer count."""
+    """Uptime after which a node's count of repairs is reset."""
     on_event: values.OptionalLine = None
-    """A shell command for each incident, repair and quarantine, run by the supervisor with the event on its input."""
+    """Shell command that the supervisor runs on each incident, repair and quarantine, with the event on stdin."""
     on_event_timeout: Seconds = 30.0
-    """When that command is killed."""
+    """Timeout after which the `on_event` command is killed."""
     metrics_port: values.OptionalPort = None
-    """The port of the supervisor's Prometheus metrics; without one there are none."""
+    """Port of the supervisor's Prometheus metrics. If unset, no metrics are served."""
     metrics_host: values.Host = "127.0.0.1"
-    """The address at which they are served."""
+    """Address that the metrics server binds to."""
 
     @property
     def beat(self) -> float:
@@ -246,22 +246,22 @@ class RecoveryConfig(Section):
 
 
 class DeployConfig(Section):
-    """What `deploy` sends to the nodes: paths on this machine; how many releases a node keeps; seconds per node."""
+    """Settings of `sage-cluster deploy`. Paths are on this machine."""
 
     project: values.OptionalLocalPath = None
-    """What is sent: a project's directory, or a wheel."""
+    """Project directory or wheel to deploy."""
     requirements: Specifiers = ()
-    """Packages to send with the project, or without one: `["ray[serve]", requirements.txt]`."""
+    """Packages to deploy, with or without a project: `["ray[serve]", requirements.txt]`."""
     wheels: values.OptionalLocalPath = None
-    """A directory of all wheels that the project needs. With it, no package index is used."""
+    """Directory with all wheels that the project needs. If set, no package index is used."""
     cache: values.LocalPath = Field(default="~/.cache/sage-cluster", validate_default=True, description="a path")
-    """Where wheels are kept on this machine."""
+    """Directory of the wheel cache."""
     exclude: Patterns = ()
-    """Files not to send, besides those that git ignores, secrets, caches and data."""
+    """Files to exclude, in addition to git-ignored files, secrets, caches and data."""
     keep: Count = 3
-    """How many releases each node keeps, for `--rollback`."""
+    """Number of releases that each node keeps, for `--rollback`."""
     timeout: Seconds = 300.0
-    """How long a deployment may take on one node."""
+    """Timeout of a deployment, per node."""
 
     @property
     def content(self) -> str:
@@ -273,38 +273,38 @@ class DaemonConfig(Section):
     """SAGE's own daemon."""
 
     host: Unjudged = "localhost"
-    """Where SAGE's daemon listens."""
+    """Host of SAGE's daemon."""
     port: Unjudged = 19001
-    """Its port."""
+    """Port of SAGE's daemon."""
 
 
 class OutputConfig(Section):
-    """How SAGE prints."""
+    """SAGE's output settings."""
 
     format: Unjudged = "table"
-    """How SAGE prints results."""
+    """Output format."""
     colors: Unjudged = True
-    """Whether SAGE prints in colours."""
+    """Use colours."""
 
 
 class MonitorConfig(Section):
-    """SAGE's monitor; seconds."""
+    """SAGE's monitor."""
 
     refresh_interval: Unjudged = 5
-    """How often SAGE's monitor looks."""
+    """Polling interval in seconds."""
 
 
 class JobManagerConfig(Section):
-    """SAGE's job manager; seconds."""
+    """SAGE's job manager."""
 
     host: Unjudged = "localhost"
-    """Where SAGE's job manager listens."""
+    """Host of SAGE's job manager."""
     port: Unjudged = 19001
-    """Its port."""
+    """Port of SAGE's job manager."""
     timeout: Unjudged = 300
-    """How long SAGE's job manager waits."""
+    """Timeout in seconds."""
     retry_attempts: Unjudged = 3
-    """How often it tries again."""
+    """Number of retries."""
 
 
 class Config(Section):
@@ -323,13 +323,13 @@ class Config(Section):
     monitor: Annotated[MonitorConfig, _MAY_BE_ANYTHING] = MonitorConfig()
     jobmanager: Annotated[JobManagerConfig, _MAY_BE_ANYTHING] = JobManagerConfig()
     workers_ssh_hosts: WorkerList = None
-    """The workers, each where its SSH server listens. A worker is named by its host, unless it has a `name`."""
+    """The workers, by SSH host and port. A worker's name is its host, unless it has a `name`."""
 
     worker_groups: WorkerGroups = {}  # noqa: RUF012 - pydantic copies it
-    """Workers with settings in common, beside those of the list: `{gpu: {hosts: [a, b], num_gpus: 4}}`."""
+    """Additional workers, in groups with shared settings: `{gpu: {hosts: [a, b], num_gpus: 4}}`."""
 
-    format_version: Annotated[int | None, Field(strict=True, ge=1, description="a whole number from 1")] = None
-    """The format of this file, written by `config init` and `config import`. A file of a newer format is refused."""
+    format_version: Annotated[int | None, Field(strict=True, ge=1, description="a positive integer")] = None
+    """Version of the file format, written by `config init` and `config import`. A newer format is refused."""
 
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:
@@ -405,13 +405,13 @@ class Config(Section):
         names = [self.head.host, *self.names_by_place.values()]
         twice = next((name for name, count in Counter(names).items() if count > 1), None)
         if twice:
-            raise ValueError(f"each node by a name of its own, but two are named {twice}: give a worker another name")
+            raise ValueError(f"unique node names, but two are named {twice}: give a worker another name")
         for worker in self.workers:
             settings = self.worker_settings(worker)
             try:
                 values.check_arguments(settings.ray_args, dict(settings))
             except ValueError as error:
-                raise ValueError(f"in the ray_args that hold for worker {worker} {error}") from error
+                raise ValueError(f"in the ray_args of worker {worker} {error}") from error
             values.check_room_for_sockets(self.worker_directory(worker), values.STORE)
         return self
 

@@ -18,7 +18,7 @@ from sage_cluster.on_node.ray_arguments import argument
 
 EXPECTED_HOST = "a host name (letters, digits, '.', '-', '_') or an IP address"
 EXPECTED_PORT = "a port from 1 to 65535"
-EXPECTED_DIRECTORY = "an absolute path of a directory of its own, no system directory, such as /tmp/ray_head"
+EXPECTED_DIRECTORY = "an absolute path of a dedicated directory (not a system directory), such as /tmp/ray_head"
 EXPECTED_TEXT = "text of one line"
 
 _SYSTEM_DIRECTORIES = """
@@ -37,16 +37,16 @@ PLACEHOLDERS = {"{user}": 12, "{name}": SHORT}
 """Placeholders in a temp_dir for the login name and the node's name, and the longest value of each."""
 
 OWN_ARGUMENTS = {
-    "--head": "a node's role is the configuration's",
-    "--address": "the head is where head.host says",
+    "--head": "the configuration sets the node's role",
+    "--address": "head.host sets the head's address",
     "--port": "set head.head_port instead",
     "--node-ip-address": "set head.host or worker.bind_host instead",
-    "--node-name": "a node's name is the configuration's",
-    "--temp-dir": "set temp_dir beside it instead",
+    "--node-name": "the configuration sets the node's name",
+    "--temp-dir": "set temp_dir instead",
     "--include-dashboard": "set head.dashboard instead",
     "--dashboard-host": "set head.dashboard_host instead",
     "--dashboard-port": "set head.dashboard_port instead",
-    "--block": "a start ends when Ray runs",
+    "--block": "start returns once Ray is running",
 }
 """The arguments of `ray start` that the managers give it themselves."""
 OWN_WHERE_SET = {
@@ -91,7 +91,7 @@ def _check_temp_dir(value: str) -> str:
     if not value.startswith("/") or not value.isprintable() or ".." in parts or plain in SYSTEM_DIRECTORIES:
         raise ValueError(EXPECTED_DIRECTORY)
     if not value.isascii():  # Ray 2.60: UnicodeEncodeError in every client of the cluster
-        raise ValueError("a path of ASCII letters: Ray starts below another one, but no job can use it")
+        raise ValueError("a path of ASCII letters: Ray starts with other characters, but every job then fails")
     return check_room_for_sockets(value, STORE)
 
 
@@ -102,7 +102,7 @@ def check_room_for_sockets(temp_dir: str, longest: str) -> str:
         filled = filled.replace(placeholder, "x" * letters)
     length, most = len(filled.encode()), SOCKET_BYTES - len(f"{SESSION}{longest}")
     if length > most:
-        raise ValueError(f"a path of at most {most} bytes (it has {length}), as Ray's sockets lie below it")
+        raise ValueError(f"a path of at most {most} bytes (it has {length}), because Ray's socket paths start with it")
     return temp_dir
 
 
@@ -139,14 +139,14 @@ NUMBER_AS_TEXT = BeforeValidator(_number_as_text)
 _ANYTHING_AS_TEXT = BeforeValidator(as_text)
 
 Host = Annotated[str, NUMBER_AS_TEXT, AfterValidator(check_host), Field(description=EXPECTED_HOST)]
-OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or nothing")]
+OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or null")]
 Port = Annotated[int, Field(strict=True, ge=1, le=65535, description=EXPECTED_PORT), NUMBER_IN_QUOTES]
 Seconds = Annotated[
     float,
     Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0"),
     NUMBER_IN_QUOTES,
 ]
-OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or nothing")]
+OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or null")]
 Text = Annotated[str, Field(description="text")]
 Line = Annotated[str, AfterValidator(_check_line), Field(description=EXPECTED_TEXT)]
 Name = Annotated[Line, NUMBER_AS_TEXT]
@@ -154,43 +154,45 @@ OptionalLine = Annotated[Name | None, Field(description=EXPECTED_TEXT)]
 TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=EXPECTED_DIRECTORY)]
 OptionalTempDir = Annotated[TempDir | None, Field(description=EXPECTED_DIRECTORY)]
 LocalPath = Annotated[Name, AfterValidator(os.path.expanduser), Field(description="a path")]
-KeyPath = Annotated[Name | None, Field(description="a path, or nothing")]
-OptionalLocalPath = Annotated[LocalPath | None, Field(description="a path, or nothing")]
+KeyPath = Annotated[Name | None, Field(description="a path, or null")]
+OptionalLocalPath = Annotated[LocalPath | None, Field(description="a path, or null")]
 User = Annotated[
     str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@\\-]*\$?$", description="a user's login name"), NUMBER_AS_TEXT
 ]
 OptionalUser = Annotated[User | None, Field(description="a user's login name")]
 OptionalCpus = Annotated[
-    int | None, Field(strict=True, ge=0, description="a whole number of CPUs from 0, or nothing"), NUMBER_IN_QUOTES
+    int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), NUMBER_IN_QUOTES
 ]
 OptionalGpus = Annotated[
-    int | None, Field(strict=True, ge=0, description="a whole number of GPUs from 0, or nothing"), NUMBER_IN_QUOTES
+    int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), NUMBER_IN_QUOTES
 ]
 OptionalBytes = Annotated[
-    int | None, Field(strict=True, ge=1, description=f"{sizes.EXPECTED}, or nothing"), BeforeValidator(_size)
+    int | None, Field(strict=True, ge=1, description=f"{sizes.EXPECTED}, or null"), BeforeValidator(_size)
 ]
 Amount = Annotated[
-    float, Field(strict=True, ge=0, allow_inf_nan=False, description="a number from 0"), NUMBER_IN_QUOTES
+    float, Field(strict=True, ge=0, allow_inf_nan=False, description="a non-negative number"), NUMBER_IN_QUOTES
 ]
 Resources = Annotated[
-    dict[Line, Amount], AfterValidator(_check_resources), Field(description="names, each with a number from 0")
+    dict[Line, Amount],
+    AfterValidator(_check_resources),
+    Field(description="a mapping of names to non-negative numbers"),
 ]
 LabelName = Annotated[
-    str, Field(pattern=rf"^([a-z0-9.-]{{1,253}}/)?{_LABEL}$", description="a label as Kubernetes has it")
+    str, Field(pattern=rf"^([a-z0-9.-]{{1,253}}/)?{_LABEL}$", description="a Kubernetes-style label name")
 ]
 Label = Annotated[
     str,
     Field(pattern=rf"^({_LABEL})?$", description="up to 63 letters, digits, '.', '-', '_'"),
     _ANYTHING_AS_TEXT,
 ]
-Labels = Annotated[dict[LabelName, Label], Field(description="names, each with a text")]
+Labels = Annotated[dict[LabelName, Label], Field(description="a mapping of names to strings")]
 Variable = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
 Environ = Annotated[
-    dict[Variable, Annotated[Text, _ANYTHING_AS_TEXT]], Field(description="variables, each with a text")
+    dict[Variable, Annotated[Text, _ANYTHING_AS_TEXT]], Field(description="a mapping of variable names to strings")
 ]
-Commands = Annotated[tuple[Line, ...], Field(description="a list of commands, each text of one line")]
+Commands = Annotated[tuple[Line, ...], Field(description="a list of one-line commands")]
 Arguments = Annotated[
     tuple[Text, ...],
     AfterValidator(lambda arguments, info: check_arguments(arguments, info.data)),
-    Field(description="a list of texts, each one argument of ray start"),
+    Field(description="a list of strings, one per argument of ray start"),
 ]

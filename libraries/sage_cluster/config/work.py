@@ -23,12 +23,12 @@ def check_serve_config(config: object) -> object:
 
 
 class DeclaredJob(Section):
-    """A job of `work.jobs`. Its driver runs on the head. One with another definition is another job."""
+    """A job of `work.jobs`. Its driver runs on the head. A changed definition counts as a new job."""
 
     entrypoint: values.Line
     """The shell command, such as `python -m ingest`."""
-    runtime_env: Annotated[dict[str, Any], Field(description="a runtime environment of Ray")] = {}  # noqa: RUF012
-    """As in Ray's Jobs API: `working_dir` and `py_modules` are URIs that the nodes reach."""
+    runtime_env: Annotated[dict[str, Any], Field(description="a Ray runtime environment")] = {}  # noqa: RUF012
+    """As in Ray's Jobs API: `working_dir` and `py_modules` are URIs that the nodes can reach."""
 
 
 JobName = Annotated[
@@ -38,18 +38,19 @@ _COMMAND_ALONE = BeforeValidator(lambda job: {"entrypoint": job} if isinstance(j
 
 
 class WorkConfig(Section):
-    """What the cluster runs: `start`, `reconcile` and every repair of the head restore it. It needs the dashboard."""
+    """Serve applications and jobs that `start`, `reconcile` and every head repair restore. Needs the dashboard."""
 
     serve: Annotated[
         Any, AfterValidator(check_serve_config), Field(description="a Serve config, or the path of one")
     ] = None
-    """Serve applications, as for `serve deploy`. A relative path begins at this file's directory."""
+    """Serve applications, as for `serve deploy`. A path is relative to the configuration file."""
     jobs: Annotated[
-        dict[JobName, Annotated[DeclaredJob, _COMMAND_ALONE]], Field(description="names, each with a command or a job")
+        dict[JobName, Annotated[DeclaredJob, _COMMAND_ALONE]],
+        Field(description="a mapping of names to commands or jobs"),
     ] = {}  # noqa: RUF012 - pydantic copies it
-    """Long-running jobs by name: `{ingest: python -m ingest}`. One that has succeeded is not run again."""
+    """Long-running jobs by name: `{ingest: python -m ingest}`. A job that has succeeded is not run again."""
     timeout: values.Seconds = 300.0
-    """How many seconds `start` and `reconcile` wait until the work runs."""
+    """Seconds that `start` and `reconcile` wait for the work to be running."""
 
     @property
     def is_declared(self) -> bool:

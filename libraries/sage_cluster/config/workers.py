@@ -28,14 +28,14 @@ NodeName = Annotated[
 
 
 class Worker(NodeSettings):
-    """A worker: where its SSH server listens, and its own settings."""
+    """One worker's SSH address. All node settings are valid here too."""
 
     host: Host
-    """Where it is."""
+    """Host name or IP address."""
     port: Port = SSH_PORT
-    """Its SSH port."""
+    """SSH port."""
     name: Annotated[NodeName | None, Field(description=EXPECTED_NODE_NAME)] = None
-    """Its name, where that is not to be the usual one: the host, or host:port where another node is named so."""
+    """Node name. Default: the host, or host:port if another node already has that name."""
 
     @property
     def place(self) -> Place:
@@ -60,13 +60,13 @@ def split_worker(text: str) -> dict[str, Any]:
     name, equals, login = text.rpartition("=")
     user, at, place = login.rpartition("@")
     if (equals and not name) or (at and not user) or place.endswith(":"):
-        raise ValueError(f"name=user@host:port with nothing left empty, where it has {text!r}")
+        raise ValueError(f"name=user@host:port with nothing left empty, got {text!r}")
     given = {key: value for key, value in (("name", name), ("user", user)) if value}
     bracketed = re.fullmatch(r"\[([^\]]*)\](?::(.*))?", place)
     if bracketed:
         host, port = bracketed.groups()
     elif place.count(":") > 1:
-        raise ValueError(f'an IPv6 address in brackets, such as "[::1]:22", where it has {text!r}')
+        raise ValueError(f'an IPv6 address in brackets, such as "[::1]:22", got {text!r}')
     else:
         host, colon, tail = place.partition(":")
         port = tail if colon else None
@@ -207,10 +207,10 @@ WorkerList = Annotated[
 
 
 class WorkerGroup(NodeSettings):
-    """Workers that have settings in common."""
+    """Workers with shared settings. All node settings are valid here too."""
 
     hosts: WorkerList = None
-    """The workers of this group, in any form that `workers_ssh_hosts` may have."""
+    """The workers of this group, in the same format as `workers_ssh_hosts`."""
 
 
-WorkerGroups = Annotated[dict[Line, WorkerGroup], Field(description="names, each with the settings of a group")]
+WorkerGroups = Annotated[dict[Line, WorkerGroup], Field(description="a mapping of group names to settings")]

@@ -79,7 +79,7 @@ def test_a_file_of_ray_up(tmp_path: Path) -> None:
 
 
 def test_a_pool_of_skypilot(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="has the pools one, two, of which one makes a cluster"):
+    with pytest.raises(ConfigError, match="has the pools one, two, but a cluster is imported from one pool"):
         imported(tmp_path, POOLS)
     config, comments = imported(tmp_path, POOLS, "two")
     assert config == {

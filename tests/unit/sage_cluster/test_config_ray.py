@@ -73,8 +73,8 @@ def test_what_a_key_says_is_not_said_again() -> None:
 @pytest.mark.parametrize(
     ("head", "expected"),
     [
-        ({"head_port": 8265}, "head.head_port is the same"),
-        ({"dashboard_port": 6379}, "head.head_port is the same"),
+        ({"head_port": 8265}, "a port other than head.head_port"),
+        ({"dashboard_port": 6379}, "a port other than head.head_port"),
         ({"head_port": 10001}, "another port for --ray-client-server-port: head.head_port is 10001 too"),
         ({"ray_args": ["--ray-client-server-port=8265"]}, "head.dashboard_port is 8265 too"),
         ({"ray_args": ["--metrics-export-port", "6379"]}, "head.head_port is 6379 too"),
@@ -123,6 +123,6 @@ def test_a_port_that_is_sshs_too_is_doubted(tmp_path: Path) -> None:
 def test_what_is_refused_leaves_the_file_as_it_is(tmp_path: Path) -> None:
     file = tmp_path / "config.yaml"
     file.write_text("head: {dashboard_port: 8265}\n")
-    with pytest.raises(ConfigError, match=r"head\.dashboard_port is 8265, expected a port of its own"):
+    with pytest.raises(ConfigError, match=r"head\.dashboard_port is 8265, expected a port other than"):
         ConfigManager(file).set("head.head_port", 8265)
     assert file.read_text() == "head: {dashboard_port: 8265}\n"

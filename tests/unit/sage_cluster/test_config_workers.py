@@ -204,7 +204,7 @@ def test_no_two_nodes_have_one_name(head: str, workers: object, names: list[str]
 def test_a_name_that_is_given_twice_is_refused(tmp_path: Path, workers: str) -> None:
     file = tmp_path / "config.yaml"
     file.write_text(f"head: {{host: h}}\nworkers_ssh_hosts: {workers}\n")
-    with pytest.raises(ConfigError, match=r"each node by a name of its own, but two are named (h|x):"):
+    with pytest.raises(ConfigError, match=r"unique node names, but two are named (h|x):"):
         ConfigManager(file).load()
 
 

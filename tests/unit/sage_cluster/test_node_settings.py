@@ -128,7 +128,7 @@ def test_a_worker_of_two_lists_is_refused(config: ConfigManager) -> None:
 
 def test_an_argument_that_another_place_says_is_refused() -> None:
     workers = [{"host": "a", "num_cpus": 2}, {"host": "b"}]
-    with pytest.raises(ValueError, match=r"that hold for worker a:22 no --num-cpus, .* num_cpus beside it sets it"):
+    with pytest.raises(ValueError, match=r"ray_args of worker a:22 no --num-cpus, .* num_cpus beside it sets it"):
         Config.model_validate({"worker": {"ray_args": ["--num-cpus=1"]}, "workers_ssh_hosts": workers})
 
 

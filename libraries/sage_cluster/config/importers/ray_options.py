@@ -34,7 +34,7 @@ _PASSED_OPTIONS = frozenset(
 _REASONS = {
     "--address": "workers join the head that head.host names",
     "--node-name": "the configuration names the nodes",
-    "--block": "a start ends when Ray runs",
+    "--block": "start returns once Ray is running",
     "--autoscaling-config": "the workers are those of the configuration",
     "--redis-password": "other users of a node can read ray_args; add it there if an external Redis needs it",
 }

@@ -16,9 +16,9 @@ def from_skypilot(where: str, data: Mapping[Any, Any], name: str) -> Draft:
     """The draft for the pool ``name``, or the only one; its first host is the head. Raises ConfigError."""
     if name not in data and (name or len(data) > 1):
         raise ConfigError(
-            f"has the pools {', '.join(map(str, data))}, of which one makes a cluster",
+            f"has the pools {', '.join(map(str, data))}, but a cluster is imported from one pool",
             where=where,
-            fix="name it: sage-cluster config import FILE --pool NAME",
+            fix="choose one: sage-cluster config import FILE --pool NAME",
         )
     draft, pool = Draft(), data[name or next(iter(data))]
     if not pool["hosts"] or not isinstance(pool["hosts"], list):
