@@ -137,7 +137,7 @@ class ClusterReport:
             yield f"{silent} for {self._leader['age']:.0f} s, so nothing is repaired; {fix}"
         elif not self._supervision.is_running():
             killed = f" (process {died} was killed)" if (died := self._supervision.died()) else ""
-            yield f"no supervisor, though recovery is on{killed}: sage-cluster start begins one"
+            yield f"no supervisor, though recovery is on{killed}: sage-cluster start launches one"
         elif self._supervision.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
 
@@ -169,7 +169,7 @@ class ClusterReport:
             yield str(error)
             return
         if self._config.head.host in self._wanted() and digest != self._intent.value(WORK):
-            yield "this configuration declares other work than the cluster has: sage-cluster reconcile applies it"
+            yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 
 
 def _some(names: list[str]) -> str:

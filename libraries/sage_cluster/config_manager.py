@@ -296,9 +296,9 @@ class ConfigManager:
         except ConfigError as error:
             reason = error
         raise ConfigError(
-            "the change does not fit the file's text, perhaps for an alias (*name) in its place",
+            "the change cannot be written to the file, perhaps because of an alias (*name) there",
             where=str(self._path),
-            fix="make this change in an editor; the file is as it was",
+            fix="make this change in an editor; the file is unchanged",
         ) from reason
 
     def _own(self, document: Document) -> Data:
@@ -325,7 +325,7 @@ def _worker_lists(data: Data) -> list[tuple[Data, str]]:
 def _split(key: str) -> list[str]:
     """The parts of a dotted key, by its name of today."""
     if not all(key.split(".")):
-        raise ConfigError(f"the key is {key!r}, expected names with dots between, such as head.head_port")
+        raise ConfigError(f"the key is {key!r}, expected a dotted name, such as head.head_port")
     return FORMER_KEYS.get(key, key).split(".")
 
 

@@ -125,7 +125,7 @@ class DeploymentManager:
         def work() -> list[OperationResult]:
             results = on_all(self._context, nodes, switch, doing="rolling back", done="rolled back")
             failed = [node.name for node in results if not node.success]
-            again = f"to try again, name only {', '.join(failed)}: the others would go back by one release more"
+            again = f"to try again, name only {', '.join(failed)}: the others would roll back one more release"
             return [OperationResult("roll back", results, error=again if 0 < len(failed) < len(results) else "")]
 
         return self._context.operations.run("roll back", work, wait=wait)

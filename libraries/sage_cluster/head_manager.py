@@ -206,6 +206,6 @@ def _checked(head: RayNode, dashboard: Dashboard) -> Dashboard:
         raise NodeError(
             f"the dashboard at {dashboard['url']} does not answer: {dashboard['problem']}",
             where=head.name,
-            fix="look into dashboard.log: sage-cluster logs head --log dashboard.log",
+            fix="check dashboard.log: sage-cluster logs head --log dashboard.log",
         )
     return dashboard

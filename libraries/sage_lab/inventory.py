@@ -106,7 +106,9 @@ def _machine(entry: Entry, top: Entry) -> ListedMachine:
 
     name = entry.text("name")
     if not NODE_NAME.fullmatch(name):
-        raise entry.wrong("name", f"{name!r} cannot be a node's name", "use up to 32 small letters, digits and hyphens")
+        raise entry.wrong(
+            "name", f"{name!r} cannot be a node's name", "use up to 32 lowercase letters, digits and hyphens"
+        )
     port = of("port").number("port", ListedMachine.port) or ListedMachine.port
     if port > _LARGEST_PORT:
         raise of("port").wrong("port", f"{port} is not a port", "give a number from 1 to 65535")
@@ -146,5 +148,5 @@ def _check(machines: list[ListedMachine], top: Entry) -> None:
         values = sorted({getattr(one, key) for one in machines if one.role != "head"})
         if len(values) > 1:
             raise top.wrong(
-                key, f"differs between the workers: {', '.join(values)}", "have it at the same path on all of them"
+                key, f"differs between the workers: {', '.join(values)}", "install it at the same path on all workers"
             )

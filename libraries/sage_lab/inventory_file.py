@@ -78,7 +78,7 @@ class Entry:
         if value is None and default is not None:
             return default
         if not isinstance(value, str) or not value.strip() or not value.isprintable():
-            raise self.wrong(key, "is missing" if value is None else f"is {value!r}", "give a text")
+            raise self.wrong(key, "is missing" if value is None else f"is {value!r}", "give a string")
         return value
 
     def number(self, key: str, default: int | None) -> int | None:
@@ -87,7 +87,7 @@ class Entry:
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, int) or value < 1:
-            raise self.wrong(key, f"is {value!r}", "give a whole number above 0")
+            raise self.wrong(key, f"is {value!r}", "give a positive integer")
         return value
 
     def size(self, key: str) -> int | None:
@@ -116,7 +116,9 @@ class Entry:
         """A list of mappings. Raises InventoryError when it is missing or holds something else."""
         node = self._nodes.get(key)
         if not isinstance(node, yaml.SequenceNode) or not node.value:
-            raise self.wrong(key, "is missing or not a list", "write '- name: head' below it, a machine an entry")
+            raise self.wrong(
+                key, "is missing or not a list", "list one entry per machine below it, such as '- name: head'"
+            )
         for item in node.value:
             if not isinstance(item, yaml.MappingNode):
                 raise self._error(item, key, "has an entry without keys", "write '- name: worker-1'")

@@ -300,7 +300,7 @@ class Lab(compat.FormerLab):
             raise LabExistsError(
                 f"the lab {self.name} is up, and {self._difference()}",
                 where=str(self.directory),
-                fix="--replace takes it away first; --name NAME builds another one beside it",
+                fix="use --replace to remove it first, or --name NAME to create a second lab",
             )
         self._build(report)
 
@@ -368,12 +368,12 @@ class Lab(compat.FormerLab):
         """How the lab that is up differs from the wanted one."""
         there, wanted = read_description(self.directory) or {}, self._description()
         if there == wanted:
-            return "a node of it does not run, or has a fault"
+            return "one of its nodes is down or has a fault"
         # With the defaults of keys that an earlier release did not write.
         choices = (Choice.from_mapping(there, where=str(self.directory / DESCRIPTION)), self._choice)
         was, should = ({"provider": one.provider, **one.topology.as_dict()} for one in choices)
         other = [f"its {key} is {was.get(key)}, not {value}" for key, value in should.items() if was.get(key) != value]
-        return ", ".join(other) or "it was made by other code"
+        return ", ".join(other) or "it was built by a different version of the code"
 
     def _description(self) -> dict[str, object]:
         made_of = {**self._provider.describe(), **({} if self.is_adopted else {"code": fingerprint.of_code()})}

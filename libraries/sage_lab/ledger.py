@@ -146,7 +146,7 @@ class Ledger:
             raise SweepError(
                 "could not be removed:\n  " + "\n  ".join(stayed),
                 where=str(self.path),
-                fix="end what uses them, then run 'sage-lab sweep' again",
+                fix="stop the processes that use them, then run 'sage-lab sweep' again",
             )
         return removed
 
@@ -174,7 +174,7 @@ class Ledger:
             raise LedgerError(
                 f"the ledger is not trusted: it belongs to user {found.st_uid} and has mode {found.st_mode:o}",
                 where=str(self.path),
-                fix=f"run the command as the user who made the lab and alone may write it; this is user {os.geteuid()}",
+                fix=f"run the command as the lab's owner, who alone may write the ledger; this is user {os.geteuid()}",
             )
 
     def _parse(self, number: int, line: bytes) -> Entry:

@@ -37,7 +37,7 @@ def _import_seconds(head: str, import_ray: Callable[[str, float], Completed]) ->
     found = [line.split() for line in done.stdout.splitlines() if line.startswith("slowdown ")]
     if done.returncode != 0 or not found:
         raise NodeNotReadyError(
-            f"it cannot import Ray: {done.stderr.strip()[-500:]}", where=head, fix="see how its environment was made"
+            f"it cannot import Ray: {done.stderr.strip()[-500:]}", where=head, fix="check the node's Python environment"
         )
     return float(found[-1][1])
 

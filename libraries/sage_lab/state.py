@@ -123,7 +123,7 @@ def directory_of(name: str | None) -> Path:
         raise LabNameError(
             f"{wanted!r} cannot be a lab's name",
             where="lab",
-            fix="use up to 32 small letters, digits and hyphens",
+            fix="use up to 32 lowercase letters, digits and hyphens",
         )
     return home() / wanted
 

@@ -85,7 +85,7 @@ class Topology:
         values["spares"] = _spares(values.get("spares"), where)
         if not RELEASE.fullmatch(str(values.get("ray") or "0.0.0")):
             raise TopologyError(
-                f"ray is {values['ray']!r}", where=f"{where}, ray", fix="give a release of Ray in full, such as 2.49.2"
+                f"ray is {values['ray']!r}", where=f"{where}, ray", fix="give a full Ray version, such as 2.49.2"
             )
         for key, least in (("processes", 64), ("cpu_shares", 2)):
             if key in values:
@@ -113,7 +113,7 @@ class Topology:
 def _count(value: object, key: str, where: str, *, least: int) -> int:
     count = as_number(value)
     if isinstance(count, bool) or not isinstance(count, int) or count < least:
-        raise TopologyError(f"{key} is {value!r}", where=f"{where}, {key}", fix=f"give a whole number from {least} on")
+        raise TopologyError(f"{key} is {value!r}", where=f"{where}, {key}", fix=f"give an integer of at least {least}")
     return count
 
 
@@ -127,7 +127,7 @@ def _spares(value: object, where: str) -> tuple[str, ...]:
             raise TopologyError(
                 f"{name!r} cannot be a node's name",
                 where=f"{where}, spares",
-                fix="use up to 32 small letters, digits and hyphens, a letter first",
+                fix="use up to 32 lowercase letters, digits and hyphens, starting with a letter",
             )
         if RESERVED.fullmatch(name) or name in seen:
             raise TopologyError(f"the name {name!r} is taken", where=f"{where}, spares", fix="choose another name")

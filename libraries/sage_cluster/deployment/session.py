@@ -197,7 +197,7 @@ class NodeSession(Generic[Answer]):
             raise ConnectionLostError(
                 f"the node sent no heartbeat for {SILENCE_SECONDS:g} s",
                 where=self._node.name,
-                fix="see whether the node is up and its network is whole, then try again: what arrived is kept",
+                fix="check that the node is up and reachable, then try again: what arrived is kept",
             )
         elif self._deadline.passed():
             raise self._late()
@@ -247,5 +247,5 @@ def _send_files(session: NodeSession[Deployed], files: Sequence[PackageFile], re
             done += 1
         session.flush()
     except ConnectionLostError as error:
-        error.what += f"; {done} of {len(files)} files had been sent, and those that arrived need not go again"
+        error.what += f"; {done} of {len(files)} files had been sent, and those that arrived are not sent again"
         raise

@@ -59,7 +59,7 @@ class SourceTree:
             raise DeploymentError(
                 f"the project changed while it was read: {error.strerror}",
                 where=str(error.filename or self.root),
-                fix="deploy again when nothing writes there",
+                fix="deploy again when nothing is writing to the project",
             ) from error
 
 

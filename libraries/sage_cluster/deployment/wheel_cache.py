@@ -60,7 +60,7 @@ class WheelCache:
         wheels = list(directory.glob("*.whl"))
         if len(wheels) != 1:
             raise DeploymentError(
-                f"one wheel was to be built, there are {len(wheels)}",
+                f"the build produced {len(wheels)} wheels, expected one",
                 where=str(directory),
                 fix="delete this directory of the cache, then try again",
             )
@@ -196,7 +196,7 @@ def _pinned(chosen: Mapping[str, Any]) -> str:
         raise DeploymentError(
             f"pip names no SHA-256 for {name} {version}, so what it fetches cannot be checked",
             where=str(chosen["download_info"].get("url", "pip's package index")),
-            fix="put its wheel into a directory, name that in deploy.wheels, and require it by its name alone",
+            fix="put its wheel into a directory, set deploy.wheels to it, and require the package by name only",
         )
     url = chosen["download_info"]["url"]
     # No index has a wheel that is required by its address. One in a local file may change: see deploy.wheels.

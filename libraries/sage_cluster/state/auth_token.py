@@ -51,6 +51,6 @@ def read(path: Path) -> str:
         raise ConfigError(
             "this is not an authentication token: expected 16 or more printable characters without a space",
             where=str(path),
-            fix="name another file in cluster.auth_token_path; one that does not exist is made",
+            fix="set cluster.auth_token_path to another file; a missing file is created",
         )
     return token

@@ -25,7 +25,7 @@ NAME_SECONDS = 1.0
 """How much longer than its deadline a caller waits, at most, for the holder's name, which its error needs."""
 WITHOUT_LOCKS = dict.fromkeys(
     (errno.ENOLCK, errno.ENOSYS),
-    "keep the configuration on a disk that has locks, such as one of this machine, or have this one mounted with them",
+    "keep the configuration on a file system with locks, such as a local disk, or mount this one with locking",
 )
 """What helps, by the error of a file system without locks, such as Lustre mounted without its option `flock`."""
 log = logging.getLogger(__name__)
@@ -191,7 +191,7 @@ def cannot_open(whose: str, path: Path, error: OSError) -> SageError:
     return SageError(
         f"the {whose}'s lock cannot be opened: {error.strerror}",
         where=str(path),
-        fix=WITHOUT_LOCKS.get(error.errno or 0, "let this user write beside the configuration file"),
+        fix=WITHOUT_LOCKS.get(error.errno or 0, "give this user write access to the configuration file's directory"),
     )
 
 

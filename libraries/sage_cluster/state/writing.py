@@ -59,7 +59,7 @@ def locked(path: Path, timeout: float) -> Iterator[Path]:
             raise ConfigBusyError(
                 f"{holder} has been writing it for more than {timeout:g} s (lock {lock.path})",
                 where=str(path),
-                fix="try again; if that does not help, look at what that process does",
+                fix="try again; if that does not help, check what that process is doing",
             ) from error
         except (OSError, RuntimeError) as error:
             raise cannot("be locked for writing", path, error) from error
@@ -131,8 +131,8 @@ def cannot(done: str, path: Path, error: OSError | RuntimeError) -> ConfigError:
     """The error of a file, with what can be done about it."""
     reason = error.strerror if isinstance(error, OSError) else str(error)
     fixes = {
-        errno.EACCES: "give this user the rights to the file and its directory",
-        errno.EPERM: "give this user the file and its directory",
+        errno.EACCES: "give this user write access to the file and its directory",
+        errno.EPERM: "make this user the owner of the file and its directory",
         errno.ENOSPC: "free space on that disk",
         **WITHOUT_LOCKS,
     }

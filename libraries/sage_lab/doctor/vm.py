@@ -80,8 +80,8 @@ def best() -> tuple[str, str]:
         return "vagrant", "KVM works here"
     uml = user_mode_linux()
     if uml.good:
-        return "uml", f"no machines by KVM ({missing}), and User Mode Linux works here"
-    return "vagrant", f"no machines by KVM ({missing}), and none by User Mode Linux ({uml.found})"
+        return "uml", f"KVM machines are unavailable ({missing}), but User Mode Linux works here"
+    return "vagrant", f"neither KVM ({missing}) nor User Mode Linux ({uml.found}) works here"
 
 
 def _of_vagrant() -> list[Finding]:
@@ -109,7 +109,7 @@ def missing_vagrant_packages() -> set[str]:
 def _how_to_get_vagrant() -> str:
     if _is_packaged("vagrant"):
         return "apt-get install vagrant"
-    return "this distribution has no package of it: install HashiCorp's, see developer.hashicorp.com/vagrant/install"
+    return "this distribution has no package for it: install HashiCorp's, see developer.hashicorp.com/vagrant/install"
 
 
 def _how_to_get_plugin() -> str:

@@ -225,7 +225,7 @@ class Fault(FormerFault):
         return FaultNotEffectiveError(
             f"'{self.kind}' did not take effect: {seen}",
             where=where,
-            fix="what was tested after this is inconclusive; see whether the target meets the fault's needs",
+            fix="the test is inconclusive; check that the target meets the fault's requirements",
         )
 
     def _not_healed(self, where: str, seen: str) -> FaultNotHealedError:

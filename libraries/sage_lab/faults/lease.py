@@ -69,7 +69,7 @@ def _start(directory: Path, fault: str, seconds: float) -> None:
             raise FaultError(
                 "the lease of the fault did not start",
                 where=str(directory / record.DIRECTORY / LOG),
-                fix="that file has the reason",
+                fix="see that file for the reason",
             )
         Ledger(directory).record(LEDGER_KIND, f"{pid} {processes.start_time(int(pid))} {fault}")
         starter.stdin.write(GO)

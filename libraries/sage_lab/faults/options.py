@@ -81,4 +81,4 @@ def _wrong(kind: Kind, option: Option, given: object, fix: str) -> FaultOptionEr
 
 
 def _named(wanted: type) -> str:
-    return {"int": "a whole number", "float": "a number"}.get(wanted.__name__, "text")
+    return {"int": "an integer", "float": "a number"}.get(wanted.__name__, "text")

@@ -40,7 +40,7 @@ def hold(path: Path, *, deadline: float = 60.0) -> Iterator[None]:
     """Hold the lock; wait at most ``deadline`` seconds, then raise LabBusyError naming the holder."""
     if wait_while(lambda: not _take(path), Deadline(deadline)):
         raise LabBusyError(
-            f"{_holder(path)} still works on this lab after {deadline:g} s",
+            f"{_holder(path)} is still working on this lab after {deadline:g} s",
             where=str(path),
             fix="wait for it, or end it, then try again",
         )

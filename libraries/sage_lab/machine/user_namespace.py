@@ -52,7 +52,7 @@ def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> No
             raise LabError(
                 "the user's labs are in other namespaces than this process, which has outlived its last lab",
                 where=f"process {os.getpid()}",
-                fix="run the command anew, from a shell outside of the lab",
+                fix="run the command again, from a shell outside of the lab",
             )
         if not process and _has_labs(home):  # else the lab went while this process was on its way to it
             on_host(lambda: detached.start(["sleep", "infinity"], holder))

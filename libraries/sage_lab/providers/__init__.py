@@ -205,7 +205,7 @@ class Provider(ABC):
         return UnsupportedError(
             f"{capability} is not possible here: {self.unsupported_reason(capability)}",
             where=where,
-            fix="use a kind of lab that can: 'sage-lab faults matrix' shows what each can do",
+            fix="use another provider: 'sage-lab faults matrix' shows what each supports",
         )
 
     def offer_ray(self, release: str) -> str:

@@ -71,7 +71,7 @@ class SshAccess:
         """
         if root and self.access.become == "none":
             raise UnsupportedError(
-                "a command of root is not possible: the inventory says 'become: none'",
+                "cannot run a command as root: the inventory says 'become: none'",
                 where=self.access.node,
                 fix="allow the user sudo without a password there, and write 'become: sudo'",
             )
@@ -213,7 +213,7 @@ class SshAccess:
             return MachineError(
                 f"user {user} is not accepted with {access.key}",
                 where=where,
-                fix=f"add its public half to ~{user}/.ssh/authorized_keys there, see that sshd allows {user} to log in "
+                fix=f"add its public key to ~{user}/.ssh/authorized_keys there, see that sshd allows {user} to log in "
                 "(PermitRootLogin, AllowUsers), or correct the inventory",
             )
         if "not found in known_hosts" in str(error):

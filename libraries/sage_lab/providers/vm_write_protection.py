@@ -32,5 +32,5 @@ def write_protect(connection: SshAccess, directory: str, *, protect: bool) -> No
         raise LabError(
             f"{directory} cannot be mounted over itself: {done.stderr.strip()}",
             where=connection.access.node,
-            fix="see what is mounted there: findmnt; a power cycle of the node takes the mount away",
+            fix="check the mounts with findmnt; a power cycle of the node removes the mount",
         )

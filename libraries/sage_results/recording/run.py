@@ -160,7 +160,7 @@ def _from_recordings(path: Path) -> Run:
             run.tests.append(RecordedTest(test["name"], test["suite"], outcome, test["message"], recording, figures))
             begin = recording.end
     except (KeyError, TypeError) as error:
-        raise ValueError(f"{path} is no whole recording of a run: {error!r}") from error
+        raise ValueError(f"{path} is not a complete recording of a run: {error!r}") from error
     return run
 
 

@@ -28,19 +28,19 @@ class Outcome(StrEnum):
 
 
 class InfraError(AssertionError):
-    """The lab broke: this is not the cluster's failure."""
+    """The lab broke; the cluster is not at fault."""
 
 
 class InconclusiveError(AssertionError):
-    """Nothing was tested: a fault did not take effect, or too little was seen."""
+    """Nothing was tested: a fault did not take effect, or too little was observed."""
 
 
 class ApplicationError(AssertionError):
-    """The user's application failed although nothing was broken: this is not the failure of the managers."""
+    """The user's application failed without any fault injected; the managers are not the cause."""
 
 
 class WrongResultError(AssertionError):
-    """Something was wrong rather than late, so a busy machine does not excuse it."""
+    """A result was wrong, not just late, so a busy machine cannot explain it."""
 
     ROBOT_SUPPRESS_NAME = True
 
@@ -53,12 +53,12 @@ FLAKY = "flaky"
 """The tag of a test that failed and passed at a later attempt."""
 
 MEANING = {
-    Outcome.PASSED: "the cluster did what it should",
-    Outcome.FLAKY: "all passed, some of them only when they were run again",
+    Outcome.PASSED: "the cluster behaved as required",
+    Outcome.FLAKY: "all tests passed, some only on a rerun",
     Outcome.FAILED: "the cluster, its managers or the application did not behave as required",
-    Outcome.INFRA: "the lab broke or was starved of CPU: this says nothing of the cluster",
-    Outcome.INCONCLUSIVE: "nothing was tested: a fault did not take effect or met no work, or the run was stopped",
-    Outcome.SKIPPED: "not run here; the reason stands with the test",
+    Outcome.INFRA: "the lab broke or was starved of CPU: this says nothing about the cluster",
+    Outcome.INCONCLUSIVE: "nothing was tested: a fault did not take effect or hit no work, or the run was stopped",
+    Outcome.SKIPPED: "not run here; each test gives its reason",
 }
 
 
@@ -81,7 +81,7 @@ def is_application_failure(messages: Iterable[str]) -> bool:
 def meaning_of(verdict: Outcome, failed: Iterable[str]) -> str:
     """What a run's verdict means, given the messages of its ``failed`` tests."""
     if verdict is Outcome.FAILED and is_application_failure(failed):
-        return "the application failed without any fault: this says nothing of the cluster or its managers"
+        return "the application failed without any fault: this says nothing about the cluster or its managers"
     return MEANING[verdict]
 
 

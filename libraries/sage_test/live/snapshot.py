@@ -36,7 +36,7 @@ FAULT = {
     "heal": "is being healed",
     "ineffective": "has no effect",
 }
-GONE = "The lab was taken down. What stands below is the last that was seen of it."
+GONE = "The lab was taken down. Its last known state is shown below."
 LOOK_SECONDS = 2.0
 MOST_EVENTS = 40
 
@@ -49,7 +49,7 @@ class Watcher:
         self._journal = Journal(lab.config_path)
         self._supervisor = SupervisorProcess(lab.config_path)
         self._nodes: list[dict[str, object]] = []
-        self._problem = "the nodes were not looked at yet"
+        self._problem = "the nodes have not been polled yet"
         self._last: dict[str, Any] = {}
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._keep_looking, name="watch", daemon=True)

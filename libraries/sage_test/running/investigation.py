@@ -57,13 +57,11 @@ def blame(found: Mapping[str, Tries]) -> str:
     """One sentence: what made the difference, if anything did each time."""
     now = found[AS_IT_IS]
     if now.failed < now.of:
-        return f"sporadic, or this machine was busy then: it {now}"
+        return f"intermittent, or this machine was busy at the time: it {now}"
     cured = [name for name, tries in found.items() if tries.of and not tries.failed]
     if cured:
-        return f"it is not so with {' or '.join(cured)}: see what changed there"
-    return (
-        "neither suites, managers nor Ray of the last green run make a difference: it is this machine, or what it runs"
-    )
+        return f"it passes with {' or '.join(cured)}: check what has changed since"
+    return "the suites, managers and Ray of the last green run do not fix it: suspect this machine or its software"
 
 
 def _changes(green: Green, root: Path, directory: Path) -> Iterator[Change]:

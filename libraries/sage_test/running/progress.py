@@ -57,7 +57,7 @@ class Remaining:
     def announced(self) -> str:
         """How many tests there are and how long they take, estimated from earlier runs."""
         if not self._measured:
-            return f"{so_many_tests(self._tests)}; how long they take here is known after their first run"
+            return f"{so_many_tests(self._tests)}; no time estimate until they have run here once"
         return f"{so_many_tests(self._tests)}, about {clock(sum(self._seconds.values()))} minutes{self._doubt}"
 
     @property

@@ -54,7 +54,7 @@ def stop_if_ended(status: int, directory: Path) -> None:
     output = directory / OUTPUT
     # Robot writes it while suites run: one that was killed leaves a part.
     if not output.exists() or not output.read_bytes().rstrip().endswith(b"</robot>"):
-        click.echo(f"robot ended with status {status} and left no whole {OUTPUT}: nothing is proven", err=True)
+        click.echo(f"robot ended with status {status} and left no complete {OUTPUT}: there is no verdict", err=True)
         sys.exit(4)
 
 

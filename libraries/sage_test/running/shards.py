@@ -54,7 +54,7 @@ def shard(part: str | None, chosen: Mapping[str, Sequence[str]]) -> list[str]:
         return []
     found = re.fullmatch(r"([1-9]\d*)/([1-9]\d*)", part)
     if not found or int(found[1]) > int(found[2]):
-        raise click.UsageError(f"--shard is {part}, expected a part such as 2/3")
+        raise click.UsageError(f"--shard is {part}, expected K/N, such as 2/3")
     options = [f"{option}={value}" for option, values in chosen.items() for value in values]
     return ["--prerunmodifier", ";".join([f"{__name__}.{Shard.__name__}", found[1], found[2], *options])]
 
@@ -63,7 +63,7 @@ def merge_shards(parts: Sequence[Path], directory: Path) -> None:
     """Write one output.xml, log, report and page of the runs in these directories. Raises click.UsageError."""
     outputs = [output_of(part) for part in parts]
     if directory.resolve() in {part.resolve() for part in parts}:  # its files would be moved aside, and be lost
-        raise click.UsageError(f"{directory} is one of the parts; choose another --outputdir")
+        raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
     with in_place_of_earlier(directory):
         directory.mkdir(parents=True, exist_ok=True)
         merge(outputs, directory)

@@ -80,7 +80,9 @@ def between(good: str, bad: str, releases: Sequence[str]) -> list[str]:
     """The releases from one to the other, oldest first. Raises click.UsageError when no release lies between them."""
     known = sorted(releases, key=Version)
     if not {good, bad} <= {*known} or Version(good) >= Version(bad):
-        raise click.UsageError(f"{good} and {bad} are no earlier and later release; there are: {', '.join(known)}")
+        raise click.UsageError(
+            f"{good} and {bad} must be Ray releases, the earlier one first; there are: {', '.join(known)}"
+        )
     return known[known.index(good) : known.index(bad) + 1]
 
 

@@ -79,7 +79,7 @@ def test_get(manager: ConfigManager) -> None:
     assert manager.get("cluster.stop_timeout") == 20.0
     assert manager.get("head.unknown_to_us.1") == 2
     assert manager.get("head.nothing", "mine") == "mine"
-    with pytest.raises(ConfigError, match="with dots between"):
+    with pytest.raises(ConfigError, match="expected a dotted name"):
         manager.get("head..host")
 
 

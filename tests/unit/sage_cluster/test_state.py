@@ -407,7 +407,7 @@ def test_where_the_disk_has_no_locks_another_disk_is_advised(
 
     monkeypatch.setattr(lock_module.fcntl, "flock", flock)
     path = tmp_path / "config.yaml"
-    with pytest.raises(SageError, match="a disk that has locks"):
+    with pytest.raises(SageError, match="a file system with locks"):
         Operations(path).run("start", tuple)
-    with pytest.raises(SageError, match="a disk that has locks"):
+    with pytest.raises(SageError, match="a file system with locks"):
         Membership(path).want(["head"])

@@ -147,8 +147,8 @@ def test_kvm_that_could_not_be_tried_is_reported_with_the_missing_package(
     ("kvm", "uml", "provider", "why"),
     [
         (True, True, "vagrant", "KVM works here"),
-        (False, True, "uml", "no machines by KVM (KVM: seen), and User Mode Linux works here"),
-        (False, False, "vagrant", "no machines by KVM (KVM: seen), and none by User Mode Linux (seen)"),
+        (False, True, "uml", "KVM machines are unavailable (KVM: seen), but User Mode Linux works here"),
+        (False, False, "vagrant", "neither KVM (KVM: seen) nor User Mode Linux (seen) works here"),
     ],
 )
 def test_the_quickest_full_machines_that_work_are_taken(

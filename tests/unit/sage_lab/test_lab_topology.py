@@ -37,7 +37,7 @@ def test_the_shipped_default_is_the_default() -> None:
     ("text", "expected"),
     [
         ("wokers: 2", ["unknown key 'wokers'", "known keys: workers"]),
-        ("workers: two", ["workers is 'two'", "whole number from 0"]),
+        ("workers: two", ["workers is 'two'", "integer of at least 0"]),
         ("workers: true", ["workers is True"]),
         ("workers: -1", ["workers is -1"]),
         (f"workers: {LARGEST_LAB}", ["too many", f"at most {LARGEST_LAB}"]),

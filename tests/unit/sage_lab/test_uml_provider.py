@@ -80,7 +80,7 @@ def test_a_program_that_is_no_kernel_is_refused_with_what_to_do(
     monkeypatch.setenv("SAGE_UML_KERNEL", "/bin/true")
     with pytest.raises(LabError, match="/bin/true does not boot") as raised:
         provider.build(silent)
-    assert raised.value.fix.startswith("let SAGE_UML_KERNEL name a Linux")
+    assert raised.value.fix.startswith("set SAGE_UML_KERNEL to a kernel")
 
 
 def test_a_kernel_that_hangs_does_not_boot(provider: UmlProvider, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -69,6 +69,6 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
     assert not [line for line in commands_of(player) if "t-vm_db" in line], "nobody's machine of this lab"
     assert not (tmp_path / "home").exists()
     logs = tmp_path / "results" / "failed-up" / "t-vm"
-    assert raised.value.fix.startswith(f"{logs / 'vagrant.log'} has its whole output")
+    assert raised.value.fix.startswith(f"the full output is in {logs / 'vagrant.log'}")
     assert "Machine booted" in (logs / "vagrant.log").read_text()
     assert (logs / "qemu" / "t-vm_extra.log").read_text() == "QEMU's own words"

@@ -112,9 +112,9 @@ def test_a_topology_that_would_move_a_machine_is_refused(up, monkeypatch):
     [
         ("SAGE_ACCELERATION", "xen", "use kvm or qemu"),
         ("SAGE_ACCELERATION", "kvm", "KVM does not work"),
-        ("SAGE_NETWORKS", "10.0.0.0/24", "first three numbers"),
+        ("SAGE_NETWORKS", "10.0.0.0/24", "first three octets"),
         ("SAGE_WHEELS", "/nowhere", "no wheel of pip or ray"),
-        ("SAGE_AUTHORIZED_KEY_FILE", "/nowhere.pub", "no readable public key"),
+        ("SAGE_AUTHORIZED_KEY_FILE", "/nowhere.pub", "not a readable public key"),
         ("SAGE_TOPOLOGY", "/nowhere.yaml", "cannot be read"),
         ("SAGE_LAB", "my_lab", "cannot be a lab's name"),
     ],

@@ -22,10 +22,13 @@ ALL, NONE = Tries(3, 3), Tries(0, 3)
 @pytest.mark.parametrize(
     ("found", "expected"),
     [
-        ({AS_IT_IS: Tries(1, 3), "Ray 1": NONE}, "sporadic"),
-        ({AS_IT_IS: NONE, "Ray 1": NONE}, "sporadic"),
-        ({AS_IT_IS: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it is not so with the managers of a:"),
-        ({AS_IT_IS: ALL, "the managers of a": Tries(0, 0), "Ray 1": Tries(1, 3)}, "neither suites, managers nor Ray"),
+        ({AS_IT_IS: Tries(1, 3), "Ray 1": NONE}, "intermittent"),
+        ({AS_IT_IS: NONE, "Ray 1": NONE}, "intermittent"),
+        ({AS_IT_IS: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
+        (
+            {AS_IT_IS: ALL, "the managers of a": Tries(0, 0), "Ray 1": Tries(1, 3)},
+            "the suites, managers and Ray of the last green run do not",
+        ),
     ],
 )
 def test_what_made_the_difference_is_blamed(found: dict[str, Tries], expected: str) -> None:
@@ -51,4 +54,4 @@ def test_a_suite_that_was_changed_is_found(
     assert lines[0] == "  as it is: failed 2 of 2 times"
     assert lines[1].startswith("  the suites of ")
     assert lines[1].endswith(": failed 0 of 2 times")
-    assert lines[-1].startswith("  it is not so with the suites of ")
+    assert lines[-1].startswith("  it passes with the suites of ")

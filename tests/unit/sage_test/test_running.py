@@ -30,7 +30,7 @@ def test_a_run_and_then_what_failed_in_it_again(sage_test: Run, fails_once: Path
     first = sage_test("run", "--outputdir", "here", str(fails_once))
     assert first.returncode == 1
     lines = first.stdout.splitlines()
-    assert lines[0] == "2 tests; how long they take here is known after their first run"
+    assert lines[0] == "2 tests; no time estimate until they have run here once"
     assert any(line.startswith("PASS ") and line.endswith(" Good") for line in lines)
     assert any(line.startswith("FAIL ") and line.endswith(" Late") for line in lines)
     assert "               the state was 'lost', should be 'running'" in lines
@@ -61,7 +61,7 @@ def test_a_test_that_passes_when_it_is_run_again_is_a_verdict_of_its_own(
 @pytest.mark.parametrize(
     ("known", "announced"),
     [
-        ((), "2 tests; how long they take here is known after their first run"),
+        ((), "2 tests; no time estimate until they have run here once"),
         (("Good",), "2 tests, about 1:41 minutes (1 of them never ran here, a guess)"),
         (("Good", "Late"), "2 tests, about 2:02 minutes"),
     ],

@@ -103,7 +103,7 @@ def test_a_part_is_not_replaced_by_the_result_of_all(tmp_path: Path) -> None:
     with contextlib.chdir(tmp_path):
         done = CliRunner().invoke(main, ["merge", "results", "results/2"])
     assert done.exit_code == 2
-    assert "is one of the parts; choose another --outputdir" in done.output
+    assert "is one of the shards; choose another --outputdir" in done.output
     assert (tmp_path / "results/output.xml").read_text() == "of this part"
 
 
@@ -122,7 +122,7 @@ def test_tests_that_take_no_time_are_in_a_part_too(tmp_path: Path, monkeypatch: 
 def test_what_is_no_part_is_refused(fails_once: Path, part: str) -> None:
     done = CliRunner().invoke(main, ["run", "--shard", part, str(fails_once)])
     assert done.exit_code == 2
-    assert "expected a part such as 2/3" in done.output
+    assert "expected K/N, such as 2/3" in done.output
 
 
 def test_a_row_is_annotated_at_its_own_line() -> None:

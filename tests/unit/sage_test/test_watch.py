@@ -198,7 +198,7 @@ def test_a_browser_shows_nodes_fault_test_and_events_and_what_changes(
         assert not page.locator("#broken").is_visible()
         server.shutdown()
         server.server_close()
-        page.get_by_text("does not answer any more").wait_for()
+        page.get_by_text("is no longer responding").wait_for()
         assert {urlsplit(address).netloc for address in asked} == {urlsplit(server.url).netloc}
 
 

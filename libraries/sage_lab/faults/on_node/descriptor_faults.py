@@ -29,7 +29,7 @@ class FewDescriptors(Effect):
             answering = [port for port in ports(pid) if _answers(port)]
             if not answering:
                 raise CannotError(
-                    f"process {pid} answers at none of its ports {ports(pid)}: the effect could not be seen"
+                    f"process {pid} answers at none of its ports {ports(pid)}: the effect cannot be verified"
                 )
             victims.append([pid, start, *_limit(pid), answering])
         return {"processes": victims}

@@ -50,7 +50,7 @@ def is_built() -> bool:
 def how_to_get() -> str:
     """What to do when the kernel or the disk is missing, or the kernel does not boot."""
     if os.environ.get(OTHER) and is_built():
-        return f"let {OTHER} name a Linux that was built with ARCH=um, or unset it"
+        return f"set {OTHER} to a kernel built with ARCH=um, or unset it"
     return f"remove {kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 
 

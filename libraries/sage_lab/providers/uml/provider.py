@@ -95,7 +95,7 @@ class UmlProvider(ContainerProvider):
         if not is_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
             script = shipped("provision/uml/prepare.sh")
-            box_scripts.run(script, directory=self.disk.parent, report=report, fix="correct what these lines name")
+            box_scripts.run(script, directory=self.disk.parent, report=report, fix="fix the errors above")
 
     def build(self, report: Report) -> None:
         """Make all machines and wait until each answers over SSH; raises LabError."""
@@ -107,7 +107,9 @@ class UmlProvider(ContainerProvider):
                 raise LabError(found, where=OTHER, fix=how_to_get())
         if fix := tun_refused():
             raise LabError(
-                "this user has no access to taps, the network links of the machines", where=str(TUN), fix=fix
+                "this user cannot create tap devices, which the machines need for their network",
+                where=str(TUN),
+                fix=fix,
             )
         cgroups.claim(self._group, self.ledger)
         with step(report, "keys made"):

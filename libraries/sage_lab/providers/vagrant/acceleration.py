@@ -58,7 +58,7 @@ def acceleration(report: Report) -> str:
     found = try_kvm(kernels())
     if found.good:
         return "kvm"
-    report(f"warning: {found.found}; the machines are emulated by software, which is slow: docs/vm-lab.md")
+    report(f"warning: {found.found}; the machines use slow software emulation: docs/labs.md#virtual-machines")
     return "qemu"
 
 

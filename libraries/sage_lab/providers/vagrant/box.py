@@ -58,5 +58,5 @@ def provide(report: Report) -> Box:
 
 
 def _build(what: str, report: Report) -> None:
-    fix = "correct what these lines name, or name another box in SAGE_BOX"
+    fix = "fix the errors above, or set SAGE_BOX to another box"
     box_scripts.run(BUILD, what, directory=box_directory(), report=report, fix=fix)

@@ -79,7 +79,7 @@ class VagrantCommand(vagrant.Vagrant):
                 raise CommandTimeoutError(
                     f"did not end within {timeout:g} s and was ended: {shown}{_last_output(last)}",
                     where="this machine",
-                    fix=f"{self.log} has its whole output; under software emulation everything takes long",
+                    fix=f"the full output is in {self.log}; software emulation is very slow",
                 ) from None
             finally:
                 _end(process)
@@ -90,7 +90,7 @@ class VagrantCommand(vagrant.Vagrant):
             raise HostCommandError(
                 f"{shown} ended with {status}{_last_output(last)}",
                 where="this machine",
-                fix=f"{self.log} has its whole output",
+                fix=f"the full output is in {self.log}",
             )
         return "".join(out)
 

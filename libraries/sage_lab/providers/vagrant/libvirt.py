@@ -166,7 +166,7 @@ def refuse_orphans(domains: Sequence[str]) -> None:
         raise LabNameError(
             f"libvirt has machines that Vagrant has no record of: {', '.join(taken)}",
             where="libvirt",
-            fix="let SAGE_LAB name another lab, or remove each: virsh --connect qemu:///system "
+            fix="set SAGE_LAB to another name, or remove each: virsh --connect qemu:///system "
             "'destroy NAME; undefine NAME --snapshots-metadata --remove-all-storage'",
         )
 

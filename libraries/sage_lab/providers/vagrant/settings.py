@@ -119,7 +119,7 @@ def _networks(*, is_new: bool) -> list[str]:
         raise LabError(
             f"SAGE_NETWORKS is {given!r}",
             where="environment",
-            fix=f"give the first three numbers of two networks, as in '{_FORMER_NETWORKS}'",
+            fix=f"give the first three octets of two networks, as in '{_FORMER_NETWORKS}'",
         )
     return list(found.groups())
 
@@ -129,7 +129,7 @@ def _refuse_renumbering(saved: dict[str, Any], existing: dict[str, str], nodes: 
     made = [machine for machine in saved.get("machines", ()) if machine["name"] in existing]
     if moved := [machine["name"] for machine in made if numbers.get(machine["name"]) != machine["number"]]:
         raise LabError(
-            f"the topology has no place, or another address, for {', '.join(moved)}",
+            f"the topology omits, or gives another address to, {', '.join(moved)}",
             where="SAGE_TOPOLOGY",
             fix=f"vagrant destroy -f {' '.join(moved)}",
         )
@@ -146,7 +146,7 @@ def _console(path: Path, saved: dict[str, Any], node: LabNode, existing: dict[st
         raise LabError(
             f"the log of a serial console cannot be written: {error.strerror}",
             where=str(path),
-            fix="let SAGE_CONSOLE name a directory of your own, or unset it",
+            fix="set SAGE_CONSOLE to a directory that you own, or unset it",
         ) from error
     return str(path)
 
@@ -164,8 +164,8 @@ def _operator_key() -> str:
     # It goes through a shell on the machines, so the comment stays behind.
     if not re.fullmatch(r"(ssh|ecdsa|sk)-[\w.@-]+ [\w+/=]+", f"{kind} {key}"):
         raise LabError(
-            "this is no readable public key",
+            "this is not a readable public key",
             where=str(path),
-            fix="let SAGE_AUTHORIZED_KEY_FILE name a .pub file, or unset it",
+            fix="set SAGE_AUTHORIZED_KEY_FILE to a .pub file, or unset it",
         )
     return f"{kind} {key}"

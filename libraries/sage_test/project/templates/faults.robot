@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     Each row breaks something, and says how fast the cluster has to notice and repair it. Add rows.
+Documentation     Each row injects a fault and sets how fast the cluster must detect and repair it. Add rows.
 ...               'sage-lab faults list' shows all faults, 'sage-lab vocabulary' all keywords.
 
 Resource          SageLibrary/cluster.resource
