@@ -1,15 +1,17 @@
 """Print every error message of the product as a page in Markdown, from the places in the source that raise it.
 
-What a message says to do is its ``fix`` in the source, or, where that has none, its entry in docs/fixes.yaml, which
-has the cause too, where one is worth telling.
+The remedy of a message is its ``fix`` in the source, or else its entry in docs/fixes.yaml. That file also has the
+causes that a message does not explain itself.
 usage: python scripts/list_errors.py >docs/errors.md
 """
 
 from __future__ import annotations
 
 import ast
+import re
 import sys
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,7 +22,7 @@ FIXES = ROOT / "docs" / "fixes.yaml"
 PACKAGES = {
     "sage_cluster": "sage-cluster",
     "sage_lab": "sage-lab",
-    "SageLibrary": "The words of the suites",
+    "SageLibrary": "Keywords of the suites",
     "sage_test": "sage-test",
     "sage_results": "Reports",
     "sage_cli": "All commands",
@@ -28,26 +30,26 @@ PACKAGES = {
 VARIES = "…"
 RAISED = ("Error", "SkipExecution", "ClickException")
 BUILT_IN = {
-    "AssertionError": "A test found that something is not as it should be: what was seen, and what should have been.",
-    "AttributeError": "A program asked a module for a name that it does not have.",
-    "ClickException": "The command line cannot be carried out.",
-    "ConnectionError": "A peer does not answer as it should.",
-    "ConnectionResetError": "A peer ended the connection.",
-    "EOFError": "A peer ended the connection.",
-    "KeyError": "There is nothing of this name.",
-    "OSError": "A peer does not answer as it should.",
+    "AssertionError": "A check failed. The message gives the actual and the expected value.",
+    "AttributeError": "A program used a name that the module does not have.",
+    "ClickException": "The command failed.",
+    "ConnectionError": "A connection failed, or the server sent an unexpected reply.",
+    "ConnectionResetError": "The other side closed the connection.",
+    "EOFError": "The other side closed the connection.",
+    "KeyError": "The name is unknown.",
+    "OSError": "A connection failed, or the server sent an unexpected reply.",
     "RuntimeError": "A keyword was called out of order.",
-    "TypeError": "An option of a call has the wrong type.",
-    "TimeoutError": "A peer did not do its part in time.",
-    "SkipExecution": "The test is skipped: this lab cannot do what it needs.",
-    "UsageError": "The command line is wrong.",
-    "ValueError": "A value is wrong. In a configuration file, the error around it names the line and the key.",
+    "TypeError": "An argument has the wrong type.",
+    "TimeoutError": "The other side did not answer in time.",
+    "SkipExecution": "The test is skipped because the lab or the managers lack a capability that it needs.",
+    "UsageError": "The command line is invalid.",
+    "ValueError": "A value is invalid. For a configuration file, the text follows the file, line, key and `expected`.",
 }
 HEADER = """\
-# Every error message
+# Error messages
 
-Search this page for words of the message that you see; `…` stands for what differs from time to time.
-[troubleshooting.md](troubleshooting.md) has what shows itself without a message.
+Search this page for a few words of your message; `…` stands for a variable part.
+[troubleshooting.md](troubleshooting.md) covers problems that show no error message.
 This page is made from the source by `make docs`.
 """
 
@@ -78,47 +80,60 @@ def messages(package: str) -> Iterator[Message]:
                 yield Message(package, error, " ".join(text.split()), fix if _has_text(fix) else "", place)
 
 
-def causes() -> dict[str, str]:
-    """What each error means: the first paragraph of its class."""
+def causes(package: str) -> dict[str, str]:
+    """What each error means in a package. Its own classes take precedence over those of the same name elsewhere."""
     found = dict(BUILT_IN)
-    for path in sorted((ROOT / "libraries").rglob("*.py")):
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-            if isinstance(node, ast.ClassDef) and node.name.endswith(RAISED) and (text := ast.get_docstring(node)):
-                found[node.name] = " ".join(text.split("\n\n")[0].split())
+    for defining in (*PACKAGES, package):
+        found |= _summaries(defining)
     return found
+
+
+@cache
+def _summaries(package: str) -> dict[str, str]:
+    """The first paragraph of the docstring of each error class that a package defines."""
+    return {
+        node.name: " ".join(text.split("\n\n")[0].split())
+        for path in sorted((ROOT / "libraries" / package).rglob("*.py"))
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
+        if isinstance(node, ast.ClassDef) and node.name.endswith(RAISED) and (text := ast.get_docstring(node))
+    }
 
 
 def page(advice: dict[str, dict[str, str]]) -> str:
     """The whole page; ``advice`` is what docs/fixes.yaml says."""
-    means = causes()
     parts = [HEADER]
     for package, title in PACKAGES.items():
         parts.append(f"## {title}\n")
+        means = causes(package)
         found = sorted(set(messages(package)), key=lambda m: (m.error, m.text))
         for error in dict.fromkeys(message.error for message in found):
             parts.append(f"### {error}\n\n{means[error]}\n")
-            if shared := advice["fix"].get(error, ""):
-                parts.append(f"**What to do:** {shared}\n")
-            rows = sorted({(m.text, _what_to_do(m, advice)) for m in found if m.error == error})
-            if any(todo for _, todo in rows):
-                table = (f"| {_cell(text)} | {_cell(todo)} |" for text, todo in rows)
-                parts.append("\n".join(["| message | what to do |", "|---|---|", *table, ""]))
-            else:
-                parts.append("\n".join([*(f"- {_cell(text)}" for text, _ in rows), ""]))
+            parts += _remedies([m for m in found if m.error == error], advice["fix"].get(error, ""), advice)
     return "\n".join(parts)
+
+
+def _remedies(found: list[Message], shared: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
+    """A list of the messages that share their class's remedy, then a table of those that have their own."""
+    fixes = sorted({(m.text, m.fix or advice["fix"].get(m.text, "")) for m in found})
+    items = [f"- {_cell(text)}{_cause(text, advice)}" for text, fix in fixes if not fix]
+    rows = [f"| {_cell(text)} | {_cell(fix)}{_cause(text, advice)} |" for text, fix in fixes if fix]
+    if items:
+        yield "\n".join([f"**What to do:** {shared}\n", *items, ""])
+    if rows:
+        yield "\n".join(["| message | what to do |", "|---|---|", *rows, ""])
 
 
 def _has_text(text: str) -> bool:
     return bool(text.replace(VARIES, "").strip(" :;,.()'\n"))
 
 
-def _what_to_do(message: Message, advice: dict[str, dict[str, str]]) -> str:
-    fix = message.fix or advice["fix"].get(message.text, "")
-    return " ".join(filter(None, [advice["why"].get(message.text, ""), fix[:1].upper() + fix[1:]]))
+def _cause(text: str, advice: dict[str, dict[str, str]]) -> str:
+    return f"<br>**Cause:** {_cell(advice['why'][text])}" if text in advice["why"] else ""
 
 
 def _cell(text: str) -> str:
-    return " ".join(text.split()).replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
+    text = re.sub(f"{VARIES}+", VARIES, " ".join(text.split()))
+    return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
 
 
 def _constants(tree: ast.Module) -> dict[str, str]:

@@ -8,7 +8,7 @@ from typing import Self
 
 
 class SageError(Exception):
-    """Something went wrong while managing a cluster.
+    """A cluster operation failed.
 
     ``what`` happened, ``where`` (host, file, key), and the ``fix``: what can be done next.
     """
@@ -25,7 +25,7 @@ class SageError(Exception):
 
 
 class ConfigError(SageError, ValueError):
-    """The configuration file cannot be used as it is."""
+    """The configuration file is invalid or cannot be used."""
 
 
 class ConfigNotFoundError(ConfigError, FileNotFoundError):
@@ -37,11 +37,11 @@ class NewerFormatError(ConfigError):
 
 
 class ConfigBusyError(ConfigError):
-    """Another writer held the configuration's lock until the deadline."""
+    """Another process held the configuration's lock until the timeout."""
 
 
 class SshError(SageError):
-    """A node could not be worked with over SSH."""
+    """SSH access to a node failed."""
 
 
 class UnknownHostError(SshError):
@@ -53,7 +53,7 @@ class ConnectionRefusedByHostError(SshError):
 
 
 class ConnectTimeoutError(SshError):
-    """The node did not answer within the connect deadline."""
+    """The node did not answer within the connect timeout."""
 
 
 class ConnectionLostError(SshError):
@@ -90,11 +90,11 @@ class HostKeyUnknownError(SshError):
 
 
 class HostKeyChangedError(SshError):
-    """The node shows another host key than the known one: the wrong machine, or an attack."""
+    """The node's host key differs from the known one: the wrong machine, or an attack."""
 
 
 class CommandTimeoutError(SshError):
-    """A command on a node did not end within its deadline."""
+    """A command on a cluster node timed out."""
 
 
 class NodeError(SageError):
@@ -106,7 +106,7 @@ class RayStartError(NodeError):
 
 
 class ClusterBusyError(SageError):
-    """Another operation runs on this cluster."""
+    """Another operation is running on this cluster."""
 
 
 class DefectError(SageError):
@@ -125,4 +125,4 @@ class DefectError(SageError):
 
 
 class DeploymentError(SageError):
-    """There is nothing to deploy: no project, a damaged wheel, an unavailable dependency."""
+    """The package cannot be prepared: no project, a damaged wheel or an unavailable dependency."""

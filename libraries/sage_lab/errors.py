@@ -6,7 +6,10 @@ from collections.abc import Sequence
 
 
 class LabError(Exception):
-    """Something went wrong in the lab: ``what`` happened, ``where``, and the ``fix`` to try."""
+    """A lab operation failed.
+
+    ``what`` happened, ``where``, and the ``fix`` to try.
+    """
 
     def __init__(self, what: str, *, where: str = "", fix: str = "") -> None:
         self.what = what
@@ -28,11 +31,11 @@ class LabExistsError(LabError):
 
 
 class LabBusyError(LabError):
-    """Another process builds or removes this lab."""
+    """Another process is building or removing this lab."""
 
 
 class LabNameError(LabError):
-    """The name cannot be a lab's name."""
+    """The lab name is invalid or already in use."""
 
 
 class UnknownNodeError(LabError):
@@ -44,7 +47,7 @@ class NodeStateError(LabError):
 
 
 class TopologyError(LabError, ValueError):
-    """The topology cannot be built as it is written."""
+    """The topology is invalid."""
 
 
 class YamlFileError(LabError, ValueError):
@@ -52,7 +55,7 @@ class YamlFileError(LabError, ValueError):
 
 
 class InventoryError(LabError, ValueError):
-    """The inventory of existing machines is wrong."""
+    """The inventory of existing machines is invalid."""
 
 
 class MachineError(LabError):
@@ -60,7 +63,7 @@ class MachineError(LabError):
 
 
 class UnsupportedError(LabError):
-    """Machines of this kind cannot do it; the message says why."""
+    """The lab's provider does not support this; the message says why."""
 
 
 class NotRootError(LabError, PermissionError):
@@ -76,7 +79,7 @@ class HostCommandError(LabError):
 
 
 class CommandTimeoutError(LabError, TimeoutError):
-    """A command did not end within its deadline and was killed."""
+    """A command that the lab ran, on this machine or on a node, timed out and was killed."""
 
     @staticmethod
     def on(node: str, argv: Sequence[str], timeout: float, *, unsure: str = "") -> CommandTimeoutError:
@@ -84,7 +87,7 @@ class CommandTimeoutError(LabError, TimeoutError):
         return CommandTimeoutError(
             f"did not end within {timeout:g} s and was killed{unsure}: {' '.join(argv)}",
             where=node,
-            fix="give it more time, or see what it waits for",
+            fix="raise the timeout, or check what the command is waiting for",
         )
 
 
@@ -93,7 +96,7 @@ class ProvisionError(LabError):
 
 
 class NodeNotReadyError(LabError):
-    """A node did not become reachable within the deadline."""
+    """A node did not become reachable in time."""
 
 
 class LedgerError(LabError):
@@ -101,4 +104,4 @@ class LedgerError(LabError):
 
 
 class SweepError(LabError):
-    """Something that the lab made could not be removed."""
+    """Something that the lab created could not be removed."""

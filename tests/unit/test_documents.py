@@ -11,7 +11,9 @@ import click
 import pytest
 import yaml
 
+from sage_cluster import errors as cluster_errors
 from sage_cluster.cli.main import main as sage_cluster
+from sage_lab import errors as lab_errors
 from sage_lab.cli.main import main as sage_lab
 from sage_test.running.cli import main as sage_test
 
@@ -54,10 +56,21 @@ def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advic
     fixes = advice["fix"]
     found = [message for package in errors.PACKAGES for message in errors.messages(package)]
     assert len(found) > 200
-    causes = errors.causes()
-    assert not [f"{m.place}: {m.error}" for m in found if not causes.get(m.error)], "give the class a docstring"
+    undocumented = [f"{m.place}: {m.error}" for m in found if not errors.causes(m.package).get(m.error)]
+    assert not undocumented, "give the class a docstring"
     lack = [f"{m.place}: {m.text}" for m in found if not (m.fix or fixes.get(m.text) or fixes.get(m.error))]
     assert not lack, "give the error a fix=, or an entry in docs/fixes.yaml"
+
+
+def test_remedies_are_shown_as_printed_and_none_is_empty(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
+    page = errors.page(advice)
+    assert "| apt-get install … |" in page
+    assert not re.findall(r".*(?:\| +\||\| <br>.*|What to do:\*\* )$", page, re.MULTILINE)
+
+
+def test_errors_of_one_name_have_their_own_descriptions(errors: ModuleType) -> None:
+    for module in (cluster_errors, lab_errors):
+        assert errors.causes(module.__package__)["CommandTimeoutError"] == module.CommandTimeoutError.__doc__
 
 
 def test_every_entry_of_the_fixes_is_used(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:

@@ -6,7 +6,7 @@ from sage_lab.errors import LabError, UnsupportedError
 
 
 class FaultError(LabError):
-    """Something went wrong with a fault."""
+    """A fault could not be injected, healed or read."""
 
 
 class UnknownFaultError(FaultError):
@@ -14,11 +14,11 @@ class UnknownFaultError(FaultError):
 
 
 class FaultOptionError(FaultError, ValueError):
-    """The fault has no such option, or the value does not fit."""
+    """The fault has no such option, or its value is invalid."""
 
 
 class FaultUnsupportedError(FaultError, UnsupportedError):
-    """This lab cannot have the fault; the message says why."""
+    """This lab does not support the fault; the message says why."""
 
 
 class FaultNotEffectiveError(FaultError):
