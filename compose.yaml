@@ -1,6 +1,6 @@
 # What a node of the Docker Compose lab is, and its two networks, which have no way out. It starts nothing by itself:
 # `sage-lab up --provider compose` makes the image, and beside this file one with a service for each node, which extends
-# `node`. docs/compose-lab.md says how, and which commands of Docker work on it.
+# `node`. docs/labs.md says how, and which commands of Docker work on it.
 services:
   node:
     scale: 0

@@ -13,7 +13,7 @@ shift
 
 . .venv/bin/activate
 if [[ $EUID -ne 0 && "${SAGE_LAB_PROVIDER:-uml}" == uml && "${LAB_OPTIONS:-}" != *--provider* ]]; then
-    echo "without root, the lab is one of full machines: docs/full-machines.md (root gets one of containers)"
+    echo "without root, the lab is one of full machines: docs/labs.md (root gets one of containers)"
     make --silent uml-box || exit 3
 fi
 sweep() {
