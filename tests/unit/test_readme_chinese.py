@@ -45,5 +45,5 @@ def test_the_chinese_readme_has_what_the_english_one_has(of: object) -> None:
 
 
 def test_the_tables_have_the_same_rows() -> None:
-    heads = {"suite", "verdict"}
+    heads = {"page"}
     assert rows(CHINESE) == [cell for cell in rows(ENGLISH) if cell not in heads]
