@@ -629,8 +629,8 @@
   subtle: true
 - name: labels are in the plan but not in the start
   file: on_node/start.py
-  find: "*found.environment.activate, *command]"
-  put: "*found.environment.activate, *(word for word in command if not word.startswith(\"--labels\"))]"
+  find: "*launcher_prefix(environment, environ), *command]"
+  put: "*launcher_prefix(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
   harm: Tasks that select a label wait forever, though a dry run shows it.
   caught_by: scaling / A New Worker Offers Tasks What Is Configured
   subtle: true

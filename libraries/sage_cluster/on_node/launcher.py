@@ -1,7 +1,8 @@
-"""A `ray start` whose imports are done ahead, while a worker waits for its head.
+"""Runs `ray start` with half of its imports, and can do those ahead, while a worker waits for its head.
 
-It is Ray's own script, run by its own Python after that has imported Ray's command line. Whenever that may differ from
-a plain `ray start`, the launcher is discarded.
+It is Ray's own script, run by its own Python after that has imported Ray's command line: without `ray serve`,
+`ray job` and `ray list`, which Ray treats as optional. Whenever that fails, or may differ from a plain `ray start`, the
+plain one is run.
 """
 
 from __future__ import annotations
@@ -26,32 +27,58 @@ SCRIPT_BYTES = 1000
 READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH"})
 """Variables that Ray does not read while it is imported."""
 PROGRAM = """
-import contextlib, json, os, runpy, sys
-sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[1]))
-import ray.scripts.scripts
-if order := sys.stdin.readline():
+import os, sys
+del sys.argv[0]
+sys.path[0] = os.path.dirname(os.path.realpath(sys.argv[0]))
+import contextlib, gc, json, runpy
+unused = ("ray.serve.scripts", "ray.dashboard.modules.job.cli", "ray.util.state.state_cli")
+sys.modules.update(dict.fromkeys(unused))
+gc.disable()
+with contextlib.suppress(Exception):
+    import ray.scripts.scripts
+gc.freeze()
+gc.enable()
+for name in unused:
+    sys.modules.pop(name, None)
+if len(sys.argv) == 1:
+    sys.argv, environ = json.loads(sys.stdin.readline() or sys.exit())
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-    sys.argv, environ = json.loads(order)
     os.environ.update(environ)
     with contextlib.suppress(OSError), open("/proc/self/stat") as stat, open("/proc/self/mem", "r+b", 0) as memory:
         first, end = map(int, stat.read().rpartition(")")[2].split()[45:47])
         memory.seek(first)
         title = os.fsencode(" ".join([*sys.argv[:2], "(prepared)"]))
         memory.write(title[: end - first - 1].ljust(end - first, bytes(1)))
-    runpy.run_path(sys.argv[0], run_name="__main__")
+if "ray.scripts.scripts" not in sys.modules:
+    os.execv(sys.argv[0], sys.argv)
+runpy.run_path(sys.argv[0], run_name="__main__")
 """
-"""Once released it shows as `ray start` in the process table: arg_start and arg_end of proc_pid_stat(5)."""
+"""Its arguments are Ray's script and that one's own; without the latter it waits for them on standard input.
+
+Once released it shows as `ray start` in the process table: arg_start and arg_end of proc_pid_stat(5).
+"""
+
+
+def launcher_prefix(environment: RayEnvironment, environ: Mapping[str, str]) -> list[str]:
+    """What precedes a command of Ray for the launcher to run it; nothing where `ray` is not pip's plain script."""
+    with suppress(OSError), open(environment.ray, "rb") as file:
+        script = file.read(SCRIPT_BYTES)
+        python = python_of_script(environment.ray, environ.get("PATH"))
+        has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
+        if python and ENTRY in script and not has_options:
+            return [python, "-c", PROGRAM]
+    return []
 
 
 class Launcher:
     """A process that has Ray imported, and waits for its arguments. ``output`` is the file that it writes to."""
 
-    def __init__(self, environment: RayEnvironment, python: str, environ: Mapping[str, str]) -> None:
+    def __init__(self, environment: RayEnvironment, prefix: Sequence[str], environ: Mapping[str, str]) -> None:
         self._ray = environment.ray
         self._environ = dict(environ)
         self._is_released = False
         self.output: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `discard`
-        argv = [*environment.shell_state, *environment.activate, python, "-c", PROGRAM, environment.ray]
+        argv = [*environment.shell_state, *environment.activate, *prefix, environment.ray]
         self.process = subprocess.Popen(
             argv,
             env=self._environ,
@@ -64,12 +91,9 @@ class Launcher:
     @classmethod
     def begin(cls, environment: RayEnvironment, environ: Mapping[str, str]) -> Launcher | None:
         """Begin the imports; None where `ray` is not pip's plain script, or cannot be run."""
-        with suppress(OSError), open(environment.ray, "rb") as file:
-            script = file.read(SCRIPT_BYTES)
-            python = python_of_script(environment.ray, environ.get("PATH"))
-            has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
-            if python and ENTRY in script and not has_options:
-                return cls(environment, python, environ)
+        if prefix := launcher_prefix(environment, environ):
+            with suppress(OSError):
+                return cls(environment, prefix, environ)
         return None
 
     def release(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:

@@ -22,6 +22,7 @@ from sage_cluster.on_node.conditions import warnings_of
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.gcs_storage import RECONNECT, make_room_for_storage, remove_storage
+from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.logind import logout_warnings
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_neighbours, unless_stopped
@@ -38,7 +39,6 @@ from sage_cluster.on_node.waiting import wait_until
 if TYPE_CHECKING:
     from typing import IO
 
-    from sage_cluster.on_node.launcher import Launcher
     from sage_cluster.on_node.protocol import Dashboard, HeadStarted, NodeSpec, Started, StartPlan, StartSpec
 
 LOG_LINES = 15
@@ -253,8 +253,7 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: 
         launcher.discard()
         launcher = None
     with launcher.output if launcher else tempfile.TemporaryFile() as output:
-        argv = [*found.environment.shell_state, *found.environment.activate, *command]
-        process = launcher.process if launcher else _spawn(argv, environ, output)
+        process = launcher.process if launcher else _spawn(command, found.environment, environ, output)
         _announce(spec, BEGUN)
         problem = _await_end(process, temp_dir, float(spec["timeout"]), on_raylet)
         if not problem:
@@ -271,7 +270,10 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: 
     raise RayStartFailedError(f"'ray start' {problem}{causes}\n{_last_lines(text)}{tails}")
 
 
-def _spawn(argv: list[str], environ: Mapping[str, str], output: IO[bytes]) -> subprocess.Popen[bytes]:
+def _spawn(
+    command: list[str], environment: RayEnvironment, environ: Mapping[str, str], output: IO[bytes]
+) -> subprocess.Popen[bytes]:
+    argv = [*environment.shell_state, *environment.activate, *launcher_prefix(environment, environ), *command]
     try:
         return subprocess.Popen(
             argv, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, start_new_session=True

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import sys
 import threading
 from pathlib import Path
@@ -14,7 +15,7 @@ from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import messages_to
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.launcher import Launcher
+from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.start import BEGUN, REGISTERED
 from sage_cluster.operations.membership import Membership
 from tests.support.played_nodes import play_nodes
@@ -125,3 +126,35 @@ def test_a_launcher_with_another_environment_is_discarded(ray):
 def test_a_wrapper_gets_no_launcher(ray, tmp_path, script):
     (tmp_path / "bin/ray").write_text(script)
     assert Launcher.begin(*ray) is None
+
+
+def launched(ray, directory):
+    environment, environ = ray
+    argv = [*launcher_prefix(environment, environ), environment.ray, "start", "x"]
+    return subprocess.run(argv, env=environ, cwd=directory, input="", capture_output=True, text=True, check=False)
+
+
+def with_serve(tmp_path, statement):
+    (tmp_path / "site/ray/serve").mkdir()
+    (tmp_path / "site/ray/serve/scripts.py").write_text("print('serve was imported')\n")
+    scripts = tmp_path / "site/ray/scripts/scripts.py"
+    scripts.write_text(f"{statement}\n{scripts.read_text()}")
+    (tmp_path / "bin/ray").chmod(0o755)
+
+
+def test_optional_commands_of_ray_are_not_imported(ray, tmp_path):
+    with_serve(tmp_path, "try:\n    import ray.serve.scripts\nexcept ImportError:\n    pass")
+    done = launched(ray, tmp_path)
+    assert (done.returncode, done.stdout.splitlines()[0]) == (3, "1 None start x ''")
+
+
+def test_a_ray_that_needs_them_gets_a_plain_start(ray, tmp_path):
+    with_serve(tmp_path, "import ray.serve.scripts")
+    done = launched(ray, tmp_path)
+    plain = "\0".join([sys.executable, ray[0].ray, "start", "x"])
+    assert (done.returncode, done.stdout.splitlines()) == (3, ["serve was imported", "1 None start x ''", plain])
+
+
+def test_modules_in_the_login_directory_are_not_imported(ray, tmp_path):
+    (tmp_path / "json.py").write_text("raise SystemExit(9)\n")
+    assert launched(ray, tmp_path).returncode == 3
