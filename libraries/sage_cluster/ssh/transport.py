@@ -7,6 +7,7 @@ import socket
 import struct
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from typing import cast
 
 import paramiko
 from cryptography.exceptions import InvalidSignature, InvalidTag
@@ -15,6 +16,7 @@ from paramiko.packet import Packetizer
 
 PACKET_BYTES = 256 * 1024  # OpenSSH's limit (PACKET_MAX_SIZE)
 UNREAD_BYTES = 4 * 1024 * 1024  # twice the window that is offered: only who ignores it sends more
+READ_AHEAD_BYTES = 2048
 
 Feed = Callable[[paramiko.Channel, paramiko.Message], object]
 BROKEN = (
@@ -71,12 +73,28 @@ class ClientTransport(paramiko.Transport):
     def _call_listeners(self) -> None:
         # While keys are exchanged, whoever sends waits for this thread.
         if self.listeners and self.clear_to_send.is_set():
-            self.sock.settimeout(min(listener() for listener in list(self.listeners.values())))
+            seconds = min(listener() for listener in list(self.listeners.values()))
+            if seconds != self.sock.gettimeout():  # setting it is a system call
+                self.sock.settimeout(seconds)
+
+
+class _ReadAhead:
+    """What paramiko's packetizer uses of a socket. It reads a packet in two parts; this makes that one system call."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock = sock
+        self._unread = b""
+        self.send, self.close = sock.send, sock.close
+
+    def recv(self, size: int) -> bytes:
+        received = self._unread or self._sock.recv(max(size, READ_AHEAD_BYTES))
+        self._unread = received[size:]
+        return received[:size]
 
 
 class _BoundedPacketizer(Packetizer):
     def __init__(self, sock: socket.socket, on_wait: Callable[[], object]) -> None:
-        super().__init__(sock)
+        super().__init__(cast(socket.socket, _ReadAhead(sock)))
         self._on_wait = on_wait
 
     def read_message(self) -> tuple[int, paramiko.Message]:

@@ -248,7 +248,8 @@ class Supervisor:
     def _watch(self, record: NodeRecord, node: RayNode) -> None:
         signal = partial(self._signals.put, record)
         self._records[node.name] = record
-        self._watchers[node.name] = NodeWatcher(node, self._nodes, self._settings.heartbeat_interval, signal)
+        interval = self._settings.heartbeat_interval
+        self._watchers[node.name] = NodeWatcher(node, self._nodes, interval, signal, len(self._configured))
         self._watchers[node.name].start()
 
     def _watch_anew(self, node: RayNode, reason: str) -> None:

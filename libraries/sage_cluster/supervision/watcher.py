@@ -24,6 +24,7 @@ PING_SECONDS = 5.0  # so often the node is told that somebody listens
 LATE = 1.5  # intervals without a heartbeat; then pings show TCP whether the node is still there
 RETRY_SECONDS = 1.0
 SSHD_SECONDS = 5.0  # each look is a line in the log of its sshd
+SSHD_LOOKS_PER_SECOND = 20  # of a whole cluster: each is a TCP connection, which costs more than a heartbeat
 SSHD_AGAIN_SECONDS = 1.0  # an sshd that is only restarted listens again by then
 SSHD_TIMEOUT = 2.0
 FIRST_WATCHES = threading.BoundedSemaphore(40)
@@ -33,7 +34,10 @@ FIRST_WATCHES = threading.BoundedSemaphore(40)
 class NodeWatcher:
     """Runs from `start` until `stop`, and begins again after any failure. Signals come from its threads."""
 
-    def __init__(self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, signal: Signal) -> None:
+    def __init__(
+        self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, signal: Signal, cluster_size: int = 1
+    ) -> None:
+        self._sshd_seconds = max(SSHD_SECONDS, cluster_size / SSHD_LOOKS_PER_SECOND)
         self._node = node
         self._nodes = nodes
         self._heartbeat_seconds = heartbeat_seconds
@@ -81,7 +85,7 @@ class NodeWatcher:
         try:
             stream = self._nodes.watch(self._node)
             self._signal({"sshd_refuses": False})  # it has just accepted a login
-            self._next_look, self._sshd_refused = time.monotonic() + SSHD_SECONDS, False
+            self._next_look, self._sshd_refused = time.monotonic() + self._sshd_seconds, False
             self._listen(stream)  # its first message is there
         except Exception as error:  # noqa: BLE001 - it is reported, and the watch begins again
             refused = isinstance(error, ConnectionRefusedByHostError)
@@ -116,7 +120,7 @@ class NodeWatcher:
         if now >= self._next_look:
             before, self._sshd_refused = self._sshd_refused, self._nodes.sshd_refuses(self._node, SSHD_TIMEOUT)
             self._signal({"sshd_refuses": before and self._sshd_refused})
-            self._next_look = now + (SSHD_AGAIN_SECONDS if self._sshd_refused else SSHD_SECONDS)
+            self._next_look = now + (SSHD_AGAIN_SECONDS if self._sshd_refused else self._sshd_seconds)
         return min(LOOK_SECONDS, late)
 
     def _end(self, why: Contact) -> None:

@@ -54,7 +54,7 @@ class Watcher(threading.Thread):
     made: list[Watcher]
     says: dict[str, dict[str, Any]]
 
-    def __init__(self, node: RayNode, _: RayNodes, heartbeat_seconds: float, signal: Signal) -> None:
+    def __init__(self, node: RayNode, _: RayNodes, heartbeat_seconds: float, signal: Signal, _size: int) -> None:
         super().__init__(daemon=True)
         self.node = node
         self.heartbeat_seconds = heartbeat_seconds
@@ -589,3 +589,17 @@ def test_it_is_ended_though_it_was_stopped_and_says_why(tmp_path: Path) -> None:
     wait_for(lambda: "paused" in [event["event"] for event in Journal(path).last()])
     assert supervision.end()
     assert Journal(path).last(1)[0]["reason"] == "it was stopped"
+
+
+@pytest.mark.parametrize(("size", "seconds"), [(3, 5), (100, 5), (1000, 50)])
+def test_sshd_is_checked_less_often_in_a_large_cluster(monkeypatch, size, seconds):
+    now, listeners, checks = [0], [], []
+    monkeypatch.setattr("sage_cluster.supervision.watcher.time", SimpleNamespace(monotonic=lambda: now[0]))
+    stream = SimpleNamespace(messages=list, send=len, listen=listeners.append)
+    nodes = SimpleNamespace(watch=lambda _: stream, sshd_refuses=lambda *_: checks.append(now[0]))
+    NodeWatcher(SimpleNamespace(name="w1"), nodes, 1.0, len, size).start()
+    wait_for(lambda: len(listeners), 1)
+    while len(checks) < 2:
+        now[0] += 1
+        listeners[0]()
+    assert checks == [seconds, 2 * seconds]
