@@ -25,9 +25,9 @@ def measured_lab(name: str, workers: int) -> Iterator[Lab]:
         lab.down()
 
 
-def in_own_process(*words: str, seconds: float) -> dict[str, Any]:
+def in_own_process(*words: str, seconds: float, module: str = "benchmarks") -> dict[str, Any]:
     """What the command of these ``words`` answers, run in a process of its own. Raises BenchmarkError."""
-    command = killed_with_parent([sys.executable, "-m", "benchmarks", *words])
+    command = killed_with_parent([sys.executable, "-m", module, *words])
     done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
     if done.returncode:
         raise BenchmarkError(done.stderr.strip()[-3000:], where=" ".join(words), fix="run it alone")

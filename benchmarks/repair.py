@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -30,10 +32,6 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
         starts = Starts(lab)
         worker = worker_nodes(starts.config)[-1]
 
-        def by_hand() -> dict[str, Any]:
-            starts.ray_start(worker)  # it returns when Ray has registered the node
-            return {}
-
         try:
             for number in range(repeat):
                 for way in in_turn((MANAGER, FLOOR), number):
@@ -44,15 +42,17 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                     if way == FLOOR:
                         manager.workers.stop_workers(names=[worker.name], wait=SECONDS)
                     await_quiet(name)
-                    work = by_hand if way == FLOOR else partial(_by_supervisor, lab, manager, worker.name, known)
-                    samples.append(measure(way, number, work, name))
+                    kill = partial(lab.run, worker.name, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
+                    with ThreadPoolExecutor(max_workers=1) as executor:  # ALIVE comes before `ray start` returns
+                        begin = partial(executor.submit, partial(starts.ray_start, worker) if way == FLOOR else kill)
+                        samples.append(measure(way, number, partial(_until_alive, lab, manager, begin, known), name))
                     log(f"repair, round {number + 1}, {way}: {samples[-1].seconds:.2f} s {samples[-1].error}")
         finally:
             manager.stop_cluster(wait=SECONDS)
     return {"workers": WORKERS, "samples": [sample.to_dict() for sample in samples]}
 
 
-def _by_supervisor(lab: Lab, manager: ClusterManager, worker: str, known: set[str]) -> dict[str, Any]:
+def _until_alive(lab: Lab, manager: ClusterManager, begin: Callable[[], object], known: set[str]) -> dict[str, Any]:
     address, port = lab.node("head").cluster_address, manager.config.load().head.dashboard_port
 
     def is_back() -> bool:
@@ -60,7 +60,7 @@ def _by_supervisor(lab: Lab, manager: ClusterManager, worker: str, known: set[st
             row["state"] == ALIVE and row["node_id"] not in known for row in query_nodes(address, port, seconds=SECONDS)
         )
 
-    lab.run(worker, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
+    begin()
     if not wait_until(is_back, SECONDS, every=0.1):
-        raise BenchmarkError(f"not ALIVE within {SECONDS:g} s", where=worker, fix="see the journal")
+        raise BenchmarkError(f"not ALIVE within {SECONDS:g} s", where=lab.name, fix="see the journal")
     return {}

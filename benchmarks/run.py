@@ -16,6 +16,7 @@ from sage_lab.machine.commands import killed_with_parent
 
 KINDS = (
     "start",
+    "start-many",
     "pinned",
     "burst",
     "repair",
@@ -29,7 +30,7 @@ KINDS = (
     "commands",
     "power-on",
 )
-SIZES, QUICK_SIZES = (2, 6, 10), (1,)
+SIZES, QUICK_SIZES = {"start": 2, "start-many": 10}, (1,)
 SIZES_OF_TODAY = (1,)
 BURST_ROUNDS = 10
 MANY = 10
@@ -61,11 +62,10 @@ def run(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool, command: 
 def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iterator[tuple[str, list[str], list[str]]]:
     """Each measurement: its name, the labs that it makes, and the words of its command."""
     times = ["--repeat", str(repeat)]
-    if "start" in kinds:
-        for size in QUICK_SIZES if quick else SIZES:
-            today = ["--today"] if full or size in SIZES_OF_TODAY else []
-            lab = f"{LAB}-start-{size}"
-            yield f"start {size}", [lab], ["start", "--lab", lab, "--workers", str(size), *times, *today]
+    for size in sorted({QUICK_SIZES[0] if quick else size for kind, size in SIZES.items() if kind in kinds}):
+        today = ["--today"] if full or size in SIZES_OF_TODAY else []
+        lab = f"{LAB}-start-{size}"
+        yield f"start {size}", [lab], ["start", "--lab", lab, "--workers", str(size), *times, *today]
     burst = ["--workers", str(QUICK_SIZES[0] if quick else MANY), "--repeat", str(repeat if quick else BURST_ROUNDS)]
     single = {
         "pinned": ["start", "--workers", "1", "--pinned", *times],

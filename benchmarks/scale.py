@@ -19,6 +19,7 @@ NOT_LINEAR = ("supervise", "cpu")
 """Until the supervisor has seen all nodes it watches those that it has seen, while the others still log in."""
 TOLERANCE = 1.25
 """Over linear by this factor is still called linear: alike runs differ by so much on a machine that is shared."""
+CLIENT = "benchmarks.scale_client"
 CLIENT_SECONDS = 900.0
 
 
@@ -35,7 +36,7 @@ def measure_scale(sizes: list[int]) -> dict[str, Any]:
             for operation in OPERATIONS:
                 before = CpuUsage.now(children=True)
                 try:
-                    measured = in_own_process("scale-client", str(config.path), operation, seconds=CLIENT_SECONDS)
+                    measured = in_own_process(str(config.path), operation, seconds=CLIENT_SECONDS, module=CLIENT)
                 except BenchmarkError as error:  # what else is measured stays
                     errors.append(f"{operation}, {workers} workers: {error}")
                     continue

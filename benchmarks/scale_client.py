@@ -1,8 +1,13 @@
-"""One operation on simulated nodes in this process, and what it took: time, memory, threads, open files."""
+"""One operation on simulated nodes in this process, and what it took: time, memory, threads, open files.
+
+`python -m benchmarks.scale_client CONFIG OPERATION` imports no other benchmark, whose memory would count.
+"""
 
 from __future__ import annotations
 
+import json
 import os
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -14,10 +19,12 @@ from benchmarks.errors import BenchmarkError
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import SupervisorView
+from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.supervision.supervisor import Supervisor
 
 LOOK_SECONDS = 0.05
-STEADY_SECONDS = 5.0
+STEADY_SECONDS = 10.0
 DEADLINE = 300.0
 
 
@@ -46,13 +53,13 @@ class Peak(threading.Thread):
 
 
 @contextmanager
-def watched(took: dict[str, Any]) -> Iterator[None]:
+def watched(took: dict[str, Any]) -> Iterator[Peak]:
     """Note what the body takes: ``seconds``, ``cpu`` seconds, peak ``memory`` in bytes, ``threads``, ``files``."""
     peak = Peak()
     peak.start()
     began, cpu = time.monotonic(), time.process_time()
     try:
-        yield
+        yield peak
     finally:
         took["seconds"] = time.monotonic() - began
         peak.stop()
@@ -132,19 +139,21 @@ def _supervise(config: ConfigManager) -> dict[str, Any]:
     states = _States()
     supervisor = Supervisor(ClusterContext.of(config), states.publish)
     thread = threading.Thread(target=supervisor.run, name="supervisor")
-    manager = ClusterManager(config, report=lambda _node, _phase: None)
-    names = [config.load().head.host, *manager.workers.list_workers()]
-    with watched(took):
+    operator = ClusterContext.of(config)
+    names = [config.load().head.host, *(node.name for node in worker_nodes(config.load()))]
+    with watched(took) as peak:
         began, cpu = time.monotonic(), time.process_time()
         thread.start()
         states.await_all(names, "running")
         seen = {"seconds": time.monotonic() - began, "cpu": time.process_time() - cpu}
-        cpu, observed = time.process_time(), time.monotonic()
+        cpu, observed = time.process_time() - peak.cpu, time.monotonic()
         time.sleep(STEADY_SECONDS)  # the length of the observation, not a wait for something
-        took["watch_cores"] = (time.process_time() - cpu) / (time.monotonic() - observed)
+        took["watch_cores"] = (time.process_time() - peak.cpu - cpu) / (time.monotonic() - observed)
         took["false_alarms"] = states.unlike("running")
+        nodes, target = RayNodes(operator.pool), worker_nodes(config.load())[-1]
+        nodes.probe(target)  # logs in, which is no part of the detection
         failed = time.monotonic()
-        manager.workers.simulate_failure(names[-1])
+        nodes.kill_raylet(target)
         states.await_all(names[-1:], "running", other=True)
         took["noticed"] = time.monotonic() - failed
         states.await_all(names[-1:], "running")
@@ -152,7 +161,7 @@ def _supervise(config: ConfigManager) -> dict[str, Any]:
     took |= seen
     supervisor.stop()
     thread.join()
-    manager.close()
+    operator.close()
     return took
 
 
@@ -161,3 +170,7 @@ def _peak_memory() -> int:
         if line.startswith("VmHWM:"):
             return int(line.split()[1]) * 1024
     raise BenchmarkError("no VmHWM in /proc/self/status", where="this process", fix="Linux is needed")
+
+
+if __name__ == "__main__":
+    print(json.dumps(run_client(Path(sys.argv[1]), sys.argv[2])))

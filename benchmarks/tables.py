@@ -67,7 +67,7 @@ def _start(measurements: dict[str, Any]) -> Table:
 
 
 def _status(measurements: dict[str, Any]) -> Table:
-    columns = ("workers", "what", "calls that count", "median s", "least s", "most s", "client CPU-s")
+    columns = ("workers", "what", "calls that count", "median s", "min s", "max s", "client CPU-s")
     table = _table("status of a running cluster", *columns)
     for measured in _of(measurements, "status"):
         samples = _samples(measured)

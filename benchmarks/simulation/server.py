@@ -45,7 +45,10 @@ async def serve(directory: Path, count: int) -> None:
             process.close()  # its client has gone
 
     port = _free_port()
+    # asyncssh 2.25 counts unfinished logins over all listeners; real nodes each have a limit of their own.
+    (directory / "sshd_config").write_text(f"MaxStartups {count + LOGINS_AT_ONCE}\n", encoding="utf-8")
     options = asyncssh.SSHServerConnectionOptions(
+        config=[directory / "sshd_config"],
         server_host_keys=[host_key],
         authorized_client_keys=authorized,
         process_factory=handle,
