@@ -27,7 +27,7 @@ class ClusterContext:
     def of(cls, config_manager: ConfigManager | None = None, report: Report = log_progress) -> Self:
         """The context of a configuration, without one of the default configuration file."""
         config = config_manager or ConfigManager()
-        return cls(config, _pool(config), Operations(config.path, report), Membership(config.path), report)
+        return cls(config, new_pool(config), Operations(config.path, report), Membership(config.path), report)
 
     @property
     def journal(self) -> Journal:
@@ -35,12 +35,13 @@ class ClusterContext:
 
     def with_own_connections(self) -> Self:
         """The same cluster with connections of its own."""
-        return replace(self, pool=_pool(self.config))
+        return replace(self, pool=new_pool(self.config))
 
     def close(self) -> None:
         """Close the connections to the nodes. The cluster runs on."""
         self.pool.close()
 
 
-def _pool(config: ConfigManager) -> SshPool:
+def new_pool(config: ConfigManager) -> SshPool:
+    """Connections that follow the SSH settings of a configuration."""
     return SshPool(lambda: config.load().ssh)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.context import ClusterContext
+from sage_cluster.context import ClusterContext, new_pool
 from sage_cluster.coordination.intent import MOVED, PAUSED, Intent, IntentCache
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, Lease, describe, this_author
 from sage_cluster.coordination.witnesses import latest_lease
@@ -47,8 +47,8 @@ def shared_context(
     One that ``supervises`` reaches the witnesses by further connections, as its own are taken by the watches.
     """
     config = config_manager or ConfigManager()
-    pool = SshPool(lambda: config.load().ssh)
-    coordinator = Coordinator(config, SshPool(lambda: config.load().ssh) if supervises else pool, report)
+    pool = new_pool(config)
+    coordinator = Coordinator(config, new_pool(config) if supervises else pool, report)
     operations = Operations(config.path, report, coordinator)
     return ClusterContext(config, pool, operations, SharedMembership(config.path, coordinator), report)
 
@@ -143,7 +143,7 @@ class Coordinator(Coordination):
         self._cache.add(lease.config.head.host, entries)
         if at_once:
             self._renew(lease)
-        return at_once and lease.is_stored
+        return at_once and lease.is_stored and not self._lost
 
     def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
         """Record that nodes are to RUN or be STOPPED. A repair decides nothing: it follows earlier decisions."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable
-from functools import partial
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.coordinator import coordinator_of
@@ -85,16 +84,14 @@ class Chores:
 
     def _stop_heads(self) -> None:
         if self._leadership.head_missed_stop:
-            self._as_repair("stop", self._complete_stop)
+            with self._repairer.operation("stop"):
+                self._complete_stop()
             self._leadership.refresh()
         former = FormerHeads(self._context)
         for head in former.pending():
             if former.answers(head):
-                self._as_repair(head.name, partial(former.retire, head))
-
-    def _as_repair(self, name: str, work: Callable[[], None]) -> None:
-        with self._repairer.operation(name):
-            work()
+                with self._repairer.operation(head.name):
+                    former.retire(head)
 
     def _complete_stop(self) -> None:
         config = self._context.config.load()

@@ -325,6 +325,7 @@ def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_i
             later(monkeypatch, 1)
             assert bob.stop_cluster().success
         wait_for(lambda: "took the cluster over" in coordinator._lost)
+        assert not coordinator.decide({"anything": "x"}, at_once=True)
 
 
 def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses):
