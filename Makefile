@@ -82,7 +82,7 @@ test:           ## Lint, types, unit tests, coverage, and the smoke tests on rea
 	@provision/controller/install.sh dev
 	@scripts/test.sh
 
-nightly:        ## As test, with all tests on real nodes that take less than minutes each (an hour)
+nightly:        ## As test, with all tests on nodes that are not slow, coverage of all layers, and a shard of the planted defects
 	@NIGHTLY=1 provision/controller/install.sh dev
 	@scripts/test.sh all
 

@@ -3,6 +3,7 @@
 # Never more at once than two processors carry: what waits for a processor misses its deadlines, and says so of the cluster.
 # Unit tests run once. In a smoke run, up to three failed tests on nodes are run once more, alone, and are named as flaky
 # when they pass then; with 'all', a flaky test fails the run.
+# With 'all', coverage includes branches, subprocesses and the tests on nodes, and the day's shard of the planted defects runs.
 # usage: scripts/test.sh [smoke|all]      which of the tests that need nodes; smoke by default
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
@@ -17,12 +18,15 @@ export SAGE_LAB_PROVIDER="${SAGE_LAB_PROVIDER:-container}"   # also beside the m
 set -m   # a process group for each layer, so that an interrupt reaches all of it and its tests clean up
 
 unit_tests=(tests/unit tests/simulation) markers=() tags=(--exclude slow)
-max_reruns=3 flaky=FAILED
-[[ "${1:-smoke}" != smoke ]] || unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke) flaky=flaky
+max_reruns=3 flaky=FAILED defect_shards=60
+layers=(lint unit integration acceptance coverage) scope="${1:-smoke}" measured=()
+if [[ "$scope" == smoke ]]; then
+    unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke) flaky=flaky measured=(--cov --cov-report=)
+fi
 declare -A layer_of=() began=() ended=() result=() took=() amount=()
 end() {
-    local layers=("${!layer_of[@]}")
-    ((${#layers[@]} == 0)) || { kill -INT -- "${layers[@]/#/-}" && wait "${layers[@]}"; } 2>/dev/null || true
+    local running=("${!layer_of[@]}")
+    ((${#running[@]} == 0)) || { kill -INT -- "${running[@]/#/-}" && wait "${running[@]}"; } 2>/dev/null || true
     sage-lab sweep >/dev/null
 }
 trap end EXIT
@@ -39,6 +43,13 @@ integration() {
         --durations=25 "${@:2}" "${markers[@]}" tests/integration
 }
 acceptance() { start "$1" sage-test "${@:2}"; }
+trace_every_python() {
+    rm -rf results/coverage
+    install -d -m 1777 results/coverage   # some tests run commands as another user
+    printf '%s\n' "[run]" "branch = true" "parallel = true" "source_dirs = $PWD/libraries" "data_file = $PWD/results/coverage/data" \
+        "disable_warnings = no-data-collected" "[report]" "fail_under = 80" "skip_covered = true" >results/coverage/rc
+    export COVERAGE_PROCESS_START="$PWD/results/coverage/rc"
+}
 collect() {   # wait for all layers, and say how each went
     local process status layer
     while ((${#layer_of[@]})); do
@@ -55,16 +66,17 @@ collect() {   # wait for all layers, and say how each went
     done
 }
 
-rm -f results/{lint,unit,integration,acceptance,coverage,layers,skipped}*.{txt,xml} results/output.xml
+rm -f results/{lint,unit,integration,acceptance,coverage,defects,layers,skipped}*.{txt,xml} results/output.xml
 say "lint and unit tests, then integration tests beside acceptance suites; what they say: results/LAYER.txt"
 start lint scripts/lint.sh
 collect
+[[ "$scope" == smoke ]] || trace_every_python
 # Unit tests wait for half of their time: for deadlines, and for processes that they started.
-unit unit --numprocesses "$((2 * $(nproc)))" --dist loadgroup --cov --cov-report=
+unit unit --numprocesses "$((2 * $(nproc)))" --dist loadgroup "${measured[@]}"
 collect
 acceptance acceptance run "${tags[@]}" --outputdir results robot
 integration integration
-start coverage coverage report   # only the unit tests are measured
+[[ "$scope" != smoke ]] || start coverage coverage report   # of the unit tests alone
 collect
 failures=$(grep -oE '[0-9]+ (failed|error)' <<<"${amount[integration]} ${amount[acceptance]}" | awk '{ sum += $1 } END { print sum + 0 }' || true)
 ((failures <= max_reruns)) || say "$failures tests on nodes failed: more than $max_reruns are not run again"
@@ -85,6 +97,15 @@ for layer in integration acceptance; do
     # 5 says of suites that all passed at last, of pytest that there was nothing to run.
     [[ "$status" != 0 && "$layer-$status" != acceptance-5 ]] || result[$layer]=$flaky amount[$layer]+=", flaky"
 done
+if [[ "$scope" != smoke ]]; then
+    unset COVERAGE_PROCESS_START
+    layers+=(defects)
+    COVERAGE_RCFILE=results/coverage/rc start coverage sh -c 'coverage combine --quiet && coverage report'
+    collect
+    start defects sage-test defects --lanes 2 --shard "$((EPOCHSECONDS / 86400 % defect_shards + 1))/$defect_shards"
+    collect
+    amount[defects]=$(sed -n 's/ defects were caught$/ caught/p' results/defects.txt)
+fi
 amount[coverage]=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
 
 # Whatever did not run or did not pass is named in the last lines, which is all that some logs keep.
@@ -95,7 +116,7 @@ sage-test verdict results/output.xml || true   # what it means; it counts above
 failed=0
 {
     printf '\n%-12s %-7s %8s  %-42s %s\n' layer result seconds "how many" "where to look"
-    for layer in lint unit integration acceptance coverage; do
+    for layer in "${layers[@]}"; do
         [[ "${result[$layer]}" != FAILED ]] || failed=1
         printf '%-12s %-7s %8s  %-42s %s\n' \
             "$layer" "${result[$layer]}" "${took[$layer]}" "${amount[$layer]}" "results/$layer.txt"

@@ -70,3 +70,17 @@ def test_the_last_lines_say_what_was_skipped(tmp_path):
     script = project(tmp_path, pytest=f'echo "<testsuite>{case * 2}</testsuite>" >results/unit.xml')
     ended = subprocess.run([script], capture_output=True, text=True, check=True)
     assert "skipped   2 unit: no Chromium: apt-get install chromium" in ended.stdout
+
+
+@pytest.mark.parametrize(("run", "status"), [("smoke", 0), ("all", 1)])
+def test_a_surviving_defect_fails_the_nightly_run(tmp_path, run, status):
+    survives = 'case "$*" in "defects "*--shard*/60) echo "8 of 9 defects were caught"; exit 1 ;; esac'
+    script = project(tmp_path, pytest="", sage_test=survives)
+    ended = subprocess.run([script, run], capture_output=True, text=True, check=False)
+    assert (ended.returncode, "8 of 9 caught" in ended.stdout) == (status, run == "all"), ended.stdout + ended.stderr
+
+
+def test_the_nightly_run_traces_every_layer_with_branches(tmp_path):
+    traced = f'grep -s "^branch" "$COVERAGE_PROCESS_START" >>{tmp_path}/traced; true'
+    subprocess.run([project(tmp_path, pytest=traced, sage_test=traced), "all"], capture_output=True, check=True)
+    assert (tmp_path / "traced").read_text().splitlines() == ["branch = true"] * 3

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import zlib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -48,6 +49,10 @@ class Defect:
     harm: str
     caught_by: str
     subtle: bool = False
+
+    def shard(self, shards: int) -> int:
+        """Its shard, counted from 1. It depends on the name alone, so adding or removing defects moves no other."""
+        return zlib.crc32(self.name.encode()) % shards + 1
 
     def put_into(self, managers: Path) -> None:
         """Change a copy of the managers. Raises DefectsError unless the text occurs there exactly once."""

@@ -52,11 +52,17 @@ def shard(part: str | None, chosen: Mapping[str, Sequence[str]]) -> list[str]:
     """
     if not part:
         return []
-    found = re.fullmatch(r"([1-9]\d*)/([1-9]\d*)", part)
-    if not found or int(found[1]) > int(found[2]):
-        raise click.UsageError(f"--shard is {part}, expected K/N, such as 2/3")
+    numbers = map(str, parse_shard(part))
     options = [f"{option}={value}" for option, values in chosen.items() for value in values]
-    return ["--prerunmodifier", ";".join([f"{__name__}.{Shard.__name__}", found[1], found[2], *options])]
+    return ["--prerunmodifier", ";".join([f"{__name__}.{Shard.__name__}", *numbers, *options])]
+
+
+def parse_shard(text: str) -> tuple[int, int]:
+    """K and N of "K/N". Raises click.UsageError."""
+    found = re.fullmatch(r"([1-9]\d*)/([1-9]\d*)", text)
+    if not found or int(found[1]) > int(found[2]):
+        raise click.UsageError(f"--shard is {text}, expected K/N, such as 2/3")
+    return int(found[1]), int(found[2])
 
 
 def merge_shards(parts: Sequence[Path], directory: Path) -> None:

@@ -102,7 +102,25 @@ def test_a_test_that_fails_without_the_defect_catches_nothing(tmp_path: Path, mo
     assert [path.name for path in tmp_path.glob("*-control")] == ["001-control"]
 
 
-@pytest.mark.parametrize("words", [["9999"], ["1", "9999"], ["--suite", "lifecyle"]], ids=" ".join)
+def listed(*words):
+    result = CliRunner().invoke(main, ["defects", "--list", *words])
+    assert result.exit_code == 0, result.output
+    return [int(line.split()[0]) for line in result.output.splitlines()]
+
+
+def test_the_nightly_shards_have_every_defect_once(monkeypatch):
+    monkeypatch.setattr(defects, "read_defects", lambda: DEFECTS)
+    shards = [listed("--shard", f"{part}/60") for part in range(1, 61)]
+    assert sorted(number for shard in shards for number in shard) == list(range(1, len(DEFECTS) + 1))
+    monkeypatch.setattr(defects, "read_defects", lambda: [replace(DEFECTS[0], name="a new one"), *DEFECTS])
+    assert {*listed("--shard", "7/60")} - {1} == {number + 1 for number in shards[6]}
+
+
+def test_defects_are_selected_by_name_or_number():
+    assert listed(DEFECTS[4].name, "2") == [2, 5]
+
+
+@pytest.mark.parametrize("words", [["9999"], ["no such name"], ["1", "9999"], ["--suite", "lifecyle"]], ids=" ".join)
 def test_a_defect_that_is_not_there_is_not_called_caught(words: list[str], tmp_path: Path) -> None:
     result = CliRunner().invoke(main, ["defects", *words, "--outputdir", str(tmp_path)])
     assert result.exit_code == 2

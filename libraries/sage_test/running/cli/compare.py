@@ -120,33 +120,41 @@ def investigate(directory: Path, times: int) -> None:
 
 
 @click.command("defects")
-@click.argument("numbers", nargs=-1, type=int, metavar="[NUMBER]...")
+@click.argument("wanted", nargs=-1, metavar="[NAME|NUMBER]...")
 @click.option("--suite", help="Only defects that this suite must catch, such as connection.")
-@whole_number("--lanes", 1, "So many at once.")
+@click.option("--shard", metavar="K/N", help="Only shard K of N. A defect's name determines its shard.")
+@whole_number("--lanes", 1, "Number of parallel runs.")
 @click.option("--list", "only_list", is_flag=True, help="Only list the defects.")
 @outputdir("results/defects")
-def defects(numbers: tuple[int, ...], suite: str | None, lanes: int, only_list: bool, outputdir: Path) -> None:
-    """Put defects into a copy of the managers, one at a time: each must make its test fail.
+def defects(
+    wanted: tuple[str, ...], suite: str | None, shard: str | None, lanes: int, only_list: bool, outputdir: Path
+) -> None:
+    """Plant defects in a copy of the managers: each must make its test fail.
 
     A defect is caught only when one of the test's own checks fails, and the test passes without the defect; a failed
     setup, Given step or teardown does not count. One that survives its test is tried on the whole suite. Each runs on
-    a lab of its own. The exit status is 1 when one was not caught. The verdicts are in trials.json, and each one's log
+    its own lab. The exit status is 1 when one was not caught. The verdicts are in trials.json, and each one's log
     in the directory of its number.
 
     \b
     Examples:
       sage-test defects --list
       sage-test defects --suite connection
-      sage-test defects 17 42 --lanes 2
+      sage-test defects 17 "the dashboard listens on every address" --lanes 2
+      sage-test defects --shard 3/60
     """
     from sage_test.running.defects import read_defects, try_all
+    from sage_test.running.shards import parse_shard
 
+    part, parts = parse_shard(shard or "1/1")
     chosen = {
         number: defect
         for number, defect in enumerate(read_defects(), 1)
-        if (not numbers or number in numbers) and (not suite or defect.caught_by.startswith(f"{suite} / "))
+        if (not wanted or {str(number), defect.name} & {*wanted})
+        and (not suite or defect.caught_by.startswith(f"{suite} / "))
+        and defect.shard(parts) == part
     }
-    if not chosen or {*numbers} - chosen.keys():
+    if not chosen or {*wanted} - {*map(str, chosen), *(defect.name for defect in chosen.values())}:
         raise click.UsageError("there is no such defect; 'sage-test defects --list' shows all")
     if only_list:
         for number, defect in chosen.items():
