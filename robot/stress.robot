@@ -46,5 +46,6 @@ Two Controllers, Killed And Cut Off At Random
     Two Controllers Should Agree With The Model    ${STEPS}    ${SEED}
 
 Nothing Grows In A Soak
+    [Timeout]    ${{ robot.utils.timestr_to_secs($SOAK) + 3600 }}
     [Setup]    The Cluster Has Ten Workers And Is Supervised
     Nothing Should Grow In A Soak    ${SOAK}    ${SEED}
