@@ -1,6 +1,6 @@
 *** Settings ***
 Documentation     The machines that users really have: their login scripts, firewalls, hosts files and neighbours.
-...               docs/field.md lists all set-ups that were tried, also those that need no lab.
+...               docs/supported.md lists all set-ups that were tried, also those that need no lab.
 
 Library           Process
 Resource          ../resources/cluster.resource

@@ -1,4 +1,4 @@
-"""A counter on each worker, asked to add one. Ray starts it again when its process or node dies.
+"""Calls to a counter actor on each worker. Ray restarts an actor whose process or node dies.
 
 Ray promises: an actor with max_restarts is started again, with a new state; a call of it is executed at most once
 unless max_task_retries says otherwise, and fails with an error of Ray's when its answer was lost.

@@ -1,4 +1,4 @@
-"""Programs that are submitted as jobs through the dashboard, each to its end.
+"""Jobs that are submitted through the dashboard and run to completion.
 
 Ray promises: a job that was accepted comes to one final state, and its log has all that it wrote.
 https://docs.ray.io/en/latest/cluster/running-applications/job-submission/index.html

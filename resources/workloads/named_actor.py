@@ -1,4 +1,4 @@
-"""One detached actor, found by its name for each call, as services find their coordinator.
+"""Calls to one detached actor, which is looked up by name each time.
 
 Ray promises: a name belongs to one actor at a time, and with max_restarts it is started again when its node dies.
 https://docs.ray.io/en/latest/ray-core/actors/named-actors.html

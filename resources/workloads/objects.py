@@ -1,4 +1,4 @@
-"""More objects than the nodes' memory holds: tasks on all nodes read them, and new ones take their places.
+"""More objects than fit in the object stores, which tasks on all nodes read and replace.
 
 Ray promises: what does not fit into the object store is spilled to disk and restored; an object that was lost with its
 node is made again by the task that made it. Whoever reads one gets what was put in.

@@ -1,4 +1,4 @@
-"""Two places that have to be on different nodes, and the tasks in them.
+"""Tasks in a placement group of two bundles on different nodes.
 
 Ray promises: with STRICT_SPREAD the places of a group are on nodes of their own, also after one of these nodes died and
 its place was given to another.

@@ -1,4 +1,4 @@
-"""A stream of SAGE over all nodes: each number goes to the node that its key chooses, and comes back as its square.
+"""A SAGE stream that partitions numbers by key across all nodes, and squares them.
 
 SAGE promises nothing for the death of a node: its operators are actors that Ray does not start again, so the stream
 stands still, and nobody is told. Who needs the answers has to submit it anew when none comes, and to send again what is

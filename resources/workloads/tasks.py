@@ -1,4 +1,4 @@
-"""Short tasks on all nodes. Ray may run every other one again when its process or node dies.
+"""Short tasks on all nodes. Ray may retry half of them when their process or node dies.
 
 Ray promises: such a task is run again up to max_retries times, so that it gets its answer; with max_retries=0 it fails
 with an error of Ray's, and is never run twice.

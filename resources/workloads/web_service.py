@@ -1,4 +1,4 @@
-"""An actor that answers over HTTP, looked up by its name for each request, as the users of a service do.
+"""HTTP requests to an actor, which is looked up by name each time.
 
 Ray promises: with max_restarts the actor is started again when its process or its node dies. Who asks meanwhile gets an
 error, so what counts is how many requests are answered, and how long nobody is.

@@ -248,7 +248,7 @@ class SshConnection:
         return kind(
             f"{what}: {printable(str(reason)) or type(reason).__name__}",
             where=str(self.target),
-            fix="see whether the node is up and its network is whole, then try again",
+            fix="see whether the node is up and reachable, then try again",
         )
 
 

@@ -275,7 +275,7 @@ def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
                     "sshd there takes no login from this machine for a while, as earlier ones failed",
                     where=str(target),
                     fix="correct the user or key that failed, wait a minute, then try again (PerSourcePenalties in "
-                    "sshd_config(5))",
+                    "sshd_config(5)); sshd also answers so while too many logins are unfinished (MaxStartups)",
                 )
             raise _dropped(str(target), f"it closed the connection before its banner{received}")
         time.sleep(POLL_SECONDS)  # a proxy's socket ignores SO_RCVLOWAT
@@ -294,7 +294,7 @@ def _unanswered(where: str, reason: str) -> ConnectTimeoutError:
     return ConnectTimeoutError(
         f"the node does not answer: {reason}",
         where=where,
-        fix="see whether the node is up and its network is whole",
+        fix="see whether the node is up and reachable",
     )
 
 
