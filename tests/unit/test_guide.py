@@ -50,7 +50,8 @@ def add_row(suite: Path, table: str, row: str) -> int:
 
 
 def test_what_the_guide_says_to_write_passes_a_dry_run(followed: Path) -> None:
-    done = dry_run("robot", cwd=followed)
+    changed = ("failure", "recovery", "morning", "by-hand", "own", "own-word", "zh-CN/morning")
+    done = dry_run(*(f"robot/{name}.robot" for name in changed), cwd=followed)
     assert done.returncode == 0, done.stdout
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import difflib
 import re
+from functools import lru_cache
+from typing import Any
 
 from robot import result, running
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
@@ -21,7 +23,9 @@ def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: resul
     problem = _misspelt(data, keyword, has_failed=outcome.failed)
     if not problem and not outcome.failed:
         try:
-            args, named = keyword.resolve_arguments(data.args, data.named_args, BuiltIn()._variables)
+            args, named = keyword.args.resolve(
+                data.args, data.named_args, BuiltIn()._variables, _converters(keyword.owner)
+            )
         except (DataError, ValueError):  # a variable that only a real run has
             return
         try:
@@ -30,6 +34,12 @@ def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: resul
             problem = str(error)
     if problem:
         outcome.status, outcome.message = "FAIL", problem
+
+
+@lru_cache(maxsize=8)
+def _converters(library: running.TestLibrary) -> Any:  # noqa: ANN401 - Robot has no public type for them
+    """Robot inspects every converter again for each call of a keyword, which takes most of a dry run's time."""
+    return library.converters
 
 
 def _misspelt(data: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:

@@ -12,6 +12,7 @@ from robot.result import TestCase as Result
 from sage_test.reference.keywords import Keyword, keywords, resources
 from tests.support.robot_runs import ROOT, dry_run
 
+pytestmark = pytest.mark.xdist_group("examples")  # their dry run takes seconds, and is made once
 CHINESE_RESOURCE = ROOT / "resources/zh-CN/cluster.resource"
 CHINESE = [
     Keyword(one.name, (), one.doc, source)
