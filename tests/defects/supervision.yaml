@@ -304,7 +304,7 @@
   subtle: true
 - name: repairs do not check host keys
   file: context.py
-  find: "replace(self, pool=_pool(self.config))"
+  find: "replace(self, pool=new_pool(self.config))"
   put: "replace(self, pool=SshPool(lambda: self.config.load().ssh.model_copy(update={\"known_hosts\": \"/dev/null\", \"host_keys\": \"accept-new\"})))"
   harm: A repair sends the cluster's token to any machine that answers at the node's address.
   caught_by: failure / Repairs While SSH Is Broken
