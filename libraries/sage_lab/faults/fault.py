@@ -23,6 +23,8 @@ from sage_lab.waiting import Deadline, wait_while
 
 Result = TypeVar("Result")
 EFFECT_DEADLINE = 15.0
+FILL_BYTES_PER_SECOND = 100_000_000
+"""For a plan with ``bytes`` of memory to fill: a virtual machine is slow to touch a page for the first time."""
 _POLL = 0.05
 
 
@@ -143,7 +145,8 @@ class Fault(FormerFault):
         try:
             times = each(self.targets, lambda node: means.inject(self.lab, node, self.id, plans[node], lease))
             self.injected_at = dict(zip(self.targets, times, strict=True))
-            deadline = Deadline(EFFECT_DEADLINE * self.lab.slowdown)
+            filling = max((plan.get("bytes", 0) for plan in plans.values()), default=0) / FILL_BYTES_PER_SECOND
+            deadline = Deadline((EFFECT_DEADLINE + filling) * self.lab.slowdown)
             each(
                 self.targets,
                 lambda node: wait(

@@ -210,3 +210,13 @@ def test_a_target_that_is_not_fit_is_reported_before_anything_is_done(lab: Lab, 
         set_up(lab, means)
     assert event_names(lab) == ["ineffective"]
     assert means.calls == []
+
+
+def test_a_fault_that_fills_memory_gets_time_for_its_size(lab, means, monkeypatch):
+    monkeypatch.setattr(fault, "EFFECT_DEADLINE", 0.0)
+    seen = iter(["1 GiB is in use"] * 3 + [""])
+    means.prepare = lambda *_: {"of": "head", "bytes": 4 << 30}
+    means.effective = lambda *_: next(seen)
+    one = set_up(lab, means)
+    one.inject()
+    assert one.state is FaultState.EFFECTIVE
