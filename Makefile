@@ -93,7 +93,7 @@ fresh:          ## The two commands on bare roots of DISTRIBUTIONS (Debian, Ubun
 	@provision/controller/install.sh fresh
 	@COMMANDS="$(COMMANDS)" scripts/fresh.sh $(DISTRIBUTIONS)
 
-reliability:    ## The lifecycle and failure suites RUNS times (20): pass rate, flaky tests, times
+reliability:    ## The lifecycle, failure and scaling suites RUNS times (20): pass rate, flaky tests, times
 	@provision/controller/install.sh dev
 	@.venv/bin/python -m benchmarks.reliability --runs $(or $(RUNS),20)
 

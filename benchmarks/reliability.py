@@ -31,7 +31,7 @@ from sage_results.recording.verdict import Outcome, outcome_of
 
 ROOT = Path(__file__).parents[1]
 RESULTS = ROOT / "results"
-SUITES = ("lifecycle", "failure")
+SUITES = ("lifecycle", "failure", "scaling")
 SLOW = "slow"
 RUN_SECONDS = 3600.0
 END_SECONDS = 180.0
