@@ -384,7 +384,7 @@
   subtle: true
 - name: a raylet with another token counts as running
   file: on_node/authentication.py
-  find: ' is not bool(token) or token not in (NONE_YET, kept_token(temp_dir)):'
+  find: ' is not bool(token) or token != kept_token(temp_dir):'
   put: ' is not bool(token):'
   harm: After the token was changed `start` says that all runs, and no new worker can join.
   caught_by: field / Another User's Ray Is Left Alone

@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, Variables
 
 FILE = "sage_cluster_auth_token"
-NONE_YET = "none yet"
-"""Sent by a dry run instead of a token that the start would make, or fetch from the head."""
 MODE = "RAY_AUTH_MODE"
 WITHOUT_TOKEN = {MODE: "disabled"}
 KEY = "cluster.auth_token_path"
@@ -65,7 +63,7 @@ def check_environment(environment: RayEnvironment, environ: Mapping[str, str], t
 
 def check_running(temp_dir: str, environ: Sequence[str], token: str) -> None:
     """Raise TokenError when the raylet with this ``environ`` was started with another token, or with none."""
-    if (f"{MODE}=token" in environ) is not bool(token) or token not in (NONE_YET, kept_token(temp_dir)):
+    if (f"{MODE}=token" in environ) is not bool(token) or token != kept_token(temp_dir):
         raise TokenError(
             f"Ray runs here with another authentication than configured ({KEY}); remove this controller's token file, "
             "so that the next command fetches the head's; or restart the cluster"

@@ -13,11 +13,11 @@ import pytest
 
 from sage_cluster import ConfigManager, HeadManager
 from sage_cluster.errors import ConfigError
-from sage_cluster.on_node.authentication import FILE, NONE_YET, TokenError, client_environ, keep_token, ray_environ
+from sage_cluster.on_node.authentication import FILE, TokenError, client_environ, keep_token, ray_environ
 from sage_cluster.on_node.preflight import StartError
 from sage_cluster.on_node.ray_view import dashboard, ray_view
 from sage_cluster.on_node.sessions import session_processes
-from sage_cluster.on_node.start import RayStartFailedError, plan_start, start
+from sage_cluster.on_node.start import RayStartFailedError, start
 from sage_cluster.on_node.stop import stop
 from sage_cluster.state.auth_token import read, read_or_make
 from tests.support.dashboard import row, serving, state_api
@@ -173,14 +173,3 @@ def test_a_driver_on_the_head_finds_the_token_after_temp_dir_was_emptied(tmp_pat
 def test_programs_of_a_cluster_without_a_token_know_it(tmp_path: Path) -> None:
     (tmp_path / "config.yaml").write_text("head: {host: head}\n")
     assert HeadManager(ConfigManager(tmp_path / "config.yaml")).client_environ() == {"RAY_AUTH_MODE": "disabled"}
-
-
-def test_a_dry_run_without_the_token_file_accepts_the_running_cluster(tmp_path, temp_dir, monkeypatch):
-    spec = head_spec(temp_dir, ray_with_tokens(tmp_path), token_authentication=True)
-    send_token(monkeypatch, TOKEN)
-    start(spec)
-    send_token(monkeypatch, NONE_YET)
-    assert plan_start(spec)["already_running"]
-    send_token(monkeypatch, "f" * 64)
-    with pytest.raises(TokenError, match="another authentication"):
-        plan_start(spec)
