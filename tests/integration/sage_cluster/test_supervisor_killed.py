@@ -55,9 +55,9 @@ def check_torn_is_reported(manager: ClusterManager, pid: int) -> None:
 
 
 def rays_at(lab: Lab, node: str) -> list[str]:
-    """What runs there for Ray or for the managers."""
+    """What runs there for Ray or for the managers, except a lease request: a slow witness is not waited for."""
     listing = lab.run(node, ["ps", "-eo", "args"]).stdout.splitlines()
-    return [line for line in listing if "/tmp/ray" in line]
+    return [line for line in listing if "/tmp/ray" in line and " exchange {" not in line]
 
 
 @pytest.mark.parametrize("moment", ["head: starting", "head: running", "worker-1: starting"])
