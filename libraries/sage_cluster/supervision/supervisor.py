@@ -104,8 +104,8 @@ class Supervisor:
 
     def run(self) -> None:
         """Supervise until `stop`, or until the configuration is gone. It changes settings of the whole process."""
-        self._journal.record("supervisor started")
         self._awake = time.clock_gettime(time.CLOCK_BOOTTIME)
+        self._journal.record("supervisor started")
         sys.setswitchinterval(SWITCH_SECONDS)
         self._team.start(self._repairer)
         while not (reason := self._reason_to_end()):

@@ -582,6 +582,7 @@ def test_it_is_ended_though_it_was_stopped_and_says_why(tmp_path: Path) -> None:
     path.write_text("head: {host: 127.0.0.1, ssh_port: 1}\n")
     supervision = SupervisorProcess(path)
     supervision.await_running(supervision.begin())
+    wait_for(lambda: "supervisor started" in [event["event"] for event in Journal(path).last()])
     os.kill(supervision.pid(), signal.SIGSTOP)
     paused = time.monotonic() + 1.6
     wait_for(lambda: time.monotonic() > paused)
