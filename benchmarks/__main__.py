@@ -11,7 +11,7 @@ from typing import Any
 import click
 from rich.console import Console
 
-from benchmarks import deployment, fanout, lab_commands, ray_up, scale, start, status, survival, tables
+from benchmarks import deployment, fanout, lab_commands, ray_up, scale, scale_client, start, status, survival, tables
 from benchmarks.command_starts import measure_command_starts
 from benchmarks.controller.campaign import run_campaign
 from benchmarks.errors import BenchmarkError
@@ -201,6 +201,14 @@ def controller_command(rounds: int, kills: int, seed: int) -> None:
     result = run_campaign(rounds, kills, seed)
     _print(result)
     sys.exit(any(one["problem"] for one in result["rounds"]))
+
+
+@main.command("scale-client")
+@click.argument("config", type=click.Path(path_type=Path, exists=True))
+@click.argument("operation", type=click.Choice(scale.OPERATIONS))
+def scale_client_command(config: Path, operation: str) -> None:
+    """Run one operation on simulated nodes that are there."""
+    _print(scale_client.run_client(config, operation))
 
 
 def _print(result: dict[str, Any]) -> None:
