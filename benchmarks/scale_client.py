@@ -140,7 +140,8 @@ def _supervise(config: ConfigManager) -> dict[str, Any]:
     supervisor = Supervisor(ClusterContext.of(config), states.publish)
     thread = threading.Thread(target=supervisor.run, name="supervisor")
     operator = ClusterContext.of(config)
-    names = [config.load().head.host, *(node.name for node in worker_nodes(config.load()))]
+    workers = worker_nodes(config.load())
+    names = [config.load().head.host, *(node.name for node in workers)]
     with watched(took) as peak:
         began, cpu = time.monotonic(), time.process_time()
         thread.start()
@@ -150,7 +151,7 @@ def _supervise(config: ConfigManager) -> dict[str, Any]:
         time.sleep(STEADY_SECONDS)  # the length of the observation, not a wait for something
         took["watch_cores"] = (time.process_time() - peak.cpu - cpu) / (time.monotonic() - observed)
         took["false_alarms"] = states.unlike("running")
-        nodes, target = RayNodes(operator.pool), worker_nodes(config.load())[-1]
+        nodes, target = RayNodes(operator.pool), workers[-1]
         nodes.probe(target)  # logs in, which is no part of the detection
         failed = time.monotonic()
         nodes.kill_raylet(target)
