@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -52,15 +52,20 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
     return {"workers": WORKERS, "samples": [sample.to_dict() for sample in samples]}
 
 
-def _until_alive(lab: Lab, manager: ClusterManager, begin: Callable[[], object], known: set[str]) -> dict[str, Any]:
+def _until_alive(
+    lab: Lab, manager: ClusterManager, begin: Callable[[], Future[Any]], known: set[str]
+) -> dict[str, Any]:
     address, port = lab.node("head").cluster_address, manager.config.load().head.dashboard_port
 
+    action = begin()
+
     def is_back() -> bool:
+        if action.done():
+            action.result()  # a failed `ray start` says more than the timeout that would follow
         return any(
             row["state"] == ALIVE and row["node_id"] not in known for row in query_nodes(address, port, seconds=SECONDS)
         )
 
-    begin()
     if not wait_until(is_back, SECONDS, every=0.1):
         raise BenchmarkError(f"not ALIVE within {SECONDS:g} s", where=lab.name, fix="see the journal")
     return {}
