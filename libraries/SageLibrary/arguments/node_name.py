@@ -5,12 +5,14 @@ from __future__ import annotations
 import difflib
 import os
 import re
+from collections.abc import Sequence
 from functools import cache
 from typing import Self
 
 from sage_cli.data import listing
 from sage_lab import Topology
 from sage_lab.inventory import Inventory
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.vocabulary import nearest
 
@@ -57,6 +59,12 @@ class Host(str):
         if near and not is_node(name):
             raise ValueError(f"unknown node '{text}'; did you mean '{near[0]}'?")
         return cls(text.strip())
+
+
+def require_nodes(nodes: Sequence[str]) -> None:
+    """Raises InconclusiveError if ``nodes`` is empty, so that a check of no node does not pass."""
+    if not nodes:
+        raise InconclusiveError("no node was named, so nothing was checked; name at least one, such as worker-1")
 
 
 def is_node(name: str) -> bool:

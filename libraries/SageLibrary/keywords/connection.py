@@ -32,7 +32,7 @@ from sage_cluster.ssh.pool import SshPool, fan_out
 from sage_cluster.ssh.target import Target
 from sage_lab import Capability
 from sage_results.recording.verdict import InfraError
-from SageLibrary.arguments.node_name import Host, NodeName
+from SageLibrary.arguments.node_name import Host, NodeName, require_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import becomes, patient, stretched
@@ -189,6 +189,7 @@ class ConnectionKeywords(Component):
 
         | Commands Should Run At Once | 16 | 8 s | worker-1 | worker-2 |
         """
+        require_nodes(nodes)
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
         with self._pool({}) as pool:
             began = time.monotonic()

@@ -14,7 +14,7 @@ from robot.api.deco import keyword
 from sage_cli.data import find
 from sage_cluster import OperationResult
 from sage_cluster.deployment.own_package import own_wheels
-from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.waiting import as_text
@@ -155,11 +155,16 @@ class DeploymentKeywords(Component):
     def deployment_should_have_sent(self, *paths: str) -> None:
         """Fails unless the last deployment sent exactly these files to each node on which it succeeded.
 
-        Without ``paths``, it must have sent nothing.
+        With ``paths``, it must have succeeded on at least one node. Without, it must have sent nothing.
 
         | Deployment Should Have Sent | site/greeting/words.py | site/greeting-1.0.dist-info/RECORD |
         """
-        for node in self.last_result().nodes:
+        result = self.last_result()
+        if paths and not any(node.success for node in result.nodes):
+            raise AssertionError(
+                f"'{result.operation}' reached no node, should send {as_text(paths)}: {result.message}"
+            )
+        for node in result.nodes:
             if node.success and sorted(node.details["sent"]) != sorted(paths):
                 raise AssertionError(
                     f"the files sent to {node.name} were {as_text(node.details['sent'])}, should be {as_text(paths)}"
@@ -230,6 +235,7 @@ class DeploymentKeywords(Component):
 
         | Command Should Say | greet | Hello, world! | head | worker-1 |
         """
+        require_nodes(nodes)
         for node in nodes:
             output = self._on(node, f"{CURRENT}/bin/{shlex.quote(command)}").strip()
             if output != text:
@@ -241,6 +247,7 @@ class DeploymentKeywords(Component):
 
         | Module Should Be Importable | greeting | head | worker-1 |
         """
+        require_nodes(nodes)
         python = shlex.quote(str(self.context.cluster.config.get("remote.python_path")))
         for node in nodes:
             self._on(node, f"PYTHONPATH={CURRENT}/site {python} -c 'import {module}'")

@@ -12,7 +12,7 @@ from robot.api.deco import keyword
 
 from sage_cluster import ConfigManager
 from sage_lab.faults import cluster_processes
-from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.processes import no_process_should_be_left
 from SageLibrary.waiting import as_text, stays, wait_until
@@ -65,6 +65,7 @@ class NodeKeywords(Component):
 
         | Node Should Be Clean | worker-1 | worker-2 |
         """
+        require_nodes(nodes)
         for node in nodes:
             no_process_should_be_left(self.context.lab, node)
             directory = shlex.quote(self.context.ray_directory(node))
@@ -122,6 +123,7 @@ class NodeKeywords(Component):
         | Stop The Cluster |
         | Logs Should Be Kept | ${session} | head | worker-1 |
         """
+        require_nodes(nodes)
         for node in nodes:
             if self.context.managers_ignore(f"{self.section_of(node)}.log_dir"):
                 continue

@@ -10,6 +10,7 @@ from robot.api.deco import keyword
 
 from sage_lab.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError
+from SageLibrary.arguments.node_name import require_nodes
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
@@ -53,6 +54,7 @@ class ScalingKeywords(Component):
 
         | Worker Should Have Been Drained | worker-2 |
         """
+        require_nodes(workers)
         drained = [node.name for node in self.last_result().nodes if node.details.get("drained")]
         missing = [worker for worker in workers if worker not in drained]
         if missing:
@@ -69,6 +71,7 @@ class ScalingKeywords(Component):
 
         | At Most One Should Be Away | worker-1 | worker-2 | within=2 minutes |
         """
+        require_nodes(workers)
         begin = self.events("begin")[-1]
         seconds = stretched(within).total_seconds()
         deadline = Deadline(seconds)

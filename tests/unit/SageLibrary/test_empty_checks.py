@@ -1,0 +1,44 @@
+"""A check that looked at no node does not pass."""
+
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from sage_cluster import NodeResult, OperationResult
+from sage_results.recording.verdict import InconclusiveError
+from SageLibrary.keywords.connection import ConnectionKeywords
+from SageLibrary.keywords.deployment import DeploymentKeywords
+from SageLibrary.keywords.nodes import NodeKeywords
+from SageLibrary.keywords.scaling import ScalingKeywords
+
+SECOND = timedelta(seconds=1)
+CHECKS = {
+    "Node Should Be Clean": lambda context: NodeKeywords(context).node_should_be_clean(),
+    "Logs Should Be Kept": lambda context: NodeKeywords(context).logs_should_be_kept("session_1"),
+    "Command Should Say": lambda context: DeploymentKeywords(context).command_should_say("greet", "Hello"),
+    "Module Should Be Importable": lambda context: DeploymentKeywords(context).module_should_be_importable("greeting"),
+    "Worker Should Have Been Drained": lambda context: ScalingKeywords(context).worker_should_have_been_drained(),
+    "At Most One Should Be Away": lambda context: ScalingKeywords(context).at_most_one_should_be_away(within=SECOND),
+    "Commands Should Run At Once": lambda context: ConnectionKeywords(context).commands_should_run_at_once(2, SECOND),
+}
+
+
+@pytest.mark.parametrize("keyword", CHECKS)
+def test_a_check_without_a_node_is_inconclusive(context, keyword):
+    context.last_result = OperationResult("scale")
+    with pytest.raises(InconclusiveError, match="no node was named"):
+        CHECKS[keyword](context)
+
+
+@pytest.mark.parametrize(
+    "result",
+    [
+        OperationResult("deploy", error="disk full"),
+        OperationResult("deploy", (NodeResult("head", success=False, phase="sending", error="disk full"),)),
+    ],
+    ids=["before any node", "on every node"],
+)
+def test_a_deployment_that_reached_no_node_sent_no_file(result):
+    with pytest.raises(AssertionError, match=r"reached no node, should send words\.py: disk full"):
+        DeploymentKeywords(SimpleNamespace(last_result=result)).deployment_should_have_sent("words.py")
