@@ -14,8 +14,10 @@ import shlex
 import socket
 import threading
 import time
+import weakref
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 import paramiko
 
@@ -65,7 +67,8 @@ class SshConnection:
         self.answer_timeout = answer_timeout
         self._transport = transport
         self._sessions = _Sessions()
-        self._kept = KeptCommands(lambda argv: self._begin(argv, terminal=False))
+        # Weakly, also from the kept streams: a cycle would keep an ended connection until a full garbage collection.
+        self._kept = KeptCommands(partial(SshConnection._begin, weakref.proxy(self), terminal=False))
         self._input_is_read = False
 
     @property

@@ -130,7 +130,7 @@ def _handshake(target: Target, route: Route, sock: socket.socket, settings: SshC
 
 def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -> None:
     transport.clear_to_send_timeout = seconds
-    transport.banner_timeout = transport.handshake_timeout = 2 * seconds  # paramiko's own error would name no cause
+    transport.banner_timeout = 2 * seconds  # paramiko's own error would name no cause
     failure: Exception = paramiko.SSHException("the node closed the connection")
     with within(seconds, partial(shut, transport.sock)) as watchdog:
         try:

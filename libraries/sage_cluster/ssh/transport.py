@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import socket
 import struct
+import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import cast
@@ -47,7 +48,7 @@ class ClientTransport(paramiko.Transport):
         super().__init__(sock)
         self.listeners: dict[paramiko.Channel, Callable[[], float]] = {}
         """This thread calls them at each message, when none came for the seconds that they answered, and at its end."""
-        self.packetizer = _BoundedPacketizer(sock, self._call_listeners)
+        self.packetizer = _BoundedPacketizer(sock, weakref.proxy(self))
         self.packetizer.set_log(self.logger)
         security = self.get_security_options()
         # The other ciphers need a MAC, which paramiko compares in Python.
@@ -69,8 +70,18 @@ class ClientTransport(paramiko.Transport):
         super().run()
         for listener in list(self.listeners.values()):
             listener()
+        self._break_cycles()
 
-    def _call_listeners(self) -> None:
+    def _break_cycles(self) -> None:
+        """Let an ended connection be freed at once. An idle process runs a full garbage collection only after hours."""
+        self.listeners.clear()
+        self._handler_table.clear()  # type: ignore[attr-defined]
+        self.kex_engine = None
+        if error := self.saved_exception:
+            error.__traceback__ = error.__context__ = error.__cause__ = None
+
+    def call_listeners(self) -> None:
+        """Call the listeners, and set the socket's timeout to the shortest time that they answer."""
         # While keys are exchanged, whoever sends waits for this thread.
         if self.listeners and self.clear_to_send.is_set():
             seconds = min(listener() for listener in list(self.listeners.values()))
@@ -93,19 +104,22 @@ class _ReadAhead:
 
 
 class _BoundedPacketizer(Packetizer):
-    def __init__(self, sock: socket.socket, on_wait: Callable[[], object]) -> None:
+    def __init__(self, sock: socket.socket, transport: ClientTransport) -> None:
         super().__init__(cast(socket.socket, _ReadAhead(sock)))
-        self._on_wait = on_wait
+        self._transport = transport
+
+    def start_handshake(self, timeout: float) -> None:
+        """Start no timer: the watchdog limits the handshake, and paramiko's timer would keep this object alive."""
 
     def read_message(self) -> tuple[int, paramiko.Message]:
         """Called when all that came before was handled."""
-        self._on_wait()
+        self._transport.call_listeners()
         return super().read_message()
 
     def _check_keepalive(self) -> None:
         """Called whenever nothing came for the socket's timeout."""
         super()._check_keepalive()  # type: ignore[misc]
-        self._on_wait()
+        self._transport.call_listeners()
 
     def read_all(self, n: int, check_rekey: bool = False) -> bytes:
         if n > PACKET_BYTES:

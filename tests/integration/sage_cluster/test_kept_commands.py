@@ -11,7 +11,7 @@ import pytest
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.errors import StaleConnectionError
 from sage_cluster.ssh import kept_commands
-from sage_cluster.ssh.connection import SshConnection, SshStream, Target
+from sage_cluster.ssh.connection import SshConnection, Target
 from sage_cluster.ssh.pool import SshPool
 from tests.support.sshd import make_key, running_sshd
 from tests.support.waiting import wait_for
@@ -92,10 +92,10 @@ def test_a_broken_connection_is_not_waited_for_twice(
 ) -> None:
     """It is closed, so the pool makes a new one."""
 
-    def begin(*_: object, **_options: object) -> SshStream:
+    def open_channel(*_: object) -> None:
         raise StaleConnectionError("no answer", where="worker-1", fix="none")
 
-    monkeypatch.setattr(connection, "_begin", begin)
+    monkeypatch.setattr(connection, "_open_channel", open_channel)
     assert [connection.ask_again(ANSWERS, MARKER) for _ in range(2)] == [None, None]
     assert not connection.is_open
 
