@@ -195,11 +195,11 @@ def test_a_command_ends_in_time_with_the_error_that_fits(
         assert not isinstance(answer, SageError) or answer.__cause__ is not answer, "Robot would follow it for ever"
 
 
+FLOODS = ("a command writes one line without end", "a command writes more than there is room for")
 CLUSTER_KINDS = (
     "silent", "greets and is silent", "the login is never answered", "a channel is never opened",
-    "a command is never begun", "a command never ends", "a command writes one line without end",
-    "a command writes more than there is room for", "begins to exchange keys anew and does not go on",
-    "a command gives nonsense for an answer",
+    "a command is never begun", "a command never ends", "begins to exchange keys anew and does not go on",
+    "a command gives nonsense for an answer", *FLOODS,
 )  # fmt: skip
 
 
@@ -212,7 +212,7 @@ OPERATIONS: dict[str, Callable[[ClusterManager], bool]] = {
 
 @pytest.fixture(scope="module")
 def operations(key: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[tuple[str, str], Ending]:
-    """Status, start and stop of clusters whose head and worker are hostile, all side by side."""
+    """Status, start and stop of clusters whose head and worker are hostile."""
     directory = tmp_path_factory.mktemp("clusters")
 
     def one(case: tuple[str, str]) -> Ending:
@@ -233,9 +233,13 @@ def operations(key: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[tupl
             manager.close()
             return ending
 
-    cases = [(kind, operation) for kind in CLUSTER_KINDS for operation in OPERATIONS]
-    with ThreadPoolExecutor(len(cases)) as executor:
-        return dict(zip(cases, executor.map(one, cases), strict=True))
+    # A flood holds the interpreter, and would add seconds to every handshake of the other kinds.
+    found = {}
+    for kinds in ([kind for kind in CLUSTER_KINDS if kind not in FLOODS], FLOODS):
+        cases = [(kind, operation) for kind in kinds for operation in OPERATIONS]
+        with ThreadPoolExecutor(len(cases)) as executor:
+            found.update(zip(cases, executor.map(one, cases), strict=True))
+    return found
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
