@@ -23,7 +23,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 
 from benchmarks.lab import log
 from benchmarks.machine import describe
-from benchmarks.reliability_figures import assess
+from benchmarks.reliability_figures import assess, without_overlaps
 from benchmarks.reliability_tables import markdown, print_results
 from sage_lab import sweep
 from sage_results.recording.run import FILE as RECORDINGS
@@ -110,7 +110,7 @@ def read_run(number: int, directory: Path) -> dict[str, Any]:
     recordings = directory / RECORDINGS
     if recordings.exists():
         content = json.loads(recordings.read_text(encoding="utf-8"))
-        run["faults"] = [fault for test in content["results"] for fault in test["faults"]]
+        run["faults"] = [fault for test in content["results"] for fault in without_overlaps(test["faults"])]
         run["measures"] = content["measures"]
     return run
 

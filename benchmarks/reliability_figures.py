@@ -56,6 +56,19 @@ def assess(runs: Sequence[dict[str, Any]]) -> dict[str, Any]:
     }
 
 
+def without_overlaps(faults: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The faults of one test, except those injected while an earlier one lasted: their times would measure both."""
+
+    def lasts_until(earlier: dict[str, Any], moment: float) -> bool:
+        return earlier["healed"] is None or bool(earlier["injected"] + earlier["healed"] > moment)
+
+    return [
+        fault
+        for number, fault in enumerate(faults)
+        if not any(lasts_until(earlier, fault["injected"]) for earlier in faults[:number])
+    ]
+
+
 def repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
     """How long the repair of one dead raylet takes after it was noticed, as multiples of a plain start in that run."""
     found: list[float | None] = []

@@ -127,6 +127,16 @@ def test_faults_come_from_the_recordings_of_a_run(suites: Path, reliability: Mod
     assert reliability.read_run(1, directory)["faults"] == [a_fault(1, 2)]
 
 
+def test_a_fault_injected_during_another_has_no_times_of_its_own(suites, reliability):
+    steps = [("key refused", 1, 5), ("raylet killed", 2, 1), ("frozen", 7, None), ("isolated", 60, 1)]
+    faults = [{"kind": kind, "injected": injected, "healed": healed} for kind, injected, healed in steps]
+    reliability.run_once(1, [str(suites / "robot" / "steady.robot")], suites / "run-01")
+    recordings = {"measures": {}, "results": [{"faults": faults}]}
+    (suites / "run-01" / "recordings.json").write_text(json.dumps(recordings))
+    found = reliability.read_run(1, suites / "run-01")["faults"]
+    assert [fault["kind"] for fault in found] == ["key refused", "frozen"]
+
+
 def test_the_repair_of_a_raylet_is_measured_in_plain_starts(figures: ModuleType) -> None:
     killed = {**a_fault(0.1, 5.1), "kind": "raylet killed"}
     lost = {**a_fault(0.1, None), "kind": "raylet terminated"}
