@@ -14,7 +14,7 @@ fix:
   "--rollback cannot be combined with --project or --dry-run": Leave out --project and --dry-run.
   "suites and histories cannot be checked in one command": Run the command once for each.
   "--all and --name are mutually exclusive": Give only one of them.
-  "nothing is like '…'; 'sage-lab vocabulary' shows all": Search with fewer or other words.
+  "nothing matches '…'; 'sage-lab vocabulary' shows all": Search with fewer or other words.
   "…: … cannot be loaded: …; install sage-cluster-lab again": Reinstall the package; the environment is incomplete, or older than the source.
   "--topology already sets the number of workers and spares": Leave out --workers and --spare, or change the file.
   "… is not an option of a fault: use --for": Give the time as `--for 30s`.

@@ -166,7 +166,7 @@ class Ledger:
             raise LedgerError(
                 f"the ledger cannot be read or written: {error.strerror}",
                 where=str(self.path),
-                fix="make room on that disk, or see what is at that path; then try again",
+                fix="free some space on that disk, or check that path; then try again",
             ) from error
 
     def _check(self, found: os.stat_result) -> None:

@@ -260,7 +260,7 @@ class DeploymentKeywords(Component):
         found = sorted((self.context.results().absolute() / "wheels").glob(f"{name}-*.whl"))
         if len(found) != 1:
             raise AssertionError(
-                f"the fetched wheels of {name} were {as_text(found)}, should be one; say 'Fetch Wheels' first"
+                f"the fetched wheels of {name} were {as_text(found)}, should be one; call 'Fetch Wheels' first"
             )
         return found[0]
 

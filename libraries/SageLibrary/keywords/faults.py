@@ -118,7 +118,7 @@ class FaultKeywords(Component):
         | Fault Should Be Reported | sshd down | one worker | 6 s | sshd does not listen | noticed=8 s |
         """
         if not self.context.is_supervised:
-            raise SkipExecution("there is no supervisor, so nobody reports")
+            raise SkipExecution("there is no supervisor to report it")
         decisions = self._live_through(kind, target, lasting, noticed, HEALTHY, options, reason)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")

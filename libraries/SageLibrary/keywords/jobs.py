@@ -116,7 +116,7 @@ class JobKeywords(Component):
             done = self.run_on("head", [*self._env(), *argv], "sage", seconds, stdin)
         except CommandTimeoutError as error:  # it waits for Ray: the cluster's failure, not the lab's
             address = gcs_address(self.context)
-            raise AssertionError(f"{script} got nowhere with Ray at {address} within {seconds:g} s") from error
+            raise AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s") from error
         if done.returncode:
             raise AssertionError(f"{script} ended with status {done.returncode}: {done.stderr[-2000:]}")
         return done.stdout

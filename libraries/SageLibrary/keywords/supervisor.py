@@ -131,7 +131,7 @@ class SupervisorKeywords(Component):
         | Supervisor Should Record | worker-1 | repair failed | host key | within=30 s |
         """
         if not self.context.is_supervised:
-            raise SkipExecution("there is no supervisor, so nobody reports")
+            raise SkipExecution("there is no supervisor to report it")
 
         def details() -> list[str]:
             events = [one for one in self.events(event, since=self._moment) if one.get("node") == node]

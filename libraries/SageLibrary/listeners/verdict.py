@@ -96,7 +96,7 @@ class VerdictListener:
         try:
             left = self._residue.end(lab)
         except LabError as error:
-            problem: AssertionError = InfraError(f"the nodes could not be looked at after the test: {error}")
+            problem: AssertionError = InfraError(f"the nodes could not be inspected after the test: {error}")
         else:
             if not left:
                 return

@@ -40,7 +40,7 @@ OUTPUT_LINES = 6
 
 
 class ManagersError(AssertionError):
-    """The managers that were named cannot be judged: their module, file, or a part of it is not there."""
+    """The managers under test cannot be loaded: their module or file is missing or incomplete."""
 
 
 class Description(BaseModel):

@@ -72,7 +72,7 @@ class BackgroundOperations:
     def last(self) -> Background:
         """The operation that was begun last. Raises AssertionError when there is none."""
         if not self._begun:
-            raise AssertionError("no operation runs beside the suite; say 'Begin Operation' first")
+            raise AssertionError("no operation is running in the background; call 'Begin Operation' first")
         return self._begun[-1]
 
     def messages(self) -> str:

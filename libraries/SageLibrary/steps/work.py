@@ -103,7 +103,7 @@ class Work:
 
     def _stop(self) -> list[Event]:
         if self._running is None:
-            raise AssertionError("no work runs; say 'Work Begins' first")
+            raise AssertionError("no workload is running; call 'Work Begins' first")
         running, self._running = self._running, None
         self._context.fault_observers.remove(self._await_work_on)
         return running.end()

@@ -15,14 +15,14 @@ from SageLibrary.waiting import patient
 def declare_worker(context: Context, worker: str, settings: Mapping[str, object]) -> None:
     """Set keys of the worker's entry, and restart it if the cluster runs; the end of the test or suite undoes both.
 
-    Raises AssertionError for a node that is no worker of the cluster, or does not start.
+    Raises AssertionError for a node that is not a worker of the cluster, or does not start.
     """
     if context.managers_by_command:
         raise SkipExecution("these managers cannot give one worker settings of its own")
     config = context.cluster.config
     hosts = [host for host, _ in config.get_workers_ssh_hosts()]
     if worker not in hosts:
-        raise AssertionError(f"{worker} is no worker of the cluster; its workers are: {', '.join(hosts)}")
+        raise AssertionError(f"{worker} is not a worker of the cluster; its workers are: {', '.join(hosts)}")
     before = {key: config.get(f"ssh.workers.{hosts.index(worker)}.{key}") for key in settings}
     context.cleanups.add(partial(_apply, context, worker, before))
     _apply(context, worker, settings)

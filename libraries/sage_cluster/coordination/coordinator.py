@@ -116,7 +116,7 @@ class Coordinator(Coordination):
     def confirm(self) -> None:
         if self._lease and self._lost:
             raise NodeError(
-                f"this operation was given up, as {self._lost}",
+                f"this operation was aborted, because {self._lost}",
                 where="cluster",
                 fix="see 'sage-cluster status', then try again",
             )
@@ -157,7 +157,7 @@ class Coordinator(Coordination):
             raise ConfigError(
                 f"{intent.author(MOVED)} moved the head of this cluster to {successor}",
                 where=str(self._config.path),
-                fix=f"let this configuration follow, which touches no node: sage-cluster head move {successor}",
+                fix=f"update this configuration, which changes no node: sage-cluster head move {successor}",
             )
 
     def note_majority(self, lease: Lease) -> None:
@@ -176,7 +176,7 @@ class Coordinator(Coordination):
         if not operation.startswith(AFTER_A_MOVE):
             self.check_head()
         if self._repairs and (reason := self._why_not_repair(lease)):
-            raise ClusterBusyError(f"cannot {operation}: {reason}", where="cluster", fix="it is tried again")
+            raise ClusterBusyError(f"cannot {operation}: {reason}", where="cluster", fix="it will be retried")
         self._ended = threading.Event()
         threading.Thread(target=self._keep, args=(lease, self._ended), name="lease", daemon=True).start()
 

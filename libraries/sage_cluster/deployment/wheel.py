@@ -206,5 +206,5 @@ def _damaged(path: Path, what: str) -> DeploymentError:
     return DeploymentError(
         f"the wheel is damaged: {what}",
         where=str(path),
-        fix="nothing was sent; get or build the wheel anew (delete it if it is in the cache)",
+        fix="nothing was sent; download or build the wheel again (delete it if it is in the cache)",
     )

@@ -151,7 +151,7 @@ class RayNodes:
             raise NodeError(
                 f"processes {answer['remaining']} survived even SIGKILL",
                 where=node.name,
-                fix="they are stuck in the kernel (state D in ps): look at the node's disks and network mounts",
+                fix="they are stuck in the kernel (state D in ps): check the node's disks and network mounts",
             )
         return answer
 

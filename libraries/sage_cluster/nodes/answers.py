@@ -85,7 +85,7 @@ def checked(kind: Any, text: str, where: str) -> Any:  # noqa: ANN401 - a TypedD
         raise NodeError(
             f"the node's answer is invalid: {place or 'JSON'}: {last['msg']}; it begins: {shown(text)}",
             where=where,
-            fix="see which programs run in the name of python_path there, then try again",
+            fix="check which program python_path runs there, then try again",
         ) from error
     # Most have neither a control character nor an escape that could be one.
     return answer if text.isprintable() and "\\" not in text else _printable(answer)

@@ -44,7 +44,7 @@ class PromptedCall(Generic[Answer]):
         raise CommandTimeoutError(
             f"'{self._command.__name__}' did not end within {timeout:g} s",
             where=self._node.name,
-            fix="look at the node's load and network, or allow more time (cluster.start_timeout)",
+            fix="check the node's load and network, or allow more time (cluster.start_timeout)",
         )
 
     def close(self) -> None:

@@ -73,7 +73,7 @@ class RollingRestart:
             raise NodeError(
                 f"Ray did not list its nodes: {view.get('ray_problem', 'no GCS runs')}",
                 where=head_node(self._context.config.load()).name,
-                fix="look into gcs_server.out: sage-cluster logs head",
+                fix="check gcs_server.out: sage-cluster logs head",
             )
         return raylet["address"], [row for row in view["nodes"] if row["state"] == "ALIVE"]
 

@@ -36,7 +36,7 @@ Answer = TypeVar("Answer")
 
 
 class NodeBusyError(CannotError):
-    """Another program works on this node, a newer one or one that could not be ended, or this one came too late."""
+    """Another controller's command is running on this node, or this command's controller is gone."""
 
 
 def alone(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
@@ -88,7 +88,7 @@ def _end_older(mark: str, temp_dir: str) -> None:
         newest = max(others, key=_age)
         if _age(newest) > _age(read_process(os.getpid())) or time.monotonic() >= deadline:
             raise NodeBusyError(
-                f"process {newest.pid} works on {temp_dir}, for another controller; end it, or let it end"
+                f"process {newest.pid} works on {temp_dir}, for another controller; end it, or wait for it"
             )
         for other in others:
             send(other, signal.SIGKILL)

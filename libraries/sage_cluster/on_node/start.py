@@ -141,7 +141,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     causes, tails = _causes(temp_dir), _log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
-    raise RayStartFailedError(f"'ray start' ended well, but no raylet runs in {temp_dir}{causes}{tails}")
+    raise RayStartFailedError(f"'ray start' succeeded, but no raylet runs in {temp_dir}{causes}{tails}")
 
 
 def plan_start(spec: StartSpec) -> StartPlan:

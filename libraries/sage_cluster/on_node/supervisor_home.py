@@ -55,7 +55,7 @@ def configure_home(spec: ServiceSpec) -> Changed:
         for name in (TOKEN, KNOWN_HOSTS, CONFIG):
             cluster_files.replace_private(f"{directory}/{name}", files[name])
     except OSError as error:
-        raise SupervisorHomeError(f"{directory} cannot be written: {error.strerror}; make room there") from error
+        raise SupervisorHomeError(f"{directory} cannot be written: {error.strerror}; free some space there") from error
     return {"changed": True}
 
 

@@ -99,7 +99,7 @@ class SshConnection:
             raise ConnectionLostError(
                 f"no connection is forwarded to {host}:{port}: {printable(str(error))}",
                 where=str(self.target),
-                fix="see whether anything listens there, and whether its sshd has AllowTcpForwarding",
+                fix="check that the port is open there, and that its sshd has AllowTcpForwarding",
             ) from error
 
     def refuses_others(self, timeout: float) -> bool:
@@ -215,7 +215,7 @@ class SshConnection:
         raise CommandTimeoutError(
             f"'{shlex.join(argv)[:200]}' sent no output within {READY_SECONDS:g} s",
             where=str(self.target),
-            fix="see what the login scripts of this user wait for there, and look at the node's load",
+            fix="check what this user's login scripts wait for there, and the node's load",
         )
 
     def _begin(self, argv: Sequence[str], *, terminal: bool) -> SshStream:
@@ -233,7 +233,7 @@ class SshConnection:
         return CommandTimeoutError(
             f"'{shlex.join(argv)[:200]}' did not end within {timeout:g} s; {what}",
             where=str(self.target),
-            fix="look at the node's load and network, or allow more time (ssh.command_timeout)",
+            fix="check the node's load and network, or allow more time (ssh.command_timeout)",
         )
 
     def _open_channel(self, timeout: float) -> paramiko.Channel:
@@ -251,7 +251,7 @@ class SshConnection:
         return kind(
             f"{what}: {printable(str(reason)) or type(reason).__name__}",
             where=str(self.target),
-            fix="see whether the node is up and reachable, then try again",
+            fix="check that the node is up and reachable, then try again",
         )
 
 

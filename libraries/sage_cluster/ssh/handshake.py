@@ -144,7 +144,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
     raise ConnectionLostError(
         f"the SSH handshake did not end within {seconds:g} s",
         where=str(target),
-        fix="see whether the node or this machine is overloaded, or raise ssh.connect_timeout",
+        fix="check whether the node or this machine is overloaded, or raise ssh.connect_timeout",
     )
 
 
@@ -259,7 +259,7 @@ def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
         received = f"; it says '{first}'" if seen else ""
         if len(seen) >= BANNER_BYTES:
             raise ConnectionLostError(
-                f"what listens there is not an SSH server{received}", where=str(target), fix="correct the port"
+                f"the server on this port does not speak SSH{received}", where=str(target), fix="correct the port"
             )
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(seen) + 1)  # so that poll waits for more
         if deadline.passed() or not (events := poll.poll(deadline.left() * 1000)):
@@ -272,10 +272,10 @@ def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
         if events[0][1] & (select.POLLRDHUP | select.POLLHUP | select.POLLERR):
             if SHUT_OUT in received:
                 raise ConnectionLostError(
-                    "sshd there takes no login from this machine for a while, as earlier ones failed",
+                    "sshd temporarily refuses logins from this machine, because earlier ones failed",
                     where=str(target),
                     fix="correct the user or key that failed, wait a minute, then try again (PerSourcePenalties in "
-                    "sshd_config(5)); sshd also answers so while too many logins are unfinished (MaxStartups)",
+                    "sshd_config(5)); sshd also refuses while too many logins are pending (MaxStartups)",
                 )
             raise _dropped(str(target), f"it closed the connection before its banner{received}")
         time.sleep(POLL_SECONDS)  # a proxy's socket ignores SO_RCVLOWAT
@@ -286,7 +286,7 @@ def _dropped(where: str, reason: str) -> ConnectionLostError:
     return ConnectionLostError(
         f"the SSH handshake failed: {reason}",
         where=where,
-        fix="see whether sshd is overloaded there (MaxStartups in its log), then try again",
+        fix="check whether sshd is overloaded there (MaxStartups in its log), then try again",
     )
 
 
@@ -294,7 +294,7 @@ def _unanswered(where: str, reason: str) -> ConnectTimeoutError:
     return ConnectTimeoutError(
         f"the node does not answer: {reason}",
         where=where,
-        fix="see whether the node is up and reachable",
+        fix="check that the node is up and reachable",
     )
 
 
@@ -334,9 +334,9 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
         raise _unanswered(where, f"the login had no answer in {seconds:g} s")
     if wanted:
         raise AuthenticationError(
-            f"the node wants more than a key from user '{user}': {printable(', '.join(wanted))}",
+            f"the node requires more than a key from user '{user}': {printable(', '.join(wanted))}",
             where=where,
-            fix="let sshd take a key alone from this user there (AuthenticationMethods publickey)",
+            fix="allow this user to log in there with a key alone (AuthenticationMethods publickey)",
         )
     if not transport.is_active() and not refused:
         raise ConnectionLostError(

@@ -66,7 +66,7 @@ class SupervisorProcess:
                 raise SageError(
                     f"process {self.pid()} supervises this cluster already",
                     where=str(self._config_path),
-                    fix="leave it to that one, or stop the cluster first",
+                    fix="let it continue, or stop the cluster first",
                 ) from error
             except OSError as error:
                 raise cannot_open("supervisor", self._lock.path, error) from error

@@ -57,7 +57,7 @@ def call(lab: Lab, node: str, work: Callable[[Order], Answer], order: Order, *, 
     raise NodeRefusedError(
         f"'{work.__name__}' ended with status {done.returncode} and no answer: {output}",
         where=node,
-        fix="see whether the node can start processes: 'sage-lab faults active' lists what is broken on purpose",
+        fix="check that the node can start processes: 'sage-lab faults active' lists what is broken on purpose",
     )
 
 

@@ -125,7 +125,7 @@ def try_run(
             raise CommandTimeoutError(
                 f"did not end within {timeout:g} s and was killed: {' '.join(argv)}",
                 where="this machine",
-                fix="see whether the machine is overloaded, then try again",
+                fix="check whether the machine is overloaded, then try again",
             ) from None
         finally:
             if process.returncode is None:

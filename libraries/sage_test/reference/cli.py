@@ -47,7 +47,7 @@ def vocabulary(query: tuple[str, ...], *, chinese: bool) -> None:
     elif entries:
         _print(entries, chinese=chinese or not sought.isascii())
     if not entries:
-        raise click.ClickException(f"nothing is like '{sought}'; 'sage-lab vocabulary' shows all")
+        raise click.ClickException(f"nothing matches '{sought}'; 'sage-lab vocabulary' shows all")
 
 
 words = copy.copy(vocabulary)

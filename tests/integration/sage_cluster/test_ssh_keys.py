@@ -226,7 +226,7 @@ def test_a_node_that_needs_a_password_too_is_reported(tmp_path: Path) -> None:
     more = ("AuthenticationMethods publickey,password", "PasswordAuthentication yes")
     with (
         running_sshd(tmp_path / "sshd", [make_key(tmp_path / "host")], *more) as sshd,
-        pytest.raises(AuthenticationError, match=r"wants more than a key .*: password") as caught,
+        pytest.raises(AuthenticationError, match=r"requires more than a key .*: password") as caught,
     ):
         log_in(sshd, sshd.key, tmp_path)
     assert "AuthenticationMethods" in caught.value.fix

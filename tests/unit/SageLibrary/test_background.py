@@ -108,5 +108,5 @@ def test_whatever_runs_on_is_ended_in_the_teardown(words: BackgroundKeywords, co
     assert holder is not None
     words.end_every_operation()
     assert not Path(f"/proc/{holder['pid']}").exists()
-    with pytest.raises(AssertionError, match="no operation runs beside the suite"):
+    with pytest.raises(AssertionError, match="no operation is running in the background"):
         words.kill_the_operation()

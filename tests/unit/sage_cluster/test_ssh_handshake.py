@@ -52,7 +52,7 @@ def test_an_sshd_that_shuts_this_machine_out_says_why(tmp_path: Path) -> None:
 
         thread = threading.Thread(target=refuse)
         thread.start()
-        with pytest.raises(ConnectionLostError, match="takes no login from this machine for a while") as caught:
+        with pytest.raises(ConnectionLostError, match="temporarily refuses logins from this machine") as caught:
             open_connection(Target("127.0.0.1", server.getsockname()[1]), SshConfig())
         thread.join()
     assert "PerSourcePenalties" in caught.value.fix

@@ -141,7 +141,7 @@ def test_chinese_is_shown_when_it_is_requested() -> None:
 def test_nothing_found_says_so() -> None:
     done = words("zzzz")
     assert done.exit_code == 1
-    assert "nothing is like 'zzzz'; 'sage-lab vocabulary' shows all" in done.output
+    assert "nothing matches 'zzzz'; 'sage-lab vocabulary' shows all" in done.output
 
 
 def test_the_command_s_former_name_still_works() -> None:

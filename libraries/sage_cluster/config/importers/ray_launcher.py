@@ -58,9 +58,9 @@ def _take_machines(where: str, provider: Mapping[Any, Any], draft: Draft) -> Non
     if not provider.get("head_ip"):
         kind = provider.get("type", "unknown")
         raise ConfigError(
-            f"names no machines (provider.type is {kind}, without head_ip): they would be made when the cluster starts",
+            f"names no machines (provider.type is {kind}, without head_ip): a cloud provider would create them",
             where=where,
-            fix="make the machines first, then write a file with 'sage-cluster config init' and name them there",
+            fix="create the machines first, then write a file with 'sage-cluster config init' and name them there",
         )
     workers = provider.get("worker_ips") or []
     if not isinstance(workers, list | str):

@@ -49,7 +49,7 @@ class Channel:
                 raise DeployError(f"the controller was silent for {seconds:g} s, so this deployment ended")
             chunk = os.read(0, CHUNK_BYTES)
             if not chunk:
-                raise DeployError("the controller left, so this deployment ended")
+                raise DeployError("the controller disconnected, so this deployment ended")
             *lines, self._rest = (self._rest + chunk).split(b"\n")
             self._lines = lines[::-1]
         message: DeployOrder = json.loads(self._lines.pop().lstrip(END_OF_INPUT))

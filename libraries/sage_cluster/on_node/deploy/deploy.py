@@ -121,7 +121,7 @@ def _deploy(
             raise
         store.drop_unused_blobs()
         raise DeployError(
-            f"the disk of {store.root} became full; what had arrived was removed; make room, then deploy again"
+            f"the disk of {store.root} became full; the partial release was removed; free some space, then deploy again"
         ) from error
     return {
         "release": directory.name,

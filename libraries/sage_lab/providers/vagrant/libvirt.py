@@ -259,5 +259,5 @@ def _failed(done: Completed) -> HostCommandError:
     return HostCommandError(
         f"{' '.join(done.argv)} ended with {done.returncode}: {done.stderr.strip()[-2000:]}",
         where="this machine",
-        fix="see whether libvirtd runs: sage-lab doctor",
+        fix="check that libvirtd is running: sage-lab doctor",
     )
