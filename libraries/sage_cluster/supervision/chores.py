@@ -54,6 +54,7 @@ class Chores:
     def _repeat(self, name: str, chore: Callable[[], None], wake: threading.Event) -> None:
         pause, reported = LOOK_SECONDS, ""
         while not self._ended.is_set():
+            interruptions = self._repairer.interruptions
             try:
                 if self._may_repair():
                     chore()
@@ -62,7 +63,8 @@ class Chores:
                 pause = 2 * LOOK_SECONDS  # an operator who waits gets a turn
             except Exception as error:
                 pause = min(2 * pause, 60 * LOOK_SECONDS)
-                if str(error) != reported and not self._ended.is_set():
+                was_interrupted = self._ended.is_set() or self._repairer.interruptions != interruptions
+                if str(error) != reported and not was_interrupted:
                     reported = str(error)
                     self._context.journal.record("repair failed", node=name, action="restore", error=reported)
                     log.warning("%s: %s", name, error, exc_info=not isinstance(error, SageError))

@@ -36,7 +36,8 @@ class Repairer:
         self._membership = context.membership
         self._guard = threading.Lock()
         self._running = 0
-        self._interruptions = 0
+        self.interruptions = 0
+        """How often `interrupt` was called. Work that fails while this changes was ended on purpose."""
         self._operation = ExitStack()
         self._overlapped: OverlappedStart | None = None
         self._head = HeadManager(context=context)
@@ -47,7 +48,7 @@ class Repairer:
 
         Repairs of different nodes may run at once, in threads of their own: together they are one operation.
         """
-        before = self._interruptions
+        before = self.interruptions
         try:
             with self.operation(", ".join(due)):
                 wanted = self._membership.wanted()
@@ -56,7 +57,7 @@ class Repairer:
             return Outcome(deferred=True)
         except SageError as error:
             results = {name: str(error) for name in due}
-        return Outcome(results, deferred=self._interruptions != before)
+        return Outcome(results, deferred=self.interruptions != before)
 
     @contextmanager
     def operation(self, names: str) -> Iterator[None]:
@@ -81,7 +82,7 @@ class Repairer:
 
     def interrupt(self) -> None:
         """End running repairs early by closing their connections. What a node has started it completes."""
-        self._interruptions += 1
+        self.interruptions += 1
         if self._overlapped:
             self._overlapped.interrupt()
         self._context.close()
@@ -90,7 +91,7 @@ class Repairer:
         head = head_node(self._context.config.load()).name
         for name, how in due.items():
             self._context.journal.record("repairing", node=name, action=how.value)
-        began = time.monotonic()
+        began, interruptions = time.monotonic(), self.interruptions
         results: list[OperationResult] = []
         if head in due:
             started, joined = self._start_head(fence=due[head] is Repair.FENCE)
@@ -100,7 +101,9 @@ class Repairer:
                 names = [name for name, how in due.items() if (how is Repair.FENCE) is fence]
                 if names:
                     results.append(self._workers.start_workers(names=names, fence=fence))
-        return self._record(due, results, time.monotonic() - began)
+        # An interruption breaks the connections on purpose, which must not raise an alert.
+        failure = "repair failed" if self.interruptions == interruptions else "repair interrupted"
+        return self._record(due, results, time.monotonic() - began, failure)
 
     def _start_head(self, *, fence: bool) -> tuple[OperationResult, OperationResult | None]:
         """The results of the head and, if it runs, of the wanted workers. Kept ones get the time of its whole start."""
@@ -124,12 +127,15 @@ class Repairer:
         in_time = tuple(node for node in result.nodes if node.name not in late)
         return replace(result, nodes=(*in_time, *fenced.nodes), error=result.error or fenced.error)
 
-    def _record(self, due: dict[str, Repair], results: list[OperationResult], seconds: float) -> dict[str, str]:
+    def _record(
+        self, due: dict[str, Repair], results: list[OperationResult], seconds: float, failure: str
+    ) -> dict[str, str]:
+        """Journal each node's result, with the event ``failure`` for those that did not start. Returns the details."""
         outcomes = {name: result.error for result in results for name in due if result.error}
         for result in results:
             for node in result.nodes:
                 outcomes[node.name] = "started" if node.success else node.error
-                event = "repaired" if node.success else "repair failed"
+                event = "repaired" if node.success else failure
                 if node.name not in due and node.details.get("already_running"):
                     event = "kept"
                 action = due[node.name].value if node.name in due else "rejoin"
@@ -138,5 +144,5 @@ class Repairer:
         done = {node.name for result in results for node in result.nodes}
         for name, how in due.items():
             if name not in done:
-                self._context.journal.record("repair failed", node=name, action=how.value, error=outcomes.get(name, ""))
+                self._context.journal.record(failure, node=name, action=how.value, error=outcomes.get(name, ""))
         return outcomes

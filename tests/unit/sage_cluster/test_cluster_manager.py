@@ -468,3 +468,18 @@ def test_a_repair_that_an_operator_forestalls_or_interrupts_is_deferred(cluster:
     assert nodes.did == []
     nodes.meanwhile = repairer.interrupt
     assert repairer.repair({"a": Repair.START}).deferred
+
+
+def test_an_interrupted_repair_is_not_a_failed_one(cluster: ClusterManager, nodes: Nodes) -> None:
+    Membership(cluster.config.path).want(["head", "a"])
+    nodes.running = {"head"}
+    repairer = Repairer(ClusterContext.of(cluster.config))
+
+    def break_the_connection() -> None:
+        repairer.interrupt()
+        raise NodeError("the connection broke", where="a")
+
+    nodes.meanwhile = break_the_connection
+    repairer.repair({"a": Repair.START})
+    events = [event["event"] for event in cluster.operations.journal.last() if "node" in event]
+    assert events == ["repairing", "repair interrupted"]

@@ -1,0 +1,29 @@
+"""A chore that fails is journalled, unless the supervisor interrupted it."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from sage_cluster import ConfigManager
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import ConnectionLostError
+from sage_cluster.supervision.chores import Chores
+from sage_cluster.supervision.repair import Repairer
+
+
+@pytest.mark.parametrize(("is_interrupted", "events"), [(False, ["repair failed"]), (True, [])])
+def test_only_a_chore_that_was_not_interrupted_has_failed(tmp_path, is_interrupted, events):
+    path = tmp_path / "config.yaml"
+    path.write_text("head: {host: head}\n")
+    context = ClusterContext.of(ConfigManager(path))
+    repairer = Repairer(context)
+    chores = Chores(repairer, SimpleNamespace(), may_repair=lambda: True)
+
+    def chore():
+        if is_interrupted:
+            repairer.interrupt()
+        raise ConnectionLostError("the connection broke", where="head")
+
+    end_after_one_attempt = SimpleNamespace(wait=lambda _: chores.stop())
+    chores._repeat("work", chore, end_after_one_attempt)
+    assert [event["event"] for event in context.journal.last()] == events
