@@ -1,7 +1,7 @@
 # The supervisor: what it notices, decides and repairs.
 - name: repairs are only reported
   file: supervision/repair.py
-  find: "                results = self._start({name: how for name, how in due.items() if name in wanted})"
+  find: "                results = self._start({name: how for name, how in due.items() if name in wanted}, before)"
   put: "                results = dict.fromkeys(set(due) & wanted, \"started\")"
   harm: A dead worker is reported as repaired, and stays dead.
   caught_by: recovery / A Failed Worker Is Back Without Help
@@ -39,8 +39,8 @@
   caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
-  find: "OverlappedStart(self._context, set(workers))"
-  put: "OverlappedStart(self._context, set())"
+  find: "OverlappedStart(self.context, set(workers))"
+  put: "OverlappedStart(self.context, set())"
   harm: After a crash of the head the cluster is one node.
   caught_by: recovery / The Cluster Forms Anew When Its Head Dies
 - name: the new head forgets its workers

@@ -31,7 +31,7 @@ class Repairer:
     """Starts nodes again, over connections of its own."""
 
     def __init__(self, context: ClusterContext) -> None:
-        self.context = self._context = context
+        self.context = context
         self._operations = context.operations
         self._membership = context.membership
         self._guard = threading.Lock()
@@ -52,7 +52,7 @@ class Repairer:
         try:
             with self.operation(", ".join(due)):
                 wanted = self._membership.wanted()
-                results = self._start({name: how for name, how in due.items() if name in wanted})
+                results = self._start({name: how for name, how in due.items() if name in wanted}, before)
         except ClusterBusyError:
             return Outcome(deferred=True)
         except SageError as error:
@@ -70,7 +70,7 @@ class Repairer:
         with self._guard:
             if self._running == 0:
                 self._operation.enter_context(self._operations.exclusive(f"{REPAIR}{names}"))
-                self._operation.callback(self._context.close)  # with the head's it has made one to each node
+                self._operation.callback(self.context.close)  # with the head's it has made one to each node
             self._running += 1
         try:
             yield
@@ -85,13 +85,14 @@ class Repairer:
         self.interruptions += 1
         if self._overlapped:
             self._overlapped.interrupt()
-        self._context.close()
+        self.context.close()
 
-    def _start(self, due: dict[str, Repair]) -> dict[str, str]:
-        head = head_node(self._context.config.load()).name
+    def _start(self, due: dict[str, Repair], interruptions: int) -> dict[str, str]:
+        """Start the nodes and journal the results. ``interruptions`` is their count before this repair."""
+        head = head_node(self.context.config.load()).name
         for name, how in due.items():
-            self._context.journal.record("repairing", node=name, action=how.value)
-        began, interruptions = time.monotonic(), self.interruptions
+            self.context.journal.record("repairing", node=name, action=how.value)
+        began = time.monotonic()
         results: list[OperationResult] = []
         if head in due:
             started, joined = self._start_head(fence=due[head] is Repair.FENCE)
@@ -109,8 +110,8 @@ class Repairer:
         """The results of the head and, if it runs, of the wanted workers. Kept ones get the time of its whole start."""
         wanted = self._membership.wanted()
         workers = [name for name in self._workers.list_workers() if name in wanted]
-        if not self._context.config.load().recovery.keep_workers:
-            self._overlapped = OverlappedStart(self._context, set(workers))
+        if not self.context.config.load().recovery.keep_workers:
+            self._overlapped = OverlappedStart(self.context, set(workers))
             return self._overlapped.run(fence=fence)
         head = self._head.start(fence=fence, recover=True)
         return head, self._workers.start_workers(names=workers) if any(node.success for node in head.nodes) else None
@@ -140,9 +141,9 @@ class Repairer:
                     event = "kept"
                 action = due[node.name].value if node.name in due else "rejoin"
                 details = {} if node.success else {"error": node.error}
-                self._context.journal.record(event, node=node.name, action=action, seconds=round(seconds, 3), **details)
+                self.context.journal.record(event, node=node.name, action=action, seconds=round(seconds, 3), **details)
         done = {node.name for result in results for node in result.nodes}
         for name, how in due.items():
             if name not in done:
-                self._context.journal.record(failure, node=name, action=how.value, error=outcomes.get(name, ""))
+                self.context.journal.record(failure, node=name, action=how.value, error=outcomes.get(name, ""))
         return outcomes
