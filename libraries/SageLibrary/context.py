@@ -98,6 +98,11 @@ class Context:
         """Whether the managers have a supervisor, and the configuration wants it."""
         return hasattr(self.cluster, "supervision") and self.cluster.config.get("recovery.enabled") is not False
 
+    def skip_unless_supervised(self) -> None:
+        """Raise SkipExecution if no supervisor can report a fault."""
+        if not self.is_supervised:
+            raise SkipExecution("there is no supervisor to report it")
+
     @property
     def managers_by_command(self) -> bool:
         """Whether the managers are a file of commands, which report neither a node's phase nor what was done to it."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from datetime import timedelta
 
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster import NodeState
@@ -117,8 +117,7 @@ class FaultKeywords(Component):
 
         | Fault Should Be Reported | sshd down | one worker | 6 s | sshd does not listen | noticed=8 s |
         """
-        if not self.context.is_supervised:
-            raise SkipExecution("there is no supervisor to report it")
+        self.context.skip_unless_supervised()
         decisions = self._live_through(kind, target, lasting, noticed, HEALTHY, options, reason)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")

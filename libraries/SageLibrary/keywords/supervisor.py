@@ -7,7 +7,7 @@ import time
 from datetime import timedelta
 
 import psutil
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster.supervision.health import Health
@@ -130,8 +130,7 @@ class SupervisorKeywords(Component):
 
         | Supervisor Should Record | worker-1 | repair failed | host key | within=30 s |
         """
-        if not self.context.is_supervised:
-            raise SkipExecution("there is no supervisor to report it")
+        self.context.skip_unless_supervised()
 
         def details() -> list[str]:
             events = [one for one in self.events(event, since=self._moment) if one.get("node") == node]
