@@ -192,8 +192,8 @@
   subtle: true
 - name: a node that failed once is never tried again
   file: ssh/pool.py
-  find: "if contact.error and contact.failed_at > called_at:"
-  put: "if contact.error:"
+  find: "if shared := contact.error_since(called_at):"
+  put: "if shared := contact.error:"
   harm: "After a power cut a node stays lost until the supervisor, or the user's program, is started anew."
   caught_by: recovery / A Worker Without Power During The Start Is Named
   subtle: true

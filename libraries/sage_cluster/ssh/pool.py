@@ -88,20 +88,24 @@ class SshPool:
         with self._guard:
             contact = self._contacts.setdefault(target, _Contact())
         called_at = time.monotonic()
-        with contact.lock:
+        with contact.changed:
+            # A plain lock is unfair: each new caller could take it first, and add its own timeout to this wait.
+            contact.changed.wait_for(lambda: not contact.is_connecting or contact.error_since(called_at))
             known = self._connections.get(target)
             if known and known.is_open:
                 return known
-            if contact.error and contact.failed_at > called_at:  # while this call waited for the lock
-                raise copy.copy(contact.error)
-            try:
-                connection = self._open(target, contact)
-            except SshError as error:
-                contact.error, contact.failed_at = error, time.monotonic()
-                raise
-            contact.error = None
-            self._connections[target] = connection
-            return connection
+            if shared := contact.error_since(called_at):
+                raise copy.copy(shared)
+            contact.is_connecting = True
+        failure: SshError | None = None
+        try:
+            connection = self._connections[target] = self._open(target, contact)
+        except SshError as error:
+            failure = error
+            raise
+        finally:
+            contact.end_attempt(failure)
+        return connection
 
     def _open(self, target: Target, contact: _Contact) -> SshConnection:
         settings = self._settings()
@@ -144,9 +148,20 @@ class SshPool:
 class _Contact:
     """What became of the last attempt to reach a node; one is made at a time."""
 
-    lock: threading.Lock = field(default_factory=threading.Lock)
+    changed: threading.Condition = field(default_factory=threading.Condition)
+    is_connecting: bool = False
     error: SshError | None = None
-    failed_at: float = 0.0
+    ended_at: float = 0.0
+
+    def error_since(self, moment: float) -> SshError | None:
+        """The last attempt's error, if it ended after this monotonic time."""
+        return self.error if self.ended_at > moment else None
+
+    def end_attempt(self, error: SshError | None) -> None:
+        """Record how the running attempt ended, and wake the callers that wait for it."""
+        with self.changed:
+            self.is_connecting, self.error, self.ended_at = False, error, time.monotonic()
+            self.changed.notify_all()
 
 
 @contextmanager
