@@ -11,11 +11,16 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from sage_cluster.config.schema import SshConfig
+from sage_cluster.ssh.target import Target
 from tests.support.ports import free_port
 from tests.support.waiting import wait_for
 
 TYPES = ("ed25519", "ecdsa", "rsa")
 SSHD = "/usr/sbin/sshd"
+MARKER = "pid:"
+ANSWERS = ("sh", "-c", f"while echo {MARKER}$$; do read line || exit; done")
+"""A command that writes its pid when it starts, and again for every line that it reads."""
 
 
 @dataclass(frozen=True)
@@ -82,6 +87,15 @@ def running_sshd(directory: Path, host_keys: list[Path], *settings: str) -> Iter
     finally:
         process.terminate()
         process.wait(10)
+
+
+@contextmanager
+def reachable_sshd(directory: Path, *settings: str) -> Iterator[tuple[Target, SshConfig]]:
+    """A `running_sshd` with a new host key: its address, and the client's settings to log in."""
+    with running_sshd(directory / "sshd", [make_key(directory / "host")], *settings) as sshd:
+        known_hosts = str(directory / "known_hosts")
+        client = SshConfig(user=sshd.user, key_path=str(sshd.key), known_hosts=known_hosts, host_keys="accept-new")
+        yield Target("127.0.0.1", sshd.port), client
 
 
 def _without_penalties() -> tuple[str, ...]:

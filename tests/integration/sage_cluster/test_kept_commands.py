@@ -8,17 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.config.schema import SshConfig
 from sage_cluster.errors import StaleConnectionError
 from sage_cluster.ssh import kept_commands
-from sage_cluster.ssh.connection import SshConnection, Target
+from sage_cluster.ssh.connection import SshConnection
 from sage_cluster.ssh.pool import SshPool
-from tests.support.sshd import make_key, running_sshd
+from tests.support.sshd import ANSWERS, MARKER, reachable_sshd
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.smoke
-MARKER = "pid:"
-ANSWERS = ("sh", "-c", f"while echo {MARKER}$$; do read line || exit; done")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -35,12 +32,8 @@ def sessions() -> int:
 @pytest.fixture
 def connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, sessions: int) -> Iterator[SshConnection]:
     monkeypatch.setattr(kept_commands, "ANSWER_SECONDS", 30.0)  # this machine may be busy
-    with running_sshd(tmp_path / "sshd", [make_key(tmp_path / "host")], f"MaxSessions {sessions}") as sshd:
-        settings = SshConfig(
-            user=sshd.user, key_path=str(sshd.key), known_hosts=str(tmp_path / "known_hosts"), host_keys="accept-new"
-        )
-        with SshPool(lambda: settings) as pool:
-            yield pool.connection(Target("127.0.0.1", sshd.port))
+    with reachable_sshd(tmp_path, f"MaxSessions {sessions}") as (target, settings), SshPool(lambda: settings) as pool:
+        yield pool.connection(target)
 
 
 def test_one_process_answers_from_the_second_request_on(connection: SshConnection) -> None:

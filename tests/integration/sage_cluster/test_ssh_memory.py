@@ -5,16 +5,12 @@ import weakref
 
 import pytest
 
-from sage_cluster.config.schema import SshConfig
 from sage_cluster.ssh import kept_commands
-from sage_cluster.ssh.connection import Target
 from sage_cluster.ssh.handshake import open_connection
-from tests.support.sshd import make_key, running_sshd
+from tests.support.sshd import ANSWERS, MARKER, reachable_sshd
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.smoke
-MARKER = "ready"
-ANSWERS = ("sh", "-c", f"while echo {MARKER}; do read line || exit; done")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -25,12 +21,9 @@ def stopped_afterwards():
 @pytest.fixture
 def connect(tmp_path, monkeypatch):
     monkeypatch.setattr(kept_commands, "ANSWER_SECONDS", 30.0)  # this machine may be busy
-    with running_sshd(tmp_path / "sshd", [make_key(tmp_path / "host")]) as sshd:
-        settings = SshConfig(
-            user=sshd.user, key_path=str(sshd.key), known_hosts=str(tmp_path / "known_hosts"), host_keys="accept-new"
-        )
+    with reachable_sshd(tmp_path) as (target, settings):
         gc.disable()
-        yield lambda: open_connection(Target("127.0.0.1", sshd.port), settings)
+        yield lambda: open_connection(target, settings)
         gc.enable()
 
 
