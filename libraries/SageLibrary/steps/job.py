@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 from robot.api import logger
@@ -43,6 +44,15 @@ JUST_BEFORE_SECONDS = 0.2
 POLL_SECONDS = 0.1
 
 
+@dataclass
+class _Injection:
+    """The faults of one run. They wait for work on their targets, and then for ``delay`` more seconds."""
+
+    delay: float
+    was_delayed: bool = False
+    faults: list[recording.Fault] = field(default_factory=list)
+
+
 class SubmittedJob:
     """A job whose run without faults is the baseline for all others."""
 
@@ -70,14 +80,18 @@ class SubmittedJob:
                 f"'{self._job.command}' was not seen to run any task or actor on the cluster, so no fault can meet it; "
                 "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             )
-        happened: list[recording.Fault] = []
         allowed = [stretched(promise.within).total_seconds() for promise in should if promise.within is not None]
         limit = max(allowed, default=3 * self.baseline.seconds + patient(PATIENCE_SECONDS))
-        ended, activity = self._run(lambda driver: happened.extend(self._disturb(driver, row)), limit)
-        if self._context.is_supervised:
-            await_healthy(self._context)
-        self._judge(ended, should, limit)
-        self._check_that_work_was_hit(row, happened, activity)
+        # A baseline with cold caches can be so slow that a later run ends within a third of its time.
+        for injection in (_Injection(delay=self._stretch / 3), _Injection(delay=0.0)):
+            ended, activity = self._run(partial(self._disturb, row, injection), limit)
+            if self._context.is_supervised:
+                await_healthy(self._context)
+            self._judge(ended, should, limit)
+            if injection.faults or not injection.was_delayed:
+                break
+            logger.info(f"the job ended while the fault waited {injection.delay:.1f} s; the next run does not wait")
+        self._check_that_work_was_hit(row, injection.faults, activity)
         is_compared = self._job.expect or self._job.results or JobPromise(SAME_OUTPUT) in should
         how = "finished correctly" if is_compared else f"ended with status {ended.status} (no result was compared)"
         ratio = ended.seconds / max(self.baseline.seconds, POLL_SECONDS)
@@ -105,13 +119,14 @@ class SubmittedJob:
         self._keep(ended)
         return ended, activity
 
-    def _disturb(self, driver: Driver, row: Row) -> list[recording.Fault]:
-        """Inject when the targets have work: after a third of its usual time, unless the row names a moment."""
-        if not row.during and row.when == Moment() and self._await_work(driver, row):
-            driver.watch(self._stretch / 3)
+    def _disturb(self, row: Row, injection: _Injection, driver: Driver) -> None:
+        """Inject when the targets have work: after the injection's delay, unless the row names a moment."""
+        if injection.delay and not row.during and row.when == Moment() and self._await_work(driver, row):
+            injection.was_delayed = True
+            driver.watch(injection.delay)
         with Moments(self._context).during(row.during, row.when):
-            target = self._await_work(driver, row)
-            return disturb(self._context, row.faults, target, row.lasting, row.options) if target else []
+            if target := self._await_work(driver, row):
+                injection.faults += disturb(self._context, row.faults, target, row.lasting, row.options)
 
     def _await_work(self, driver: Driver, row: Row) -> Target | None:
         """The row's target by name, as soon as each fault would meet work there; None when the job ends first."""

@@ -18,7 +18,8 @@ FILES = {
 import ray, time
 ray.init()
 time.sleep(8)
-task = ray.remote(max_retries=0)(lambda: time.sleep(3))
+# One long task per node, all at once: a task that is nearly done still answers after its raylet was killed.
+task = ray.remote(max_retries=0, num_cpus=0.1, scheduling_strategy="SPREAD")(lambda: time.sleep(15))
 print(ray.get([task.remote() for _ in range(3)]))
 """,
     "on_head.py": """
@@ -33,6 +34,15 @@ task = ray.remote(lambda: time.sleep(3))
 ray.get([task.remote() for _ in range(3)])
 open("result.txt", "w").write(os.urandom(8).hex())
 """,
+    "slow_at_first.py": """
+import pathlib, ray, time
+ray.init()
+cache = pathlib.Path("/tmp/slow-at-first")
+seconds = 7 if cache.exists() else 33
+cache.touch()
+task = ray.remote(num_cpus=0.1, scheduling_strategy="SPREAD")(lambda: time.sleep(seconds))
+ray.get([task.remote() for _ in range(3)])
+""",
     "broken.py": "import absent_module",
 }
 JOBS = {
@@ -42,6 +52,7 @@ JOBS = {
     "Another Result": ("random_result.py    results=result.txt", "failed", "'result.txt' differs from the run without"),
     "Does Not Start": ("broken.py", "failed", "ApplicationError: the job 'python broken.py' fails without any fault"),
     "Nothing Compared": ("random_result.py", "passed", "ended with status 0 (no result was compared)"),
+    "Faster Than Its Baseline": ("slow_at_first.py", "passed", "raylet killed: ended with status 0"),
 }
 HEAD = f"""*** Settings ***
 Resource    {ROOT}/resources/cluster.resource
