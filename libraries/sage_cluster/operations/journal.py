@@ -97,7 +97,7 @@ class Journal(CallableJournal):
         if len(events) < len(lines) and not self._warned:
             self._warned = True
             why = f", as {problem}; upgrade sage-cluster-lab" if (problem := self._newer_format()) else ""
-            log.warning("%s: %d lines are not events and are skipped%s", self.path, len(lines) - len(events), why)
+            log.warning("%s: unreadable lines were skipped (%d)%s", self.path, len(lines) - len(events), why)
         return events
 
     def _newer_format(self) -> str:

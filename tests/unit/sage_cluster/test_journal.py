@@ -116,7 +116,7 @@ def test_a_line_that_is_no_event_is_passed_over(config: Path, line: str, caplog:
     journal.record("two")
     with caplog.at_level(logging.WARNING):
         assert [event["event"] for event in journal.last()] == ["one", "two"]
-    assert f"{journal.path}: 1 lines are not events" in caplog.text
+    assert f"{journal.path}: unreadable lines were skipped (1)" in caplog.text
     last_incidents(journal.last())
     printed = CliRunner().invoke(main, ["--config", str(config), "journal"], catch_exceptions=False)
     assert (printed.exit_code, [line.split()[-1] for line in printed.output.splitlines()][-2:]) == (0, ["one", "two"])
