@@ -1,0 +1,46 @@
+"""`sage-lab doctor` reports its findings, and its exit status says whether a lab can run."""
+
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from sage_lab.cli.main import main
+from sage_lab.doctor import container, packages, vm
+from sage_lab.doctor.finding import Finding
+from sage_lab.machine import user_namespace
+
+
+@pytest.fixture
+def doctor(monkeypatch):
+    """Runs the command as root on a machine without KVM, with or without runc."""
+
+    def run(*arguments, has_runc):
+        runc = Finding("container lab", "runc", has_runc, "1.1" if has_runc else "missing", "install runc")
+        monkeypatch.setattr(user_namespace, "is_root", lambda: True)
+        monkeypatch.setattr(container, "examine", lambda _: [runc])
+        monkeypatch.setattr(vm, "examine", lambda _: [Finding("VM lab", "KVM", good=False, found="missing")])
+        monkeypatch.setattr(packages, "install_commands", lambda _: {} if has_runc else {runc.group: "get runc"})
+        return CliRunner().invoke(main, ["doctor", *arguments])
+
+    return run
+
+
+def test_what_only_virtual_machines_lack_does_not_fail_it(doctor):
+    result = doctor("--json", has_runc=True)
+    report = json.loads(result.stdout)
+    assert (result.exit_code, report["fit"]) == (0, True)
+    assert [(finding["check"], finding["good"]) for finding in report["findings"]] == [("runc", True), ("KVM", False)]
+
+
+def test_a_missing_program_fails_it_with_the_command_to_install_it(doctor):
+    result = doctor(has_runc=False)
+    assert result.exit_code == 1
+    assert "fix: install runc" in result.stdout
+    assert result.stdout.endswith("cannot run a container lab\nto install what a container lab lacks:\n  get runc\n")
+
+
+def test_workers_and_a_topology_exclude_each_other(doctor):
+    result = doctor("--workers", "3", "--topology", __file__, has_runc=True)
+    assert result.exit_code == 2
+    assert "--topology already sets" in result.output
