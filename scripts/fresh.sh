@@ -4,7 +4,8 @@
 # into it. All that was made is removed, whatever happens; only downloaded packages are kept, for the next time.
 # usage: scripts/fresh.sh DISTRIBUTION...      debian-12, debian-13, debian-forky, ubuntu-24.04, ubuntu-26.04
 # COMMANDS, if set, are what is run in each: lifecycle, test and wheel are targets of make, user is 'make lifecycle' by one who
-# may not become root, box (Debian 12 and 13) installs Vagrant and builds the box, guest (Debian forky only) is guest.sh.
+# may not become root, guest (Debian forky only) is guest.sh. On Debian 12 and 13, box installs Vagrant and builds the box,
+# vagrant runs the README's commands for virtual machines as a user, and runner boots the root as a self-hosted runner with KVM.
 # MIRROR, if set, is where packages come from.
 # Logs and the table are in results/fresh. It exits with 1 when a command failed, or a Debian root could not be made; a root
 # of another vendor whose archive cannot be reached is skipped.
@@ -117,6 +118,12 @@ as_user='
 execute() {   # ROOT COMMAND
     case "$2" in
         guest) within "$1" "$clone" env FRESH=1 scripts/guest.sh ;;
+        vagrant) within "$1" "$clone" env FRESH=1 scripts/fresh/vagrant.sh ;;
+        runner)
+            provision/controller/install.sh fresh runner &&
+                within "$1" "$clone" env FRESH=1 scripts/fresh/runner-setup.sh &&
+                scripts/fresh/runner-boot.sh "$1" "$1$clone/results/runner" 9>&-
+            ;;
         user) within "$1" "$clone" bash -euxo pipefail -c "$as_user" ;;
         *) within "$1" "$clone" make "$2" ;;
     esac
@@ -151,7 +158,8 @@ for distribution in "$@"; do
     fi
     commands="${COMMANDS:-lifecycle test wheel user}"
     [[ -n "${COMMANDS:-}" || "$distribution" != debian-forky ]] || commands+=" guest"
-    [[ -n "${COMMANDS:-}" || "$distribution" != debian-1[23] ]] || commands+=" box"
+    [[ -n "${COMMANDS:-}" || "$distribution" != debian-1[23] ]] || commands+=" vagrant"
+    [[ -n "${COMMANDS:-}" || "$distribution" != debian-12 ]] || commands+=" runner"
     for command in $commands; do
         log="$results/$distribution.$command.log" began=$SECONDS status=0
         execute "$root" "$command" >"$log" 2>&1 || status=$?
@@ -159,7 +167,10 @@ for distribution in "$@"; do
         result=passed
         if ((status)); then
             failed=1 result="FAILED ($status): ${log##*/}"
-            cp --recursive "$root$clone/results" "$results/$distribution.$command"
+            # Without the disks of machines, which take gigabytes.
+            mkdir -p "$results/$distribution.$command" "$root$clone/results"
+            tar --create --directory "$root$clone/results" --exclude=./box --exclude=./vm/lib . |
+                tar --extract --directory "$results/$distribution.$command"
         fi
         mapfile -t facts < <(facts "$root" "$log")
         row "$distribution" "${facts[@]}" "$command" "$result" "$took"

@@ -10,7 +10,7 @@ types=$!
 ruff check .
 ruff format --check .
 lint-imports --verbose | tail -n 4
-shellcheck --severity=warning scripts/*.sh provision/*/*.sh provision/*/*/*.sh .ci/run
+shellcheck --severity=warning scripts/*.sh scripts/*/*.sh provision/*/*.sh provision/*/*/*.sh .ci/run
 shellcheck scripts/wheel.sh
 vermin --quiet --no-tips --violations --target=3.9- libraries/*/on_node libraries/*/*/on_node
 robocop format --check --diff robot resources

@@ -25,7 +25,9 @@ mount -t sysfs sysfs /sys
 # Files: libvirt's own directories, of which nothing of the machine's libvirt is seen or changed.
 settings="$(mktemp -d)"
 cp -a /etc/libvirt/*.conf "$settings"
-printf 'unix_sock_group = "root"\nauth_unix_ro = "none"\nauth_unix_rw = "none"\n' >"$settings/libvirtd.conf"
+# The command may become a user of the group libvirt; no polkit runs here to admit one.
+printf '%s\n' 'unix_sock_group = "libvirt"' 'unix_sock_rw_perms = "0770"' 'auth_unix_ro = "none"' 'auth_unix_rw = "none"' \
+    >"$settings/libvirtd.conf"
 mount -t tmpfs -o mode=755 tmpfs /etc/libvirt
 cp -a "$settings"/. /etc/libvirt
 rm -rf -- "$settings"
