@@ -9,6 +9,7 @@ import click
 
 from sage_lab.doctor import vm
 from sage_lab.errors import LabError
+from sage_lab.machine import user_namespace
 from sage_lab.providers.registry import Choice
 from sage_lab.providers.vagrant import libvirt, settings
 from sage_lab.providers.vagrant.acceleration import KVM, is_kvm_closed_to_qemu
@@ -19,6 +20,8 @@ def prepare(project: VagrantProject) -> None:
     """Check this host, start libvirt's storage pool, and save the project's settings. Raises LabError."""
     topology = Choice.of(settings.wanted_topology(project), "vagrant").topology
     findings = [vm.libvirtd()] if project.machines() else vm.examine_host(topology)
+    if not user_namespace.is_root():
+        findings.append(vm.user_namespaces())
     for finding in findings:
         if not finding.good:
             raise LabError(finding.found, where=finding.check, fix=finding.fix)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import socket
-from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,7 +23,7 @@ from sage_lab.providers.uml.kernel import (
     try_kernel,
     tun_refused,
 )
-from sage_lab.providers.vagrant.acceleration import kernels, prints, try_kvm
+from sage_lab.providers.vagrant.acceleration import prints, try_kvm
 from sage_lab.providers.vagrant.box import BUILD
 from sage_lab.topology import GIB, MIB, Topology
 
@@ -46,7 +45,7 @@ _USER_NAMESPACE = ["unshare", "--user", "--map-root-user", "--mount", "mount", "
 
 def examine(topology: Topology) -> list[Finding]:
     """What a VM lab of this topology needs of this machine; boots a kernel for it, changes nothing."""
-    return [vagrant(), libvirt_plugin(), box(), kvm(kernels()), *examine_host(topology), user_mode_linux()]
+    return [vagrant(), libvirt_plugin(), box(), kvm(), *examine_host(topology), user_mode_linux()]
 
 
 def examine_host(topology: Topology) -> list[Finding]:
@@ -61,10 +60,9 @@ def examine_for_user(topology: Topology) -> list[Finding]:
 
 def examine_rootless(topology: Topology) -> list[Finding]:
     """What an ordinary user's lab of this topology needs of this machine; boots a kernel for it, changes nothing."""
-    tried, refused = commands.try_run(_USER_NAMESPACE), tun_refused()
-    found, allow = tried.stderr.strip() or "tried, works", user_namespace.how_to_allow()
+    refused = tun_refused()
     findings = [
-        _vm("user namespaces", tried.returncode == 0, found, allow),
+        user_namespaces(),
         _vm(str(TUN), not refused, "closed to users" if refused else "open to users", refused),
         _user_mode_linux_or_its_build(),
         memory(topology, psutil.virtual_memory().available),
@@ -85,7 +83,14 @@ def best() -> tuple[str, str]:
 
 
 def _of_vagrant() -> list[Finding]:
-    return [vagrant(), libvirt_plugin(), libvirtd(), box(), kvm(kernels())]
+    return [vagrant(), libvirt_plugin(), libvirtd(), box(), kvm()]
+
+
+def user_namespaces() -> Finding:
+    """Whether this user may mount in a user namespace, as the box's build and every lab of an ordinary user do."""
+    tried = commands.try_run(_USER_NAMESPACE)
+    found = tried.stderr.strip() or "tried, works"
+    return _vm("user namespaces", tried.returncode == 0, found, user_namespace.how_to_allow())
 
 
 def vagrant() -> Finding:
@@ -134,9 +139,9 @@ def box() -> Finding:
     return _vm("box", good, "it is built on first use" if good else "it cannot be built here", fix)
 
 
-def kvm(images: Sequence[Path]) -> Finding:
+def kvm() -> Finding:
     """Whether KVM really boots a guest: /dev/kvm may be there and not work."""
-    tried = try_kvm(images)
+    tried = try_kvm()
     return _vm("KVM", tried.good, tried.found, tried.fix)
 
 

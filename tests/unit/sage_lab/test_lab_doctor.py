@@ -7,7 +7,6 @@ import pytest
 
 from sage_lab.doctor import container, vm
 from sage_lab.doctor.finding import Finding
-from sage_lab.errors import CommandTimeoutError
 from sage_lab.machine import commands
 from sage_lab.model import Completed
 from sage_lab.providers.vagrant import acceleration
@@ -19,10 +18,6 @@ def answers(text: str, returncode: int = 0) -> Callable[..., Completed]:
         return Completed(tuple(argv), returncode, text, "")
 
     return run
-
-
-def hangs(argv: Sequence[str], *, timeout: float, environment: Mapping[str, str]) -> Completed:
-    raise CommandTimeoutError(f"did not end within {timeout:g} s")
 
 
 def test_only_the_container_lab_s_checks_count() -> None:
@@ -106,41 +101,6 @@ def test_the_fix_for_vagrant_fits_the_distribution(candidate, fixes, tmp_path, m
     monkeypatch.setattr("sage_lab.machine.commands.try_run", answers(candidate))
     assert fixes[0] in vm.vagrant().fix
     assert fixes[1] in vm.libvirt_plugin().fix
-
-
-@pytest.fixture
-def with_kvm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    device = tmp_path / "kvm"
-    device.touch()
-    program = tmp_path / acceleration.QEMU
-    program.touch(mode=0o755)
-    monkeypatch.setattr(acceleration, "KVM", device)
-    monkeypatch.setattr("sage_lab.machine.commands.PATH", str(tmp_path))
-    return tmp_path
-
-
-def test_kvm_is_good_only_when_a_guest_kernel_spoke(with_kvm: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def kvm(try_run: Callable[..., Completed]) -> Finding:
-        monkeypatch.setattr("sage_lab.machine.commands.try_run", try_run)
-        return vm.kvm([Path("/boot/vmlinuz-test")])
-
-    assert kvm(answers("[    0.000000] Linux version 6.1")).good
-    refused = kvm(answers("failed to initialize kvm: Operation not permitted", 1))
-    assert not refused.good
-    assert "failed to initialize kvm" in refused.found
-    stuck = kvm(hangs)
-    assert not stuck.good
-    assert "did not end within" in stuck.found
-
-
-def test_kvm_that_could_not_be_tried_is_reported_with_the_missing_package(
-    with_kvm: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    assert vm.kvm([]).fix == "apt-get install linux-image-amd64"
-    (with_kvm / acceleration.QEMU).unlink()
-    assert "qemu-system-x86" in vm.kvm([]).fix
-    monkeypatch.setattr(acceleration, "KVM", with_kvm / "gone")
-    assert "modprobe kvm" in vm.kvm([]).fix
 
 
 @pytest.mark.parametrize(

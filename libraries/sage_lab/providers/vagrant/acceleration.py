@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import stat
+import subprocess
 import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -13,21 +14,26 @@ from pathlib import Path
 from sage_lab.errors import LabError
 from sage_lab.machine import commands
 from sage_lab.progress import Report
-from sage_lab.providers.uml.kernel import box_directory
-from sage_lab.providers.vagrant import libvirt
+from sage_lab.providers.vagrant import boot_sector, libvirt
 from sage_lab.waiting import Deadline, wait_while
 
-BOOT_DEADLINE = 30.0
+BOOT_DEADLINE = 60.0
+"""Seconds for a guest that neither prints nor fails; long enough for KVM nested in software emulation."""
 KVM = Path("/dev/kvm")
 QEMU = "qemu-system-x86_64"
 NAMES = {"kvm": "KVM", "qemu": "software emulation"}
 """libvirt's drivers, and what a report calls them."""
-_BOOTED = "Linux version"
-_ARGUMENTS = "console=ttyS0 panic=-1"
+_KVM_ERRORS = ("KVM internal error", "KVM: entry failed", "kvm run failed")
+"""After these messages QEMU pauses the guest instead of exiting."""
+_POLL_SECONDS = 0.2
 _GUEST = """<domain type='{driver}'>
-  <name>{name}</name><memory unit='MiB'>256</memory><on_reboot>destroy</on_reboot>
-  <os><type arch='x86_64'>hvm</type><kernel>{place}/kernel</kernel><cmdline>{arguments}</cmdline></os>
-  <devices><serial type='file'><source path='{place}/console' append='on'/></serial></devices>
+  <name>{name}</name><memory unit='MiB'>64</memory><on_reboot>destroy</on_reboot>
+  <os><type arch='x86_64'>hvm</type></os>
+  <devices>
+    <disk type='file'><driver name='qemu' type='raw'/><source file='{disk}'/><target dev='vda' bus='virtio'/></disk>
+    <serial type='file'><source path='{console}' append='on'/></serial>
+    <controller type='usb' model='none'/><memballoon model='none'/>
+  </devices>
 </domain>"""
 
 
@@ -47,15 +53,14 @@ def requested_acceleration(report: Report) -> str:
         return acceleration(report)
     if wanted not in NAMES:
         raise LabError(f"SAGE_ACCELERATION is {wanted!r}", where="environment", fix=f"use {' or '.join(NAMES)}")
-    # Without a kernel to try, the machines themselves show it.
-    if wanted == "kvm" and (kernels() or not KVM.exists()) and not (found := try_kvm(kernels())).good:
+    if wanted == "kvm" and not (found := try_kvm()).good:
         raise LabError(f"SAGE_ACCELERATION is kvm, but KVM does not work: {found.found}", where=str(KVM), fix=found.fix)
     return wanted
 
 
 def acceleration(report: Report) -> str:
     """``kvm`` when a guest really boots on it, else ``qemu``, software emulation, with a warning to ``report``."""
-    found = try_kvm(kernels())
+    found = try_kvm()
     if found.good:
         return "kvm"
     report(f"warning: {found.found}; the machines use slow software emulation: docs/labs.md#virtual-machines")
@@ -71,60 +76,87 @@ def is_kvm_closed_to_qemu() -> bool:
     return KVM.is_char_device() and not KVM.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
-def try_kvm(images: Sequence[Path]) -> Attempt:
+def try_kvm() -> Attempt:
     """Whether KVM really boots a guest: /dev/kvm may be there and not work."""
     if not KVM.exists():
         return Attempt(False, f"no {KVM}", "switch virtualisation on in the firmware, then: modprobe kvm")
     if shutil.which(QEMU, path=commands.PATH) is None:
-        return Attempt(
-            False,
-            f"{KVM} is there; not tried, without {QEMU}",
-            "apt-get install qemu-system-x86 linux-image-amd64",
-        )
-    if not images:
-        return Attempt(
-            False,
-            f"{KVM} is there; not tried, without a kernel image",
-            "apt-get install linux-image-amd64",
-        )
+        return Attempt(False, f"{KVM} is there; not tried, without {QEMU}", "apt-get install qemu-system-x86")
     if os.access(KVM, os.R_OK | os.W_OK):
-        argv = [QEMU, "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults", "-nographic", "-no-reboot"]
-        argv += ["-serial", "stdio", "-kernel", str(images[0]), "-append", _ARGUMENTS]
-        good, found = prints(argv, _BOOTED, timeout=BOOT_DEADLINE)
+        good, why = boots_directly("kvm")
     else:  # libvirt's QEMU may open it where this user may not
-        good, found = boots_by_libvirt(images[0], "kvm")
+        try:
+            good, why = boots_by_libvirt("kvm")
+        except LabError as error:
+            return Attempt(
+                False,
+                f"this user may not open {KVM}, and libvirt started no KVM guest: {error.what.splitlines()[-1]}",
+                f"check that libvirtd runs, that this user may use it, and that the group kvm may open {KVM}",
+            )
     return Attempt(
         good,
-        f"a guest booted {images[0].name}" if good else f"a guest did not boot {images[0].name}: {found}",
+        "a 64-bit test guest booted" if good else f"a 64-bit test guest did not boot on KVM: {why}",
         "use a machine that offers nested virtualisation, or the container lab",
     )
 
 
-def boots_by_libvirt(image: Path, driver: str) -> tuple[bool, str]:
-    """Whether libvirt boots a guest with this kernel and this driver, and otherwise why not."""
+def boots_directly(accelerator: str) -> tuple[bool, str]:
+    """Whether QEMU boots the test guest with this accelerator, and otherwise why not."""
+    with tempfile.TemporaryDirectory(prefix="sage-lab-") as directory:
+        place = Path(directory)
+        boot_sector.write_disk(place / "disk.img")
+        argv = [commands.find(QEMU), "-accel", accelerator, "-cpu", "max", "-m", "64", "-nodefaults", "-no-reboot"]
+        argv += ["-display", "none", "-serial", "stdio", "-drive", "file=disk.img,format=raw,if=virtio"]
+        console = place / "console"
+        with console.open("wb") as output:
+            qemu = subprocess.Popen(
+                commands.killed_with_parent(argv), cwd=place, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            )
+        try:
+            is_silent = wait_while(
+                lambda: qemu.poll() is None and not _line_with(console, boot_sector.MESSAGE, *_KVM_ERRORS),
+                Deadline(BOOT_DEADLINE),
+            )
+        finally:
+            qemu.kill()
+            qemu.wait()
+        last = console.read_text(errors="replace").strip().rpartition("\n")[2]
+        why = _line_with(console, *_KVM_ERRORS) or last or f"{QEMU} exited with status {qemu.returncode}"
+        return _verdict(console, is_silent=is_silent, otherwise=why)
+
+
+def boots_by_libvirt(driver: str) -> tuple[bool, str]:
+    """Whether libvirt boots the test guest with this driver, and otherwise why not.
+
+    Raises LabError when libvirt does not start it.
+    """
+    # QEMU runs as a user of its own, and AppArmor lets it open only the files that the definition names.
     with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:
         place = Path(directory)
-        place.chmod(0o755)  # QEMU runs as a user of its own
-        shutil.copyfile(image, place / "kernel")
-        (place / "kernel").chmod(0o644)
-        (place / "console").touch()
-        (place / "guest.xml").write_text(
-            _GUEST.format(driver=driver, name=place.name, place=place, arguments=_ARGUMENTS)
-        )
-        try:
-            with libvirt.transient_domain(place.name, place / "guest.xml"):
-                is_silent = wait_while(
-                    lambda: _BOOTED.encode() not in (place / "console").read_bytes(), Deadline(BOOT_DEADLINE)
-                )
-        except LabError as error:
-            return False, error.what.splitlines()[-1]
-    return not is_silent, f"it printed nothing for {BOOT_DEADLINE:g} s" if is_silent else ""
+        place.chmod(0o755)
+        disk, console, definition = place / "disk.img", place / "console", place / "guest.xml"
+        boot_sector.write_disk(disk)
+        console.touch()
+        definition.write_text(_GUEST.format(driver=driver, name=place.name, disk=disk, console=console))
+        with libvirt.transient_domain(place.name, definition) as is_running:
+            is_silent = wait_while(
+                lambda: not _line_with(console, boot_sector.MESSAGE) and is_running(),
+                Deadline(BOOT_DEADLINE),
+                every=_POLL_SECONDS,
+            )
+        return _verdict(console, is_silent=is_silent, otherwise=f"it stopped, see {libvirt.LOGS / place.name}.log")
 
 
-def kernels(directory: Path = Path("/boot")) -> list[Path]:
-    """The kernel images that this process can read: that of the project's box, then the newest name first."""
-    images = [*box_directory().glob("vmlinuz"), *sorted(directory.glob("vmlinuz*"), reverse=True)]
-    return [path for path in images if os.access(path, os.R_OK)]
+def _verdict(console: Path, *, is_silent: bool, otherwise: str) -> tuple[bool, str]:
+    if _line_with(console, boot_sector.MESSAGE):
+        return True, ""
+    return False, f"it printed nothing for {BOOT_DEADLINE:g} s" if is_silent else otherwise
+
+
+def _line_with(console: Path, *texts: str) -> str:
+    """The first line that contains one of the texts; empty without one."""
+    lines = console.read_text(errors="replace").splitlines()
+    return next((line for line in lines if any(text in line for text in texts)), "")
 
 
 def prints(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from sage_lab.errors import (
@@ -139,11 +139,14 @@ def start_pool() -> None:
 
 
 @contextlib.contextmanager
-def transient_domain(name: str, definition: Path) -> Iterator[None]:
-    """Run the machine of this XML file for the duration of the block. Raises HostCommandError."""
+def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]]:
+    """Run the machine of this XML file for the duration of the block, which can ask whether it still runs.
+
+    Raises HostCommandError.
+    """
     try:
         _virsh("create", str(definition))
-        yield
+        yield lambda: _try("domstate", name).stdout.strip() == "running"
     finally:
         _try("destroy", name)
 
