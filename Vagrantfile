@@ -10,16 +10,22 @@ python = ENV.fetch("SAGE_PYTHON", "#{here}/.venv/bin/python")
 command = ARGV.find { |word| !word.start_with?("-") }
 ENV["VAGRANT_DEFAULT_PROVIDER"] ||= "libvirt"
 
+# HashiCorp's launcher points PATH, SSL_CERT_FILE and others to its embedded directory. pip and apt need the user's own
+# values, for example to trust a company's certificate authority. nil unsets a variable.
+embedded, original = ENV["VAGRANT_INSTALLER_EMBEDDED_DIR"], Vagrant.original_env
+changed = embedded && original.key?("PATH") ? ENV.keys.select { |name| ENV[name].b.include?(embedded.b) } : []
+user_env = changed.to_h { |name| [name, original[name]] }
+
 # Before any machine boots: check this host, make the key and the box, and choose the settings that are read below.
 if %w[up reload resume provision].include?(command) && (ARGV & %w[-h --help]).empty?
   unless Vagrant.has_plugin?("vagrant-libvirt")
     abort "Vagrant has no libvirt plugin\n  -> 'sage-lab doctor' prints the command that installs it"
   end
   unless ENV["SAGE_PYTHON"] || File.exist?("#{here}/.venv/installed")
-    system("#{here}/provision/controller/install.sh", "vm", out: :err) || abort
+    system(user_env, "#{here}/provision/controller/install.sh", "vm", out: :err) || abort
   end
   vagrant_key = { "SAGE_VAGRANT_KEY" => Vagrant.source_root.join("keys/vagrant.pub").to_s }
-  system(vagrant_key, python, "-m", "sage_lab.cli.before_vagrant_up", dotfiles, out: :err) || abort
+  system(user_env.merge(vagrant_key), python, "-m", "sage_lab.cli.before_vagrant_up", dotfiles, out: :err) || abort
 end
 
 own = "#{dotfiles}/sage-lab"
@@ -110,7 +116,7 @@ Vagrant.configure("2") do |config|
 
       node.trigger.after :destroy do |trigger|
         trigger.name = "forget the lab"
-        trigger.ruby { system(python, "-m", "sage_lab.cli", "sweep", "--name", lab["name"], out: File::NULL) }
+        trigger.ruby { system(user_env, python, "-m", "sage_lab.cli", "sweep", "--name", lab["name"], out: File::NULL) }
       end
     end
   end

@@ -10,7 +10,7 @@
 set -euo pipefail
 umask 022   # whatever the operator's is: on the machines, another user runs Ray
 what="${1:-box}"
-here="$(cd "$(dirname "$0")" && pwd)"
+here="$(cd "$(dirname "$0")" && pwd -P)"
 out="${SAGE_BOX_DIRECTORY:-$here/../../results/box}"
 constraints="$here/../../constraints.txt"
 ray=("${SAGE_RAY:-ray[default]}")
@@ -51,12 +51,18 @@ fi
 if [[ $EUID -ne 0 ]]; then   # as root of a user namespace: the files of a system belong to several users
     command -v newuidmap >/dev/null || fail "newuidmap is not installed" "apt-get install uidmap"
     grep -q "^$(id -un):" /etc/subuid || fail "$(id -un) has no subordinate user ids" "sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 $(id -un)"
-    exec unshare --user --map-root-user --map-auto --mount --pid --fork --kill-child --mount-proc "$0" "$@"
+    [[ "$(unshare --help)" == *--map-auto* ]] ||
+        fail "unshare has no --map-auto" "use a system with util-linux 2.38 or later, such as Ubuntu 24.04 or Debian 12"
+    as_root=(unshare --user --map-root-user --map-auto --mount --pid --fork --kill-child --mount-proc)
+    "${as_root[@]}" true ||
+        fail "$(id -un) cannot become root of a user namespace" "apply the fix for 'user namespaces' that 'sage-lab doctor' prints"
+    exec "${as_root[@]}" "$0" "$@"
 fi
 [[ "$what" == check ]] && { say "all that is needed is there"; exit 0; }
 
 mkdir -p "$out"
-out="$(cd "$out" && pwd)"   # mmdebstrap changes directories
+# Absolute, as mmdebstrap changes directories. Without links, which 'install -D' of uutils 0.8 replaces by directories.
+out="$(cd "$out" && pwd -P)"
 scratch="$(mktemp -d "$out/build.XXXXXX")"
 trap 'rm -rf -- "$scratch"' EXIT
 root="$scratch/root"
@@ -145,7 +151,6 @@ mcopy -i /boot.img /boot/initrd.img-* ::initrd.img
 syslinux --install /boot.img
 END
     mv "$root/boot.img" "$scratch"
-    cp "$root"/boot/vmlinuz-* "$out/vmlinuz"   # booted to find out whether KVM works
 fi
 
 say "root file system image"
