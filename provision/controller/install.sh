@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Install what the controller lacks: operating-system packages by apt, the Python environment in .venv.
-# usage: provision/controller/install.sh [dev|bench|mutation|vm|uml|fresh]
+# usage: provision/controller/install.sh [dev|bench|mutation|vm|uml|fresh [runner]]
 # dev: with what tests need; bench: with the benchmarks' peers too; mutation: with the tools of `make mutants` too; vm: with
 # Vagrant, libvirt and QEMU too; uml: with what makes the disk of machines by User Mode Linux too; fresh: only what makes bare
-# roots, and no Python environment
+# roots, and no Python environment; fresh runner: with what boots the runner's virtual machine too
+# vm, uml and fresh exit with 1 while packages are missing.
 # With NIGHTLY=1, also what only `make nightly` needs.
 # Python packages have the versions of constraints.txt; with NEWEST=1, the newest that pyproject.toml allows.
 set -euo pipefail
@@ -21,6 +22,21 @@ if [[ ! -w . ]]; then
     exit 1
 fi
 
+is_supported() { "$1" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))' 2>/dev/null; }
+# The Python that has to make .venv; empty if .venv has a supported one with pip.
+python=""
+if [[ "$extra" != fresh ]] && ! { is_supported .venv/bin/python && .venv/bin/python -c 'import pip' 2>/dev/null; }; then
+    for candidate in python3 python3.{12,13,11,14}; do
+        ! is_supported "$candidate" || { python="$candidate"; break; }
+    done
+    if [[ -z "$python" ]] && command -v python3 >/dev/null; then
+        echo "Python 3.11 to 3.14 is needed, but python3 is $(python3 --version 2>&1)." >&2
+        echo "  -> use Ubuntu 24.04, Debian 12 or later, or put such a Python on the PATH, as python3 or python3.12" >&2
+        exit 1
+    fi
+    python="${python:-python3}"   # without any Python, python3-venv brings the distribution's
+fi
+
 declare -A package_of=(
     [runc]=runc [sshd]=openssh-server [ssh]=openssh-client [ip]=iproute2 [nft]=nftables [tini]=tini
     [nsenter]=util-linux [ping]=iputils-ping
@@ -30,6 +46,7 @@ declare -A package_of=(
 [[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish [chromium]=chromium [shellcheck]=shellcheck)
 [[ "$extra" != *bench ]] || package_of[rsync]=rsync
 [[ "$extra" != fresh ]] || package_of=([mmdebstrap]=mmdebstrap [git]=git [unshare]=util-linux)
+[[ "$extra ${2:-}" != "fresh runner" ]] || package_of+=([qemu-system-x86_64]=qemu-system-x86 [mke2fs]=e2fsprogs)
 [[ "$machines" != uml ]] || package_of[mke2fs]=e2fsprogs
 if [[ "$machines" == uml && ! -e "${SAGE_BOX_DIRECTORY:-results/box}/sage-lab.raw" ]]; then
     package_of[mmdebstrap]=mmdebstrap
@@ -65,48 +82,72 @@ if [[ "$machines" == vm ]] && ! has_plugin; then
         missing+=(vagrant-libvirt)
     fi
 fi
-[[ "$extra" == fresh ]] || python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)
+[[ -z "$python" ]] || "$python" -c 'import ensurepip, venv' 2>/dev/null || missing+=("$python-venv")
 
+has_candidate() { LC_ALL=C apt-cache policy "$1" | grep -c 'Candidate: [0-9]' >/dev/null; }
+# apt installs nothing if one name is unknown, and Ubuntu has no Vagrant, and Chromium only as a snap. This moves such
+# packages from 'missing' to 'unavailable'.
+unavailable=()
+split_off_unavailable() {
+    local package available=()
+    for package in "${missing[@]}"; do
+        if [[ "$package" != @(vagrant*|chromium) ]] || { has_candidate "$package" && has_candidate "${package%-libvirt}"; }; then
+            available+=("$package")
+        else
+            unavailable+=("$package")
+        fi
+    done
+    missing=("${available[@]}")
+}
+# What the user has to do about the packages that stay missing.
+advice=()
 if ((${#missing[@]})); then
     as_root=()
     [[ $EUID -eq 0 ]] || as_root=(sudo -n)
     if ! command -v apt-get >/dev/null; then
-        echo "These packages are missing, by their names in Debian. Install what has the same programs here:" >&2
-        echo "  ${missing[*]}" >&2
-        [[ " ${missing[*]} " != *" python3-venv "* ]] || exit 1
-    elif [[ $EUID -eq 0 ]] || sudo -n true 2>/dev/null; then
+        advice=("These packages are missing, by their names in Debian. Install what has the same programs here:" "  ${missing[*]}")
+    elif "${as_root[@]}" true 2>/dev/null; then
         "${as_root[@]}" apt-get -qq update
-        packages=()
-        for package in "${missing[@]}"; do
-            # Not every distribution has these: Ubuntu has no Vagrant, and Chromium only as a snap.
-            if [[ "$package" != @(vagrant*|chromium) ]] || LC_ALL=C apt-cache policy "${package%-libvirt}" | grep -c 'Candidate: [0-9]' >/dev/null; then
-                packages+=("$package")
-            elif [[ "$package" == vagrant* ]]; then
-                no_vagrant=yes
-            fi
-        done
-        ((${#packages[@]} == 0)) || say "installing ${packages[*]} with apt-get"
-        "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${packages[@]}" >/dev/null
+        split_off_unavailable
+        if ((${#missing[@]})); then
+            say "installing ${missing[*]} with apt-get"
+            "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${missing[@]}" >/dev/null
+        fi
+        missing=()
     else
-        echo "These packages are missing, and only root can install them:" >&2
-        echo "  sudo apt-get update && sudo apt-get install --no-install-recommends ${missing[*]}" >&2
-        # All others are the lab's; who manages a cluster needs the Python environment alone.
-        [[ " ${missing[*]} " != *" python3-venv "* ]] || exit 1
+        split_off_unavailable
+        ((${#missing[@]} == 0)) || advice=(
+            "These packages are missing, and only root can install them:"
+            "  sudo apt-get update && sudo apt-get install --no-install-recommends ${missing[*]}"
+        )
+        # Before its first update, apt knows no package at all.
+        if ((${#unavailable[@]})) && ! LC_ALL=C apt-cache policy | grep -c ' Packages$' >/dev/null; then
+            advice+=("apt has no package lists, so it cannot tell whether it has ${unavailable[*]}:" "  sudo apt-get update, then run this again")
+            unavailable=()
+        fi
     fi
 fi
-[[ "$extra" != fresh ]] || exit 0
+[[ " ${unavailable[*]}" != *" vagrant"* ]] || no_vagrant=yes
+print_advice() { ((${#advice[@]} == 0)) || printf '%s\n' "${advice[@]}" >&2; }
+if [[ "$extra" == fresh || " ${missing[*]} " == *" $python-venv "* ]]; then
+    print_advice
+    exit $((${#advice[@]} > 0))
+fi
 
 versions=(--constraint constraints.txt)
 [[ -z "${NEWEST:-}" ]] || versions=(--upgrade --upgrade-strategy eager)
 wanted="$(cat pyproject.toml constraints.txt - <<<"${versions[*]}" | sha256sum | cut -d ' ' -f 1) ${extra:-run}"
 have="$(cat .venv/installed 2>/dev/null || true)"
-# Where this machine has another Python since, .venv has nothing for it.
-[[ ! -x .venv/bin/python ]] || .venv/bin/python -c 'import pip' 2>/dev/null || have=""
+[[ -z "$python" ]] || have=""
 # What has more than is wanted will do.
 if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*) ]]; then
     say "making the Python environment .venv (${extra:-run time}); this downloads Ray once"
-    # Without pip it was interrupted before, or is another Python's.
-    .venv/bin/python -m pip --version >/dev/null 2>&1 || python3 -m venv .venv
+    if [[ -n "$python" ]]; then
+        # venv keeps the link to an earlier interpreter. With a supported one, only pip is missing.
+        clear=()
+        is_supported .venv/bin/python || clear=(--clear)
+        "$python" -m venv "${clear[@]}" .venv
+    fi
     .venv/bin/python -m pip install --quiet --disable-pip-version-check "${versions[@]}" -e ".${extra:+[$extra]}" \
         2> >(grep -v '^WARNING: Location' >&2)
     # Robot Framework reads no configuration file: this makes plain `robot` write to results/.
@@ -124,11 +165,14 @@ if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*
     fi
     echo "$wanted" >.venv/installed
 fi
+print_advice
 if [[ -n "$no_vagrant" ]]; then
     echo "Vagrant with its libvirt plugin cannot be installed from this distribution's packages." >&2
     echo "  -> '.venv/bin/sage-lab doctor' prints the steps for HashiCorp's Vagrant" >&2
     exit 1
 fi
+# The missing packages are the lab's: who only manages a cluster can go on.
+[[ -z "$machines" ]] || ((${#advice[@]} == 0)) || exit 1
 # Unpacked, not installed: the package would start a Prometheus that listens on all of this machine's addresses.
 if [[ -n "${NIGHTLY:-}" ]] && ! PATH="$PWD/.venv/bin:$PATH" command -v prometheus >/dev/null; then
     say "unpacking Debian's prometheus into .venv"
@@ -138,4 +182,8 @@ if [[ -n "${NIGHTLY:-}" ]] && ! PATH="$PWD/.venv/bin:$PATH" command -v prometheu
     cp "$scratch"/root/usr/bin/{prometheus,promtool} .venv/bin/
     rm -r "$scratch"
 fi
-say "everything that is needed is installed"
+if ((${#advice[@]})); then
+    say "the Python environment is installed; labs need the packages above too"
+else
+    say "everything that is needed is installed"
+fi

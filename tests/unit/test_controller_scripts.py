@@ -11,11 +11,19 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.programs import make_program
+
 ROOT = Path(__file__).parents[2]
 PYTHON = f'#!/bin/sh\nexec {sys.executable} "$@"\n'
 INSTALLED = ("runc", "sshd", "ssh", "ip", "nft", "tini", "nsenter", "ping")
 COMPLETE = hashlib.sha256(b"--constraint constraints.txt\n").hexdigest() + " run\n"
 LOGS = '#!/bin/sh\necho "${0##*/} $*" >>"$LOG"\n'
+
+
+def complete_environment(project: Path) -> None:
+    (project / ".venv" / "bin").mkdir(parents=True)
+    (project / ".venv" / "installed").write_text(COMPLETE)
+    make_program(project / ".venv" / "bin" / "python", LOGS)
 
 
 def run(
@@ -68,7 +76,7 @@ def test_an_environment_without_pip_is_completed(tmp_path: Path, installed: str)
     (tmp_path / ".venv" / "bin").mkdir(parents=True)
     (tmp_path / ".venv" / "installed").write_text(installed)
     python = tmp_path / ".venv" / "bin" / "python"
-    python.write_text(f"{LOGS}test -e {tmp_path}/pip\n")
+    python.write_text(f'{LOGS}case "$2" in *version_info*) ;; *) test -e {tmp_path}/pip ;; esac\n')
     python.chmod(0o755)
     programs = dict.fromkeys(INSTALLED, "#!/bin/sh\n")
     programs["python3"] = f'{LOGS}[ "$2" != venv ] || touch {tmp_path}/pip\n'
@@ -82,8 +90,7 @@ def test_without_apt_the_missing_packages_are_named_and_the_rest_goes_on(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """As on Fedora."""
-    (tmp_path / ".venv").mkdir()
-    (tmp_path / ".venv" / "installed").write_text(COMPLETE)
+    complete_environment(tmp_path)
     needed = ("bash", "cat", "cut", "dirname", "sha256sum")
     programs = {name: f'#!/bin/sh\nexec {shutil.which(name)} "$@"\n' for name in needed}
     ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "install.sh", system="/nowhere")
@@ -130,13 +137,12 @@ def test_where_debian_s_keys_are_missing_so_is_what_makes_mmdebstrap_use_them(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """As in a container of Ubuntu, whose apt does not trust these keys."""
-    (tmp_path / ".venv").mkdir()
-    (tmp_path / ".venv" / "installed").write_text(COMPLETE)
+    complete_environment(tmp_path)
     programs = {name: f'#!/bin/sh\nexec {shutil.which(name)} "$@"\n' for name in ("cat", "cut", "dirname", "sha256sum")}
     # The script looks for the keys with compgen.
     bash = shutil.which("bash")
     programs["bash"] = f'#!{bash}\ncompgen() {{ false; }}\nexport -f compgen\nexec {bash} "$@"\n'
     ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "install.sh", "uml", system="/nowhere")
     said = capfd.readouterr().err
-    assert ended == 0, said
+    assert ended == 1, said
     assert "debian-archive-keyring distro-info-data gpg" in said
