@@ -13,7 +13,7 @@ from tests.support.programs import make_program
 
 ROOT = Path(__file__).parents[2]
 SUCCESS = "everything that is needed is installed"
-REAL = ("bash", "cat", "cp", "cut", "dirname", "env", "grep", "mkdir", "mktemp", "rm", "sha256sum", "touch")
+REAL = ("bash", "cat", "cp", "cut", "dirname", "env", "grep", "mkdir", "mktemp", "rm", "sha256sum", "touch", "true")
 OF_EVERY_LAB = ("ssh", "ip", "nft", "nsenter", "ping")
 OF_MACHINES = ("virsh", "libvirtd", "qemu-img", "qemu-system-x86_64", "mmdebstrap", "dnsmasq", "mke2fs", "newuidmap")
 LOGS = 'echo "${0##*/} $*" >>"$LOG"'
