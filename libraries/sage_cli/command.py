@@ -11,7 +11,7 @@ import click
 from sage_cli.completion import completion_command
 
 DISTRIBUTION = "sage-cluster-lab"
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 INTERRUPTED = 130
 """128 + SIGINT, as in shells."""
 WIDEST_HELP = 110
