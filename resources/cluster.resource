@@ -227,13 +227,16 @@ Bystanders Run On
     [Arguments]    ${node}
     Another Cluster Runs On    ${node}    sage
     ${directory}=    The Configured    worker.temp_dir
-    ${begin}=    Catenate    set -e; cd /tmp; pid=$(pgrep --newest raylet); echo $pid another cluster > bystanders;
+    # Bash is what gets renamed: where coreutils are one program, a renamed sleep exits at once.
+    ${begin}=    Catenate    set -e; cd /tmp; record() { kill -0 "$1"; echo "$@" >> bystanders; }; : > bystanders;
+    ...    idle='echo $$; exec >/dev/null 2>&1; read -t 9000 <> <(:)';
+    ...    pid=$(pgrep --newest raylet); record $pid another cluster;
     ...    setsid tail -F '${directory}/session_latest/logs/raylet.out' </dev/null >/dev/null 2>&1 &
-    ...    echo $! a reader of its log >> bystanders;
-    ...    setsid bash -c 'exec -a "vim ray/dashboard/dashboard.py" sleep 9000' </dev/null >/dev/null 2>&1 &
-    ...    echo $! an editor of its source >> bystanders;
-    ...    ln -sf $(command -v sleep) '(sd-pam)'; setsid './(sd-pam)' 9000 </dev/null >/dev/null 2>&1 &
-    ...    echo $! a process with a bracket in its name >> bystanders
+    ...    record $! a reader of its log;
+    ...    pid=$(setsid bash -c 'exec -a "vim ray/dashboard/dashboard.py" bash -c "$0"' "$idle" </dev/null &);
+    ...    record "$pid" an editor of its source;
+    ...    ln -sf $(command -v bash) '(sd-pam)'; pid=$(setsid './(sd-pam)' -c "$idle" </dev/null &);
+    ...    record "$pid" a process with a bracket in its name
     Run On Node    ${node}    ${begin}    user=sage
 
 Bystanders Should Live On

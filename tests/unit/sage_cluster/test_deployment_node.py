@@ -189,7 +189,7 @@ def test_a_release_in_use_is_kept_and_a_restart_is_required(node: Node, package:
     environ = deployed_environ(str(node.home), {"PATH": "/bin"})
     assert environ["PATH"].endswith("/bin:/bin")
     environ[COOKIE] = node.node.spec["temp_dir"]
-    running = subprocess.Popen(["raylet", "60"], executable="/bin/sleep", env=environ)
+    running = subprocess.Popen(["raylet"], executable="/bin/sh", stdin=subprocess.PIPE, env=environ)
     try:
         wait_for(lambda: environ["PYTHONPATH"] in python_paths())
         answers = [node.deploy(package(word), keep=1) for word in ("new", "newer")]
@@ -197,13 +197,13 @@ def test_a_release_in_use_is_kept_and_a_restart_is_required(node: Node, package:
         assert [name[:4] for name in node.store.complete()] == ["0001", "0003"]
     finally:
         running.kill()
-        running.wait()
+        running.communicate()
 
 
 def test_a_process_that_wrote_over_its_environment_needs_no_restart(node: Node, package: Make) -> None:
     node.deploy(package("hello"))
     environ = {COOKIE: node.node.spec["temp_dir"]}
-    with subprocess.Popen(["ray::DashboardAgent", "60"], executable="/bin/sleep", env=environ) as agent:
+    with subprocess.Popen(["ray::DashboardAgent"], executable="/bin/sh", stdin=subprocess.PIPE, env=environ) as agent:
         try:
             assert node.deploy(package("hello"))["restart_needed"] is False
         finally:

@@ -56,11 +56,11 @@ def test_the_processes_of_a_session_are_known_by_where_their_program_lies(tmp_pa
     of_openssh, elsewhere = tmp_path / "openssh", tmp_path / "bin"
     for directory in (of_openssh, elsewhere):
         directory.mkdir()
-        shutil.copy("/bin/sleep", directory / name)
+        shutil.copy("/bin/sh", directory / name)  # not sleep: uutils picks the utility by its name
     (of_openssh / "sftp-server").touch()
     with (
-        subprocess.Popen([of_openssh / name, "60"]) as session,
-        subprocess.Popen([elsewhere / name, "60"]) as command,
+        subprocess.Popen([of_openssh / name], stdin=subprocess.PIPE) as session,
+        subprocess.Popen([elsewhere / name], stdin=subprocess.PIPE) as command,
     ):
         try:
             own = sshd.own_processes()
