@@ -26,6 +26,7 @@ SETTINGS = {
     "kernel.apparmor_restrict_unprivileged_userns": ("1", "0"),
 }
 """The kernel's settings that refuse user namespaces to users: the value that does, and one that does not."""
+_SYSCTL_FILE = "/etc/sysctl.d/99-sage-lab.conf"
 _THREADS_END = 1.0
 
 
@@ -75,11 +76,11 @@ def leave(home: Path) -> None:
 
 
 def how_to_allow() -> str:
-    """The command that allows user namespaces, if a setting of the kernel refuses them; else general advice."""
+    """The command that allows user namespaces, also after a reboot, if a kernel setting refuses them; else advice."""
     for name, (refuses, allows) in SETTINGS.items():
         setting = Path("/proc/sys", name.replace(".", "/"))
         if setting.exists() and setting.read_text(encoding="utf-8").strip() == refuses:
-            return f"sudo sysctl {name}={allows}"
+            return f"echo {name}={allows} | sudo tee -a {_SYSCTL_FILE} && sudo sysctl -p {_SYSCTL_FILE}"
     return "run it outside of containers and chroots, or as root"
 
 

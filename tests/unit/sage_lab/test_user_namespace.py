@@ -21,6 +21,8 @@ from pathlib import Path
 from sage_lab.machine import detached
 detached.start(["sh", "-c", "echo well; exec sleep infinity"], Path(sys.argv[1]), Path(sys.argv[2]))
 """
+FILE = "/etc/sysctl.d/99-sage-lab.conf"
+OPEN = f"echo kernel.ostype=open | sudo tee -a {FILE} && sudo sysctl -p {FILE}"
 CLOSED = {"kernel.ostype": ("Linux", "open")}
 """A setting that every kernel has stands for one that refuses user namespaces."""
 
@@ -54,7 +56,7 @@ def test_the_setting_that_refuses_user_namespaces_is_named(monkeypatch: pytest.M
 
     with pytest.raises(LabError, match="no rootless lab is possible here: Operation not permitted") as raised:
         user_namespace._enter(refuse)
-    assert raised.value.fix == "sudo sysctl kernel.ostype=open"
+    assert raised.value.fix == OPEN
 
 
 @pytest.mark.parametrize("refused", [False, True])
@@ -67,5 +69,5 @@ def test_the_doctor_tells_a_user_what_refuses_his_lab(refused: bool, monkeypatch
     monkeypatch.setattr(container, "examine", lambda _: [Finding("container lab", "root", False, "user 1", "sudo")])
     findings = vm.examine_rootless(Topology.of(1))
     assert container.fit(findings) is not refused
-    fixes = ["sudo sysctl kernel.ostype=open", "sudo chmod 666 /dev/net/tun"] if refused else []
+    fixes = [OPEN, "sudo chmod 666 /dev/net/tun"] if refused else []
     assert [finding.fix for finding in findings if not finding.good] == fixes

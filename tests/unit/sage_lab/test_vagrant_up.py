@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -14,6 +15,7 @@ from sage_lab.cli import before_vagrant_up
 from sage_lab.doctor import vm
 from sage_lab.doctor.finding import Finding
 from sage_lab.errors import LabExistsError
+from sage_lab.machine import user_namespace
 from sage_lab.model import NodeHealth
 from sage_lab.providers.vagrant import acceleration, box
 from sage_lab.providers.vagrant.provider import VagrantProvider, VirtualMachine
@@ -24,6 +26,7 @@ from tests.support.programs import make_program
 from tests.support.replayed import commands_of, replay, virsh
 
 PROJECT = Path(__file__).parents[3]
+USER_NAMESPACES = vm.user_namespaces
 NODES = ("head", "worker-1", "worker-2")
 LIBVIRT = (
     ("pool-list --name", "default\n"),
@@ -49,6 +52,7 @@ def project(tmp_path, programs, monkeypatch):
         monkeypatch.setenv(name, str(value))
     monkeypatch.setattr(vm, "examine_host", lambda _: [])
     monkeypatch.setattr(vm, "libvirtd", lambda: Finding("VM lab", "libvirtd", True, "answers"))
+    monkeypatch.setattr(vm, "user_namespaces", lambda: Finding("VM lab", "user namespaces", True, "works"))
     virsh(programs, *LIBVIRT)
     return VagrantProject(root / ".vagrant")
 
@@ -132,6 +136,33 @@ def test_a_pool_that_is_inactive_is_started_for_good(project, programs):
     player = virsh(programs, *pool, *LIBVIRT)
     before_vagrant_up.prepare(project)
     assert {"pool-start default --build", "pool-autostart default"} <= set(commands_of(player))
+
+
+@pytest.mark.parametrize(
+    ("other", "own"),
+    [("/var/lib/libvirt/images", "/var/lib/libvirt/images/default"), ("/srv", "/var/lib/libvirt/images")],
+)
+def test_a_new_pool_avoids_the_directory_of_another(project, programs, other, own):
+    pools = [
+        ("pool-list --name", "images\n"),
+        ("pool-list --all", "images\n"),
+        ("pool-dumpxml", f"<path>{other}</path>"),
+    ]
+    player = virsh(programs, *pools, ("pool-define-as", ""), ("pool-start", ""), ("pool-autostart", ""), *LIBVIRT)
+    before_vagrant_up.prepare(project)
+    assert f"pool-define-as default dir --target {own}" in commands_of(player)
+
+
+def test_refused_user_namespaces_stop_a_user_before_the_box_is_built(project, programs, monkeypatch):
+    """As on Ubuntu 24.04 and later."""
+    make_program(programs / "unshare", "#!/bin/sh\necho 'unshare: write failed /proc/self/uid_map' >&2; exit 1\n")
+    monkeypatch.setattr(vm, "user_namespaces", USER_NAMESPACES)
+    monkeypatch.setattr(user_namespace, "is_root", lambda: False)
+    monkeypatch.setattr(user_namespace, "SETTINGS", {"kernel.ostype": ("Linux", "open")})
+    monkeypatch.setattr(box, "provide", lambda _: pytest.fail("the box was built"))
+    with pytest.raises(LabError, match="uid_map") as raised:
+        before_vagrant_up.prepare(project)
+    assert "kernel.ostype=open | sudo tee -a /etc/sysctl.d/" in raised.value.fix
 
 
 def test_the_box_is_built_once_and_again_when_its_sources_change(project, tmp_path, monkeypatch):
@@ -247,3 +278,23 @@ def test_the_vagrantfile_is_valid_before_the_first_up_and_for_every_shipped_topo
     command = ["vagrant", "validate", "--ignore-provider"]
     ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
     assert "validated successfully" in ended.stdout, ended.stdout + ended.stderr
+
+
+@pytest.mark.skipif(not shutil.which("vagrant"), reason="vagrant is not installed: provision/controller/install.sh vm")
+def test_the_box_is_built_without_the_environment_of_hashicorp_s_launcher(project, tmp_path):
+    embedded, path = tmp_path / "embedded", os.environ["PATH"]
+    launcher = {
+        "VAGRANT_INSTALLER_EMBEDDED_DIR": str(embedded),
+        "PATH": f"{embedded}/bin:{path}",
+        "SSL_CERT_FILE": f"{embedded}/cacert.pem",
+        "CURL_CA_BUNDLE": f"{embedded}/cacert.pem",
+        "VAGRANT_OLD_ENV_PATH": path,
+        "VAGRANT_OLD_ENV_SSL_CERT_FILE": "/company.pem",
+    }
+    # It fails, so Vagrant ends before it connects to libvirt.
+    script = f'#!/bin/sh\necho "$PATH $SSL_CERT_FILE ${{CURL_CA_BUNDLE-unset}}" >{tmp_path}/seen; exit 1\n'
+    python = make_program(tmp_path / "python", script)
+    environment = {**os.environ, **launcher, "SAGE_PYTHON": str(python)}
+    ended = subprocess.run(["vagrant", "up"], env=environment, capture_output=True, text=True, check=False, timeout=120)
+    assert ended.returncode == 1, ended.stderr
+    assert (tmp_path / "seen").read_text() == f"{path} /company.pem unset\n"

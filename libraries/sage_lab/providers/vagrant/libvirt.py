@@ -132,8 +132,11 @@ def start_pool() -> None:
     """
     if _POOL in _lines("pool-list", "--name"):
         return
-    if _POOL not in _lines("pool-list", "--all", "--name"):
-        _virsh("pool-define-as", _POOL, "dir", "--target", _POOL_DIRECTORY)
+    if _POOL not in (pools := _lines("pool-list", "--all", "--name")):
+        # libvirt refuses two pools in one directory, and virt-install makes one there, called "images".
+        paths = re.findall(r"<path>(.*?)/?</path>", "".join(_virsh("pool-dumpxml", pool).stdout for pool in pools))
+        directory = f"{_POOL_DIRECTORY}/{_POOL}" if _POOL_DIRECTORY in paths else _POOL_DIRECTORY
+        _virsh("pool-define-as", _POOL, "dir", "--target", directory)
     _virsh("pool-start", _POOL, "--build")
     _virsh("pool-autostart", _POOL)
 
