@@ -4,11 +4,13 @@ import subprocess
 import sys
 import tomllib
 
+import pytest
 import yaml
 from click.testing import CliRunner
 
 from sage_test.project import project_files
 from sage_test.running.cli import main
+from tests.support.programs import make_program
 
 
 def init(directory):
@@ -40,3 +42,18 @@ def test_a_file_in_the_way_is_named(tmp_path):
     done = init(tmp_path)
     assert done.exit_code == 1
     assert f"{tmp_path}/robot" in done.output
+
+
+@pytest.mark.parametrize("has_runc", [False, True])
+def test_the_workflow_installs_runc_only_where_docker_has_not_brought_it(tmp_path, has_runc):
+    init(tmp_path / "new")
+    workflow = yaml.safe_load((tmp_path / "new/.github/workflows/cluster.yml").read_text())
+    (script,) = (step["run"] for step in workflow["jobs"]["suites"]["steps"] if step.get("name") == "Install")
+    for name in ("python3", ".venv/bin/pip", *(["runc"] if has_runc else [])):
+        make_program(tmp_path / name)
+    make_program(tmp_path / "sudo", '#!/bin/sh\necho "$@"\n')
+    environment = {"PATH": str(tmp_path), "SOURCE": "a.whl"}
+    output = subprocess.check_output(["/bin/bash", "-ec", script], cwd=tmp_path, env=environment, text=True)
+    installed = output.splitlines()[-1].split()
+    assert "tini" in installed
+    assert ("runc" in installed) is not has_runc

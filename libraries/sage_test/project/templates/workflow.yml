@@ -21,8 +21,11 @@ jobs:
         run: |
           python3 -m venv .venv
           .venv/bin/pip install "${SOURCE:?set the repository variable SAGE_CLUSTER_LAB}"
+          packages=(tini openssh-server nftables iproute2 iputils-ping)
+          # Docker's containerd.io has a runc of its own, and conflicts with the package.
+          command -v runc || packages+=(runc)
           sudo apt-get update
-          sudo apt-get install --yes --no-install-recommends runc tini openssh-server nftables iproute2 iputils-ping
+          sudo apt-get install --yes --no-install-recommends "${packages[@]}"
       - run: sudo timeout --signal=INT --kill-after=5m 30m .venv/bin/sage-test run robot
       - if: always()
         run: sudo chown -R "$USER" .
