@@ -31,3 +31,10 @@ def test_every_dependency_has_a_pin_in_its_range(python):
     for group in (project["dependencies"], *project["optional-dependencies"].values()):
         for wanted in map(Requirement, group):
             assert pinned[canonicalize_name(wanted.name)] in wanted.specifier, wanted
+
+
+def test_no_pluggy_is_allowed_that_cannot_load_the_pytest_plugin():
+    """pluggy 1.0 rejects ``hookimpl(wrapper=True)``, and every pytest run of the environment loads the plugin."""
+    dependencies = tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]["dependencies"]
+    (allowed,) = (one.specifier for one in map(Requirement, dependencies) if one.name == "pluggy")
+    assert list(allowed.filter(["1.0.0", "1.2.0"])) == ["1.2.0"]
