@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 FILE = "work"
 SERVE = "/api/serve/applications/"
 JOBS = "/api/jobs/"
+NOT_FOUND = 404
 NOT_IMPLEMENTED = 501
 ACTIVE = ("PENDING", "RUNNING")
 UNSETTLED = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
@@ -61,15 +62,15 @@ def apply_work(spec: WorkSpec) -> WorkState:
         ray.call("PUT", SERVE, declared["serve"])
     elif had_serve and ray.applications():
         ray.call("PUT", SERVE, {"applications": []})
-    _apply_jobs(spec, ray, declared["jobs"], deadline)
-    _store(spec, declared, has_serve=bool(declared["serve"]), applied_on=raylet.node_id)
+    runs = _apply_jobs(spec, ray, declared["jobs"], deadline)
+    _store(spec, declared, has_serve=bool(declared["serve"]), applied_on=raylet.node_id, runs=runs)
     if spec["restores"]:
-        return {"work": _rows(spec, ray, declared)}
+        return {"work": _rows(spec, ray, declared, runs)}
 
     def is_settled(rows: list[WorkRow]) -> bool:
         return all(row["state"] not in UNSETTLED for row in rows)
 
-    return {"work": wait_until(lambda: _rows(spec, ray, declared), deadline, is_settled, every=POLL_SECONDS)}
+    return {"work": wait_until(lambda: _rows(spec, ray, declared, runs), deadline, is_settled, every=POLL_SECONDS)}
 
 
 def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
@@ -79,7 +80,7 @@ def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
     """
     stored = cluster_files.read(spec, FILE)
     ray = _Ray(spec, raylet, spec["answer_timeout"] / 6) if stored.get("applied_on") == raylet.node_id else None
-    return _rows(spec, ray, stored["declared"]) if stored else []
+    return _rows(spec, ray, stored["declared"], stored.get("runs")) if stored else []
 
 
 class _Ray:
@@ -99,6 +100,8 @@ class _Ray:
             connection.request(method, path, None if content is None else json.dumps(content), self._headers)
             response = connection.getresponse()
             text = response.read().decode(errors="replace")
+            if response.status == NOT_FOUND and method == "GET" and path.startswith(JOBS) and path != JOBS:
+                return None
             if response.status == OK:
                 return json.loads(text) if text else None
         except (OSError, HTTPException, ValueError) as error:
@@ -121,10 +124,19 @@ class _Ray:
     def jobs(self) -> list[dict[str, Any]]:
         """The declared jobs submitted to this head, oldest first. Those of an earlier head ended with it."""
         own = [job for job in self.call("GET", JOBS) if (job.get("metadata") or {}).get("sage_head") == self.head]
-        return sorted(own, key=lambda job: int(job["submission_id"].rpartition("-")[2]))
+        return sorted(own, key=_number)
+
+    def latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
+        """The latest run of each declared job, by the job's identity. ``runs`` has their submission ids, if known.
+
+        Ray's list has no pages, and takes seconds on a cluster that has run thousands of jobs.
+        """
+        found = self.jobs() if runs is None else [self.call("GET", f"{JOBS}{run}") for run in runs]
+        return {job["metadata"]["sage_job"]: job for job in found if job}
 
 
-def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: float) -> None:
+def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: float) -> list[str]:
+    """Stop outdated jobs and submit missing ones. Returns the submission id of each declared job's latest run."""
     wanted = {_identity(name, job): job for name, job in declared.items()}
 
     def outdated() -> list[str]:
@@ -137,30 +149,40 @@ def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: f
         raise WorkError(f"the job {left[0]} did not stop in time, so no job was submitted; try again")
     submitted = ray.jobs()
     finished = finished_jobs(spec)  # after Ray's list: a job that ends in between is in one of the two
+    latest = {}
     for identity, job in wanted.items():
-        states = [run["status"] for run in submitted if run["metadata"]["sage_job"] == identity]
+        runs = [run for run in submitted if run["metadata"]["sage_job"] == identity]
+        states = [run["status"] for run in runs]
+        if runs:
+            latest[identity] = runs[-1]["submission_id"]
         if identity in finished or {*ACTIVE, "SUCCEEDED"} & set(states) or (states and spec["restores"]):
             continue
         # The job itself records its success: the head may die before anybody has asked Ray.
         mark = shlex.quote(f"{cluster_files.directory_of(spec)}/{FINISHED}{identity}")
+        # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
+        latest[identity] = f"{identity}-{ray.head}-{_number(runs[-1]) + 1 if runs else 1}"
         request = {
             "entrypoint": f"(\n{job['entrypoint']}\n) && {{ touch {mark} && sync {mark} || true; }}",
-            # Ray refuses a second job with this id, whoever submits it.
-            "submission_id": f"{identity}-{ray.head}-{len(states) + 1}",
+            "submission_id": latest[identity],
             "runtime_env": job["runtime_env"],
             "metadata": {"sage_job": identity, "sage_head": ray.head},
         }
         ray.call("POST", JOBS, request)
+    return list(latest.values())
 
 
-def _rows(spec: NodeSpec, ray: _Ray | None, declared: dict[str, Any]) -> list[WorkRow]:
+def _number(run: dict[str, Any]) -> int:
+    return int(run["submission_id"].rpartition("-")[2])
+
+
+def _rows(spec: NodeSpec, ray: _Ray | None, declared: dict[str, Any], runs: list[str] | None) -> list[WorkRow]:
     rows: list[WorkRow] = []
     deployed = ray.applications() if ray and declared["serve"] else {}
     for application in (declared["serve"] or {}).get("applications", ()):
         name = application.get("name", "default")
         found = deployed.get(name, {})
         rows.append(_row("application", name, found.get("status", "NOT_STARTED"), found.get("message")))
-    latest = {job["metadata"]["sage_job"]: job for job in ray.jobs()} if ray and declared["jobs"] else {}
+    latest = ray.latest_runs(runs) if ray and declared["jobs"] else {}
     finished = finished_jobs(spec)
     for name, job in declared["jobs"].items():
         run = latest.get(_identity(name, job), {})
@@ -179,9 +201,12 @@ def _identity(name: str, job: dict[str, Any]) -> str:
     return f"{name}-{zlib.crc32(json.dumps(job, sort_keys=True).encode()):08x}"
 
 
-def _store(spec: NodeSpec, declared: dict[str, Any], *, has_serve: bool, applied_on: str) -> None:
+def _store(
+    spec: NodeSpec, declared: dict[str, Any], *, has_serve: bool, applied_on: str, runs: list[str] | None = None
+) -> None:
+    content = {"declared": declared, "has_serve": has_serve, "applied_on": applied_on, "runs": runs}
     try:
-        cluster_files.write(spec, FILE, {"declared": declared, "has_serve": has_serve, "applied_on": applied_on})
+        cluster_files.write(spec, FILE, content)
     except OSError as error:
         raise WorkError(
             f"the declared work cannot be kept in {cluster_files.directory_of(spec)}: {error.strerror}; make room there"

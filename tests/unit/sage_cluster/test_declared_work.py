@@ -13,7 +13,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node import work
+from sage_cluster.on_node import cluster_files, work
 from sage_cluster.work_manager import declaration
 
 SERVE = {"applications": [{"name": "shop", "import_path": "shop:app"}]}
@@ -23,15 +23,21 @@ class Head(BaseHTTPRequestHandler):
     def answer(self):
         ray, length = self.server, int(self.headers.get("Content-Length") or 0)
         given, content = json.loads(self.rfile.read(length) or "null"), None
+        status = ray.status
         if self.command == "PUT":
             ray.applications = {one["name"]: {"status": "RUNNING"} for one in given["applications"]}
         elif self.path.endswith("/stop"):
             next(job for job in ray.jobs if job["submission_id"] in self.path)["status"] = "STOPPED"
         elif self.command == "POST":
             ray.jobs.append({**given, "status": "RUNNING"})
+        elif self.path == work.SERVE:
+            content = {"applications": ray.applications}
+        elif self.path == work.JOBS:
+            content, ray.listings = ray.jobs, ray.listings + 1
         else:
-            content = {"applications": ray.applications} if self.path == work.SERVE else ray.jobs
-        self.send_response(ray.status)
+            content = next((job for job in ray.jobs if self.path == work.JOBS + job["submission_id"]), None)
+            status = status if content else 404
+        self.send_response(status)
         self.end_headers()
         self.wfile.write(json.dumps(content).encode())
 
@@ -44,7 +50,7 @@ class Head(BaseHTTPRequestHandler):
 @pytest.fixture
 def ray(tmp_path, monkeypatch):
     with HTTPServer(("127.0.0.1", 0), Head) as server:
-        server.jobs, server.applications, server.status = [], {}, 200
+        server.jobs, server.applications, server.status, server.listings = [], {}, 200, 0
         server.raylet = SimpleNamespace(role="raylet", node_id="first", address="127.0.0.1")
         monkeypatch.setattr(work, "session_processes", lambda _: [server.raylet])
         (tmp_path / "config.yaml").write_text(
@@ -120,6 +126,37 @@ def test_a_failed_job_is_run_again_by_an_operator(ray):
     assert ray.apply(restores=True) == {}
     assert ray.apply(ingest="false") == {"ingest": "RUNNING"}
     assert len({job["submission_id"] for job in ray.jobs}) == 2
+
+
+def test_a_run_gets_a_new_id_after_an_earlier_one_was_deleted(ray):
+    for _ in range(2):
+        ray.apply(ingest="false")
+        ray.jobs[-1]["status"] = "FAILED"
+    del ray.jobs[0]
+    assert ray.apply(ingest="false") == {"ingest": "RUNNING"}
+    assert [job["submission_id"][-2:] for job in ray.jobs] == ["-2", "-3"]
+
+
+def reported(ray):
+    return [row["state"] for row in work.work_rows(ray.spec, ray.raylet)]
+
+
+def test_a_status_asks_only_for_the_declared_jobs(ray):
+    for _ in range(2):
+        ray.apply(ingest="sleep 9")
+    ray.jobs[0]["status"], ray.listings = "FAILED", 0
+    assert reported(ray) == ["FAILED"]
+    ray.jobs.clear()
+    assert reported(ray) == ["NOT_STARTED"]
+    assert ray.listings == 0
+
+
+def test_a_status_finds_the_jobs_of_a_release_that_stored_no_submission_ids(ray):
+    ray.apply(ingest="sleep 9")
+    stored = cluster_files.read(ray.spec, work.FILE)
+    del stored["runs"]
+    cluster_files.write(ray.spec, work.FILE, stored)
+    assert reported(ray) == ["RUNNING"]
 
 
 @pytest.mark.parametrize(("status", "message"), [(501, r"install 'ray\[serve\]'"), (400, "Ray refused PUT")])
