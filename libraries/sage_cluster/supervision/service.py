@@ -46,13 +46,14 @@ Answer = TypeVar("Answer")
 
 
 class LocalService:
-    """The service on this machine. It uses the operator's configuration and key where they are."""
+    """The service on this machine. It uses the operator's configuration and key where they are, and the same PATH."""
 
     def __init__(self, context: ClusterContext) -> None:
         self._config = context.config
         path = context.config.path.resolve()
-        found_by = ["env", f"PYTHONPATH={os.environ['PYTHONPATH']}"] if os.environ.get("PYTHONPATH") else []
-        self._command = [*found_by, sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(path)]
+        # systemd's own PATH lacks ~/.local/bin and the like, where a ProxyCommand or an on_event program may be.
+        paths = [f"{name}={os.environ[name]}" for name in ("PATH", "PYTHONPATH") if os.environ.get(name)]
+        self._command = ["env", *paths, sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(path)]
         self._unit = _unit_name(path.stem, str(path))
 
     def install(self) -> list[NodeResult]:

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from importlib.metadata import distributions, packages_distributions
+from types import SimpleNamespace
 
 import grimp
 import pytest
 
+from sage_cluster import ConfigManager
 from sage_cluster.config.schema import DeployConfig
 from sage_cluster.deployment.own_package import NEEDED, own_package
 from sage_cluster.deployment.platform import NodePlatform, normal
 from sage_cluster.errors import DeploymentError
 from sage_cluster.on_node import authorized_keys, systemd
+from sage_cluster.supervision import service
+from tests.support.programs import make_program
 
 
 def platform(python="3.11.2"):
@@ -44,6 +49,22 @@ def test_without_systemd_the_error_names_the_alternative(tmp_path, monkeypatch):
     monkeypatch.setattr(systemd, "BOOTED", str(tmp_path / "none"))
     with pytest.raises(systemd.SystemdError, match="supervise --service"):
         systemd.prepare()
+
+
+def test_the_local_service_finds_the_programs_of_the_operator_s_path(tmp_path, monkeypatch):
+    proxy = make_program(tmp_path / ".local" / "bin" / "proxy")
+    status = '{"head": {"name": "head", "state": "stopped"}, "workers": []}'
+    python = make_program(tmp_path / "python", f"#!/bin/sh\ncommand -v proxy && echo '{status}'\n")
+    (tmp_path / "config.yaml").write_text("head: {host: head}")
+    units = []
+    monkeypatch.setenv("PATH", f"{proxy.parent}:{os.defpath}")
+    monkeypatch.setattr(sys, "executable", str(python))
+    monkeypatch.setattr(systemd, "prepare", lambda: None)
+    monkeypatch.setattr(systemd, "install", lambda _, argv: units.append(argv))
+    monkeypatch.setattr(service.SupervisorProcess, "is_service", lambda _: True)
+    service.LocalService(SimpleNamespace(config=ConfigManager(tmp_path / "config.yaml"))).install()
+    as_a_service = subprocess.run(units[0], env={"PATH": os.defpath}, capture_output=True, text=True, check=False)
+    assert as_a_service.stdout.startswith(str(proxy))
 
 
 def test_the_package_names_every_dependency_that_the_managers_import():
