@@ -13,7 +13,6 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult
 from sage_cluster.operations.operations import Operations
-from sage_cluster.state.auth_token import read
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from SageLibrary.cleanups import Cleanups
@@ -22,7 +21,7 @@ from SageLibrary.managers.choice import chosen, cluster_manager
 from SageLibrary.observers.host_stall import Pulse
 from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.observers.process_table import Looks, look
-from SageLibrary.observers.ray_watch import RayWatch
+from SageLibrary.observers.ray_watch import RayWatch, query_dashboard
 from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import DOCUMENTED, make_odd
@@ -138,11 +137,10 @@ class Context:
                 key = f"{section}.env"
                 self._cluster.config.set(key, {**self._cluster.config.get(key), name: value})
         self._original = self._configuration = lab.config_path.read_bytes()
-        port = int(self._cluster.config.get("head.dashboard_port"))
         names = {address: node.name for node in lab.nodes for address in (node.cluster_address, node.name)}
         if self._cluster.config.get("head.dashboard") is not False:
-            address = lab.node("head").control_address
-            self._ray_watch = RayWatch(address, port, names, self.timeline.ray.append, self._auth_token)
+            query = partial(query_dashboard, lab, self._cluster.config)
+            self._ray_watch = RayWatch(query, names, self.timeline.ray.append)
             self._ray_watch.start()
         self._pulse = Pulse(lab.starved_seconds)
         self._pulse.start()
@@ -218,12 +216,10 @@ class Context:
         for watch in (self._ray_watch, self._pulse):
             if watch:
                 watch.stop()
+        if self._lab:
+            self._lab.disconnect()
         self._lab = self._cluster = self._ray_watch = self._pulse = None
         set_slowdown(1.0)
-
-    def _auth_token(self) -> str:
-        path = self.cluster.config.get("cluster.auth_token_path")
-        return read(Path(path).expanduser()) if path else ""
 
     def _demand(self, part: str) -> None:
         if not hasattr(self.cluster, part):

@@ -13,7 +13,7 @@ from sage_cli.formats import STAMP
 from sage_lab.inventory import Inventory
 from sage_lab.machine import commands
 from sage_lab.machine.namespaces import HOSTS
-from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER, LabNode
+from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER, LOOPBACK, LabNode
 
 USER = "sage"
 SSH_PORT = 22
@@ -193,8 +193,8 @@ def static_sage_config(inventory: Inventory) -> str:
                 "ssh_port": head.port,
                 "ray_command": head.ray,
                 "python_path": head.python,
-                # The lab queries the dashboard from this machine for when Ray itself noticed a fault.
-                "dashboard_host": "0.0.0.0",  # noqa: S104
+                # Whoever reaches the dashboard can run code, and this network is not sealed: the lab uses SSH.
+                "dashboard_host": LOOPBACK,
                 **node,
             },
             "worker": node,

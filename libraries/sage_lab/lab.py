@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -41,6 +42,8 @@ from sage_lab.vagrant_project import VagrantProject
 
 Result = TypeVar("Result")
 _VERSIONS = "import os; from importlib.metadata import version; print(os.uname().release, version('ray'))"
+
+log = logging.getLogger(__name__)
 
 
 @former_arguments(compat.lab_arguments, optional="choice")
@@ -116,6 +119,7 @@ class Lab(compat.FormerLab):
             )
         lab = cls(directory.name, directory, Choice.from_mapping(description, where=str(directory / DESCRIPTION)))
         lab._provider.join()
+        lab._warn()
         return lab
 
     @classmethod
@@ -290,13 +294,25 @@ class Lab(compat.FormerLab):
 
     def down(self) -> None:
         """Remove the lab and everything it made, if it exists. Machines that it did not make are healed, and stay."""
+        self.disconnect()
         sweep(self.name)
+
+    def disconnect(self) -> None:
+        """Close the connections that `Machine.connect` keeps open; the lab stays usable."""
+        for node in self.nodes:
+            node.disconnect()
+
+    def _warn(self) -> None:
+        for warning in self._provider.warnings():
+            log.warning("lab %s: %s", self.name, warning)
 
     def _bring_up(self, report: Report, *, replace: bool) -> None:
         if self._is_there():
             report(f"lab {self.name} is up already")
+            self._warn()
             return
         if not replace and is_complete(self.name):
+            self._warn()
             raise LabExistsError(
                 f"the lab {self.name} is up, and {self._difference()}",
                 where=str(self.directory),

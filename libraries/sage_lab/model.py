@@ -18,6 +18,7 @@ Lifetime = Literal["boot", "lab", "own"]
 
 CONTROL_NETWORK = "198.18.0"
 CLUSTER_NETWORK = "198.18.1"
+LOOPBACK = "127.0.0.1"
 CONTROLLER = 1
 FIRST_NODE = 10
 SPARE = "new-worker"

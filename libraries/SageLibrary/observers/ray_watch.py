@@ -4,23 +4,31 @@ from __future__ import annotations
 
 import http.client
 import json
+import socket
+import sys
 import threading
 import time
-import urllib.request
 from collections.abc import Callable
+from http import HTTPStatus
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
-from sage_lab import Lab
+from sage_cluster.state.auth_token import read
+from sage_lab import Lab, LabError
+from sage_lab.model import LOOPBACK
 from sage_results.recording.recording import ALIVE, DEAD, RayObservation
+from SageLibrary.observers.dashboard import connect_to_dashboard
 
 POLL_SECONDS = 0.5
 QUERY_SECONDS = 2.0
 
 NODES = "/api/v0/nodes?detail=1&limit=10000"
-NO_ANSWER = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, ConfigError)
+USER_AGENT = f"Python-urllib/{sys.version_info.major}.{sys.version_info.minor}"
+"""Reports recognise these queries in the dashboard's log by it."""
+NO_ANSWER = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, ConfigError, LabError)
 """The errors of a query without a dashboard, before it is up, or without a usable configuration."""
 
 
@@ -29,10 +37,26 @@ def query_nodes(address: str, port: int, token: str = "", seconds: float = QUERY
 
     ``token``: the cluster's authentication token, if any.
     """
-    headers = {"Authorization": f"Bearer {token}"} if token else {}
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    question = urllib.request.Request(f"http://{address}:{port}{NODES}", headers=headers)
-    with opener.open(question, timeout=seconds) as answer:
+    with socket.create_connection((address, port), seconds) as connection:
+        return _request_nodes(connection, f"{address}:{port}", token)
+
+
+def query_dashboard(lab: Lab, config: ConfigManager, seconds: float = QUERY_SECONDS) -> list[dict[str, Any]]:
+    """As `query_nodes`, over the lab's own path, with the configured address and token."""
+    path = config.get("cluster.auth_token_path")
+    token = read(Path(path).expanduser()) if path else ""
+    with connect_to_dashboard(lab, config, seconds) as connection:
+        return _request_nodes(connection, LOOPBACK, token)
+
+
+def _request_nodes(connection: socket.socket, host: str, token: str) -> list[dict[str, Any]]:
+    headers = {"User-Agent": USER_AGENT, **({"Authorization": f"Bearer {token}"} if token else {})}
+    client = http.client.HTTPConnection(host)
+    client.sock = connection
+    client.request("GET", NODES, headers=headers)
+    with client.getresponse() as answer:
+        if answer.status != HTTPStatus.OK:
+            raise ConnectionError(f"HTTP Error {answer.status}: {answer.reason}")
         rows: list[dict[str, Any]] = json.load(answer)["data"]["result"]["result"]
     return rows
 
@@ -55,7 +79,7 @@ def alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_SECONDS)
     if config.get("head.dashboard") is False:
         rows = _query_gcs(head.cluster_address, int(config.get("head.head_port")), seconds)
     else:
-        rows = query_nodes(head.control_address, int(config.get("head.dashboard_port")), seconds=seconds)
+        rows = query_dashboard(lab, config, seconds)
     names = {node.cluster_address: node.name for node in lab.nodes}
     return frozenset(names.get(str(row["node_ip"]), str(row["node_ip"])) for row in rows if row["state"] == ALIVE)
 
@@ -65,18 +89,15 @@ class RayWatch(threading.Thread):
 
     def __init__(
         self,
-        address: str,
-        port: int,
+        query: Callable[[], list[dict[str, Any]]],
         names: dict[str, str],
         report: Callable[[RayObservation], None],
-        token: Callable[[], str] = str,
     ) -> None:
-        """``names``: the nodes' names by their addresses in the cluster. ``token``: called before each query."""
+        """``query`` answers as `query_dashboard`. ``names``: the nodes' names by their addresses in the cluster."""
         super().__init__(name="ray-watch", daemon=True)
-        self._dashboard = (address, port)
+        self._query = query
         self._names = names
         self._report = report
-        self._token = token
         self._states: dict[str, str] = {}
         self._queried = time.monotonic()
         self._ended = threading.Event()
@@ -105,7 +126,7 @@ class RayWatch(threading.Thread):
     def run(self) -> None:
         while not self._ended.wait(POLL_SECONDS):
             try:
-                rows = query_nodes(*self._dashboard, self._token())
+                rows = self._query()
                 answered = time.monotonic()
                 self.update(rows, self._queried, answered, time.time())
             except NO_ANSWER:

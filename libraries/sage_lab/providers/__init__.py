@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +14,7 @@ from typing import Any, ClassVar, TypeVar
 from sage_lab import slowdown
 from sage_lab.errors import UnsupportedError
 from sage_lab.machine import namespaces, user_namespace
-from sage_lab.model import Completed, LabNode, Lifetime, NodeHealth
+from sage_lab.model import LOOPBACK, Completed, LabNode, Lifetime, NodeHealth
 from sage_lab.progress import Report
 from sage_lab.topology import Topology
 
@@ -74,6 +75,17 @@ class Machine(LabNode, ABC):
     @abstractmethod
     def health(self) -> NodeHealth:
         """How the node is now."""
+
+    def connect(self, port: int, *, host: str = LOOPBACK, timeout: float = 10.0) -> socket.socket:
+        """Connect to a TCP port of the node over the lab's own path; ``timeout`` becomes the socket's, in seconds.
+
+        Existing machines are reached through SSH, and connect to ``host`` themselves. In a sealed network the server
+        has to listen on the node's control address. Raises OSError when nothing listens, or LabError.
+        """
+        return self.provider.inside(lambda: socket.create_connection((self.control_address, port), timeout))
+
+    def disconnect(self) -> None:
+        """Close the connection that `connect` keeps open between calls, if any; the next call opens it again."""
 
     def power_off(self) -> None:
         """Cut the node's power, if it is on; its disk stays."""
@@ -162,6 +174,10 @@ class Provider(ABC):
     def logs(self) -> list[Path]:
         """The files that tell why machines did not come up; they need not exist."""
         return sorted(self.directory.glob("*.log"))
+
+    def warnings(self) -> list[str]:
+        """Risks in the files of a lab that is up, each with its fix. No machine is queried."""
+        return []
 
     def starved_seconds(self) -> float:
         """For how long the machines have waited for CPUs that other programs used; 0 where that is not measured."""

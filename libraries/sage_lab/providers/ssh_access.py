@@ -1,4 +1,4 @@
-"""Commands on a machine over SSH, on one connection that stays open, as its user or as root."""
+"""Commands and tunnels to a machine over SSH, on one connection that stays open, as its user or as root."""
 
 from __future__ import annotations
 
@@ -8,19 +8,24 @@ import shlex
 import socket
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypeVar
 
 import paramiko
+from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
 
 from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeStateError, UnsupportedError
 from sage_lab.machine import commands
-from sage_lab.model import Become, Completed
+from sage_lab.model import LOOPBACK, Become, Completed
 from sage_lab.providers.known_hosts import host_name, keys_of
+from sage_lab.providers.ssh_tunnel import as_socket
 from sage_lab.waiting import Deadline
+
+Opened = TypeVar("Opened")
 
 _GRACE = 5.0
 _KILLED = 137
@@ -57,6 +62,7 @@ class SshAccess:
     def __init__(self, access: Access) -> None:
         self.access = access
         self._lock = threading.Lock()
+        self._opening_tunnel = threading.Lock()
         self._sessions = threading.Semaphore(_MOST_SESSIONS)
         self._clients: dict[str, paramiko.SSHClient] = {}
 
@@ -80,6 +86,33 @@ class SshAccess:
         with self._sessions:
             return self._execute(user, line, argv, timeout, stdin)
 
+    def tunnel(self, host: str, port: int) -> socket.socket:
+        """A socket to ``host:port`` as the machine sees it; the caller closes it.
+
+        Raises ConnectionRefusedError when nothing listens there, UnsupportedError when the SSH server forwards no
+        ports, and NodeStateError or MachineError as ``run`` does.
+        """
+
+        def open_tunnel(transport: paramiko.Transport) -> paramiko.Channel | paramiko.ChannelException:
+            try:
+                return transport.open_channel("direct-tcpip", (host, port), (LOOPBACK, 0), timeout=self.access.patience)
+            except paramiko.ChannelException as refusal:
+                return refusal  # an answer, so the connection is healthy and has to stay
+
+        # paramiko keeps one refusal per connection, so a second one at the same time would look like a broken link.
+        with self._opening_tunnel:
+            opened = self._open(self.access.user, open_tunnel)
+        if isinstance(opened, paramiko.Channel):
+            return as_socket(opened)
+        if opened.code == OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED:
+            raise UnsupportedError(
+                f"its SSH server does not forward connections to {host}:{port}",
+                where=self.access.node,
+                fix=f"set 'AllowTcpForwarding local' for {self.access.user} in its sshd_config, and check "
+                "DisableForwarding, PermitOpen and the key's options in authorized_keys",
+            )
+        raise ConnectionRefusedError(f"{self.access.node} cannot connect to {host}:{port}")
+
     def close(self) -> None:
         """Close the connections; the next command opens them again."""
         with self._lock:
@@ -98,7 +131,7 @@ class SshAccess:
 
     def _execute(self, user: str, line: str, argv: Sequence[str], timeout: float, stdin: str | None) -> Completed:
         started, deadline = time.monotonic(), Deadline(timeout + _GRACE)
-        channel = self._session(user)
+        channel = self._open(user, lambda transport: transport.open_session(timeout=self.access.patience))
         try:
             with ThreadPoolExecutor(max_workers=2) as pool:
                 try:
@@ -149,14 +182,14 @@ class SshAccess:
             raise TimeoutError
         return channel.exit_status
 
-    def _session(self, user: str) -> paramiko.Channel:
-        """A session on the open connection; on a new one when that has died meanwhile."""
+    def _open(self, user: str, open_channel: Callable[[paramiko.Transport], Opened]) -> Opened:
+        """Open a channel on the open connection; on a new one when that has died meanwhile."""
         for _ in range(2):
             client = self._client(user)
             transport = client.get_transport()
             try:
                 if transport is not None:
-                    return transport.open_session(timeout=self.access.patience)
+                    return open_channel(transport)
             except (OSError, EOFError, paramiko.SSHException):
                 client.close()
             with self._lock:

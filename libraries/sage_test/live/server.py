@@ -19,6 +19,7 @@ from sage_lab import Lab, LabError
 from sage_results.report.frame import render
 from sage_test.live.forward import CONNECT_SECONDS, Forward
 from sage_test.live.snapshot import Watcher
+from SageLibrary.observers.dashboard import connect_to_dashboard
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:"
 
@@ -76,8 +77,7 @@ class _Handler(BaseHTTPRequestHandler):
 def serve(lab: Lab, port: int) -> None:
     """Serve the page of the lab on this port of the loopback, until SIGINT or SIGTERM. LabError for a taken port."""
     watcher = Watcher(lab)
-    head = lab.node("head").control_address
-    with _dashboard(lab, head) as forward:
+    with _dashboard(lab) as forward:
         try:
             server = WatchServer(port, watcher.snapshot, f"http://127.0.0.1:{forward.port}/")
         except OSError as error:
@@ -94,15 +94,15 @@ def serve(lab: Lab, port: int) -> None:
             server.serve_forever()
         forward.shutdown()
         watcher.stop()
+    lab.disconnect()
 
 
-def _dashboard(lab: Lab, head: str) -> Forward:
+def _dashboard(lab: Lab) -> Forward:
     def connect() -> socket.socket:
         try:
-            port = int(ConfigManager(lab.config_path).get("head.dashboard_port"))  # a suite may have changed it
-        except ConfigError as error:
+            connection = connect_to_dashboard(lab, ConfigManager(lab.config_path), CONNECT_SECONDS)
+        except (ConfigError, LabError) as error:
             raise ConnectionRefusedError(str(error)) from error
-        connection = lab.inside(lambda: socket.create_connection((head, port), CONNECT_SECONDS))
         connection.settimeout(None)
         return connection
 

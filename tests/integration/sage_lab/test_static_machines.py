@@ -248,3 +248,44 @@ def test_a_cluster_starts_on_them_and_stops(machines: Lab, inventory: Path, name
     status = json.loads(inside(machines, *cluster, "--json", "status"))
     assert [node["state"] for node in (status["head"], *status["workers"])] == ["running", "running"]
     inside(machines, *cluster, "stop")
+
+
+def test_the_dashboard_is_closed_to_the_network_and_reached_through_ssh(
+    machines: Lab, inventory: Path, name: str, tmp_path: Path
+) -> None:
+    up(machines, inventory, name)
+    suite = Path(__file__).with_name("static_dashboard.robot")
+    robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
+    output = inside(machines, "env", "-u", "SAGE_CONFIG", f"SAGE_LAB={name}", *robot, timeout=300)
+    assert "1 test, 1 passed, 0 failed" in output
+
+
+def test_a_tunnel_works_again_after_the_head_lost_power(machines: Lab, inventory: Path, name: str) -> None:
+    up(machines, inventory, name)
+    seen = answer(
+        machines,
+        name,
+        f"""
+        def greeting():
+            with lab.node("head").connect(22) as connection:
+                return connection.recv(4).decode()
+        before = greeting()
+        head = Lab.attach({machines.name!r}).node("head")
+        head.power_off()
+        head.power_on()
+        print(json.dumps([before, greeting()]))
+        """,
+    )
+    assert seen == ["SSH-", "SSH-"]
+
+
+def test_up_warns_of_a_dashboard_that_an_earlier_cluster_left_open(machines: Lab, inventory: Path, name: str) -> None:
+    serve = "import os, socket, time; s = socket.create_server(('', 8265)); pid = os.fork(); "
+    serve += "print(pid) if pid else (os.setsid(), os.close(1), os.close(2), time.sleep(120))"
+    pid = machines.run("head", [sys.executable, "-c", serve], user="sage").stdout.strip()
+    try:
+        argv = [str(BIN / "sage-lab"), "up", "--provider", "static", "--inventory", str(inventory), "--name", name]
+        output = inside(machines, "sh", "-c", '"$@" 2>&1', "sh", *argv)
+    finally:
+        machines.run("head", ["sh", "-c", f"kill {pid}"])
+    assert f"lab {name}: port 8265 of head is open to the network" in output

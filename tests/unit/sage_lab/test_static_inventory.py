@@ -147,7 +147,7 @@ def test_the_configurations_name_each_machine_as_the_inventory_does(tmp_path: Pa
         "ssh_port": 22,
         "ray_command": "/r",
         "python_path": "/p",
-        "dashboard_host": "0.0.0.0",
+        "dashboard_host": "127.0.0.1",
         "temp_dir": "/tmp/ray",
         "num_cpus": 3,
     }

@@ -34,8 +34,10 @@ def lab(tmp_path, listener, monkeypatch):
         directory=tmp_path,
         config_path=config_path,
         status=list,
-        node=lambda _: SimpleNamespace(control_address="127.0.0.1"),
-        inside=lambda work: work(),
+        node=lambda _: SimpleNamespace(
+            connect=lambda port, host, timeout: socket.create_connection((host, port), timeout)
+        ),
+        disconnect=lambda: None,
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import socket
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,11 +13,11 @@ from typing import Any
 from sage_lab import files
 from sage_lab.errors import LabError, MachineError, NodeStateError
 from sage_lab.inventory import Inventory, ListedMachine
-from sage_lab.model import Completed, LabNode, NodeHealth
+from sage_lab.model import LOOPBACK, Completed, LabNode, NodeHealth
 from sage_lab.progress import Report, step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.ssh_access import Access, SshAccess
-from sage_lab.providers.static import check
+from sage_lab.providers.static import check, exposure
 from sage_lab.topology import Topology
 
 REASONS: Mapping[Capability, str] = {
@@ -37,6 +38,8 @@ REASONS: Mapping[Capability, str] = {
 _FACTS = "machines.json"
 _LINK = "cluster0"
 
+log = logging.getLogger(__name__)
+
 
 class StaticProvider(Provider):
     """The machines of one inventory."""
@@ -51,7 +54,13 @@ class StaticProvider(Provider):
         super().__init__(lab, directory)
         self._inventory = machines
         self.machines = tuple(
-            ExistingMachine(**vars(_node(one)), provider=self, listed=one, connection=SshAccess(_access(one, machines)))
+            ExistingMachine(
+                **vars(_node(one)),
+                provider=self,
+                listed=one,
+                connection=SshAccess(_access(one, machines)),
+                tunnels=SshAccess(_access(one, machines)),
+            )
             for one in machines.machines
         )
 
@@ -64,6 +73,12 @@ class StaticProvider(Provider):
             facts = check.check(self._inventory, {machine.name: machine.connection for machine in self.machines})
         (self.directory / _FACTS).write_text(json.dumps(facts) + "\n", encoding="utf-8")
         files.write_static(self.directory, self._inventory)
+        head = self.machines[0]
+        for warning in exposure.of_head(head, head.connection, self.directory / "config.yaml"):
+            log.warning("lab %s: %s", self.lab, warning)
+
+    def warnings(self) -> list[str]:
+        return exposure.of_configuration(self.directory / "config.yaml")
 
     def join(self) -> None:
         """Does nothing: whoever may log in may work on them."""
@@ -98,6 +113,8 @@ class ExistingMachine(Machine):
     provider: StaticProvider = field(repr=False, compare=False)
     listed: ListedMachine = field(repr=False, compare=False)
     connection: SshAccess = field(repr=False, compare=False)
+    tunnels: SshAccess = field(repr=False, compare=False)
+    """A second connection: a poll that times out replaces its connection, which must not end running commands."""
 
     @property
     def python(self) -> str:
@@ -108,6 +125,14 @@ class ExistingMachine(Machine):
         if user not in {"root", "sage", self.listed.user}:
             raise LabError(f"no user {user!r} on the nodes", where=self.name, fix=f"use root or {self.listed.user}")
         return self.connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)
+
+    def connect(self, port: int, *, host: str = LOOPBACK, timeout: float = 10.0) -> socket.socket:
+        tunnel = self.tunnels.tunnel(host, port)
+        tunnel.settimeout(timeout)
+        return tunnel
+
+    def disconnect(self) -> None:
+        self.tunnels.close()
 
     def health(self) -> NodeHealth:
         """The machine's own view of its health; ``unknown`` if it does not answer."""
