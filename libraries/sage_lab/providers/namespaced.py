@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple, Protocol, TypeVar
 
-from sage_lab import files
+from sage_lab import files, slowdown
 from sage_lab.errors import CommandTimeoutError, LabError, NodeStateError
 from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, lock, namespaces, other_ray
@@ -24,6 +24,7 @@ from sage_lab.topology import Topology
 Result = TypeVar("Result")
 STATES: Mapping[str, State] = {"running": "running", "paused": "paused"}
 """The states of existing containers, as runc and engines name them; any other is ``stopped``."""
+_BANNER_SECONDS = 2.0
 
 
 class User(NamedTuple):
@@ -145,7 +146,7 @@ class NamespacedMachine(Machine):
         return NodeHealth.of(
             self,
             state=state,
-            ssh=sshd.answers(self.provider.inside, self),
+            ssh=sshd.answers(self.provider.inside, self, timeout=self._scaled(_BANNER_SECONDS)),
             plugged=self._plugged(process),
             memory=self.provider.runtime.memory(self.name, process) if process else (0, 0),
             disk=self._disk(),
@@ -164,7 +165,7 @@ class NamespacedMachine(Machine):
             if self._state() != "stopped":
                 return
             self._begin()
-        sshd.wait(self.provider.inside, [self], deadline=self.provider.boots_within)
+        sshd.wait(self.provider.inside, [self], deadline=self._scaled(self.provider.boots_within))
 
     @outside
     def freeze(self) -> None:
@@ -216,6 +217,10 @@ class NamespacedMachine(Machine):
     def _disk(self) -> tuple[int, int]:
         """How much of the node's disk is in use, and how large it is, in bytes."""
         return self.provider.layers.usage(self.name)
+
+    def _scaled(self, seconds: float) -> float:
+        """A timeout, multiplied by the lab's slowdown."""
+        return seconds * slowdown.of(self.provider.directory)
 
     def _state(self) -> State:
         return self.provider.runtime.look(self.name)[0]
