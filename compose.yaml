@@ -31,6 +31,8 @@ services:
     environment:
       LANG: C.UTF-8
     mem_limit: ${SAGE_MEMORY:-4294967296}
+    # Memory and swap together, so no swap. Where the kernel has no swap accounting, the engine warns and drops this limit.
+    memswap_limit: ${SAGE_MEMORY:-4294967296}
     pids_limit: ${SAGE_PROCESSES:-8192}
     shm_size: ${SAGE_SHARED_MEMORY:-536870912}
     # All that a node can write lies on its own disk, which the other file brings: it cannot fill this machine's.

@@ -100,6 +100,23 @@ def limit_processes(name: str, most: int) -> None:
             limit.write_text(f"{most}\n", encoding="utf-8")
 
 
+def forbid_swap(name: str) -> None:
+    """Keep a group with a memory limit from swapping, so that it meets the OOM killer at that limit.
+
+    A kernel without swap accounting has no file for a swap limit. Under cgroup v1 a swappiness of 0 has the same
+    effect there; under v2 the group can still swap.
+    """
+    for tree in trees():
+        group = tree / name
+        values = {"memory.swap.max": "0", "memory.swappiness": "0"}
+        if (limit := group / "memory.limit_in_bytes").exists():
+            # Version 1 limits the sum of memory and swap.
+            values["memory.memsw.limit_in_bytes"] = limit.read_text(encoding="utf-8").strip()
+        for file, value in values.items():
+            if (group / file).exists():
+                (group / file).write_text(f"{value}\n", encoding="utf-8")
+
+
 def share_cpu(name: str, shares: int) -> None:
     """Set the CPU shares of a lab's group; all labs together share the largest of their shares."""
     with lock.machine():

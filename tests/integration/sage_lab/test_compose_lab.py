@@ -12,6 +12,7 @@ from sage_lab import CommandTimeoutError, Lab, LabError, LabNameError, NodeState
 from sage_lab.faults import compare, inject, snapshot
 from sage_lab.providers.compose.engine import Engine
 from sage_lab.topology import GIB, MIB
+from tests.support.memory import assert_killed_over_its_limit
 
 NAME = f"t-compose-{os.getpid()}"
 DISK = 128 * MIB
@@ -65,6 +66,10 @@ def test_nodes_are_reached_by_both_links_know_each_other_and_have_no_way_out(com
         assert compose.run("head", ["ping", "-c1", "-W2", node.control_address]).returncode == 0
     assert "default" not in compose.run("head", ["ip", "route"]).stdout
     assert compose.run("worker-1", ["ping", "-c1", "-W2", "controller"]).returncode == 0
+
+
+def test_a_node_over_its_limit_meets_the_oom_killer_instead_of_swapping(compose: Lab) -> None:
+    assert_killed_over_its_limit(compose, "worker-1")
 
 
 def test_commands_run_as_both_users_and_are_killed_in_time(compose: Lab) -> None:

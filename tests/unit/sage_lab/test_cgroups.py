@@ -1,8 +1,10 @@
-"""Where the trees of control groups are, whatever else is mounted beside them."""
+"""Where the trees of control groups are, whatever else is mounted beside them, and the swap limit in each kind."""
 
 from __future__ import annotations
 
 from pathlib import Path
+
+import pytest
 
 from sage_lab.machine import cgroups, namespaces
 
@@ -27,3 +29,32 @@ def test_a_mount_point_whose_name_is_not_utf_8_is_no_trouble(tmp_path: Path) -> 
     mounts.write_bytes(MOUNTS.encode() + b"91 20 8:17 / /media/B\xfccher rw - vfat /dev/sdb1 rw\n")
     assert len(cgroups.trees(mounts)) == 2
     assert not namespaces._is_in_a_lab(f"..{tmp_path}")  # the place of a process is below /proc
+
+
+V1 = {"memory.limit_in_bytes": "4096", "memory.swappiness": "60"}
+V2 = {"memory.max": "4096"}
+
+
+@pytest.mark.parametrize(
+    ("before", "changed"),
+    [
+        pytest.param(
+            V1 | {"memory.memsw.limit_in_bytes": "9223372036854771712"},
+            {"memory.memsw.limit_in_bytes": "4096", "memory.swappiness": "0"},
+            id="v1",
+        ),
+        pytest.param(V1, {"memory.swappiness": "0"}, id="v1 without swap accounting"),
+        pytest.param(V2 | {"memory.swap.max": "max"}, {"memory.swap.max": "0"}, id="v2"),
+        pytest.param(V2, {}, id="v2 without swap accounting"),
+    ],
+)
+def test_swap_is_forbidden_by_the_files_that_the_kernel_has(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, before: dict[str, str], changed: dict[str, str]
+) -> None:
+    group = tmp_path / "memory" / "node"
+    group.mkdir(parents=True)
+    for file, value in before.items():
+        (group / file).write_text(f"{value}\n")
+    monkeypatch.setattr(cgroups, "trees", lambda: [tmp_path / "pids", tmp_path / "memory"])
+    cgroups.forbid_swap("node")
+    assert {file.name: file.read_text().strip() for file in group.iterdir()} == before | changed

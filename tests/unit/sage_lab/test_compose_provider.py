@@ -14,6 +14,7 @@ from sage_lab import Lab, LabError, NodeStateError, SweepError, Topology
 from sage_lab.errors import HostCommandError, MissingProgramError
 from sage_lab.machine import cgroups
 from sage_lab.model import nodes_of
+from sage_lab.providers import sshd
 from sage_lab.providers.compose import engine, project
 from sage_lab.providers.compose.engine import Engine
 from sage_lab.providers.container import base_layer
@@ -52,6 +53,11 @@ def test_every_variable_of_the_project_s_file_is_given_and_no_network_has_a_way_
     assert f"SAGE_MEMORY={TOPOLOGY.memory + TOPOLOGY.disk}" in given
     networks = yaml.safe_load(text)["networks"]
     assert [(name, one["internal"]) for name, one in networks.items()] == [("control", True), ("cluster", True)]
+
+
+def test_a_node_gets_no_swap() -> None:
+    node = yaml.safe_load(project.PROJECT_FILE.read_text())["services"]["node"]
+    assert node["memswap_limit"] == node["mem_limit"]
 
 
 @pytest.mark.parametrize(
@@ -202,3 +208,15 @@ def test_temporary_directory_stays_writable_with_an_environment_below_it(tmp_pat
     base_layer._make_reachable(tmp_path, environment)
     assert (tmp_path / temporary).stat().st_mode & 0o7777 == 0o1777
     assert (tmp_path / temporary / "team").stat().st_mode & 0o7777 == 0o755
+
+
+def test_a_slow_node_has_longer_to_send_its_ssh_banner(
+    programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    replay(programs, "docker", [{"words": ["--host", HERE, "container", "inspect"], "says": "exited 0\n"}])
+    head = made(tmp_path).node("head")
+    (tmp_path / "layers" / "head").mkdir(parents=True)
+    monkeypatch.setattr(sshd, "answers", lambda _inside, _node, timeout=2.0: timeout >= 5)
+    assert not head.health().ssh
+    (tmp_path / "slowdown").write_text("3.0\n")
+    assert head.health().ssh

@@ -113,11 +113,13 @@ class Runtime:
         return content
 
     def start(self, node: str, bundle: Path) -> None:
-        """Start the container of a bundle; raises HostCommandError with runc's output."""
+        """Start the container of a bundle, without swap; raises HostCommandError with runc's output."""
         commands.run(
             [*self._runc, "run", "--detach", "--bundle", str(bundle), self._id(node)],
             console=bundle / "console.log",
         )
+        # Not in the specification: runc can refuse a swap limit where the kernel has no swap accounting.
+        cgroups.forbid_swap(self.group(node))
 
     def run_to_end(self, node: str, bundle: Path, *, timeout: float) -> Completed:
         """Run the container of a bundle until its process ends, at most ``timeout`` seconds."""
