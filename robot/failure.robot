@@ -51,6 +51,7 @@ Deleted Files
 
 Nodes
     [Documentation]    What ran on them is gone: it is started again when they are back.
+    [Tags]    cgroup
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     power cut    one worker    4 s    noticed=5 s    repaired=60 s
@@ -59,6 +60,7 @@ Nodes
 
 Nodes That Come Back By Themselves
     [Documentation]    Ray itself waits for about a minute: nothing may be restarted.
+    [Tags]    cgroup
     [Template]    Fault Should Be Waited Out
     # FAULT    TARGET    LASTING    NOTICED
     frozen    all workers    3 s    noticed=5 s
@@ -127,6 +129,7 @@ Lost Logins
 
 Resources
     [Documentation]    A busy node must not be taken for a dead one.
+    [Tags]    cgroup
     [Template]    Fault Should Do No Harm
     # FAULT    TARGET    LASTING
     cpu hog    every node    4 s

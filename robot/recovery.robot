@@ -269,6 +269,7 @@ A Worker Joins And Leaves By A Person's Word Alone
     And Nothing Should Have Been Repaired
 
 A Node That Dies While It Is Added Can Be Added Again
+    [Tags]    cgroup
     Given Begin Operation    scale    add    new-worker
     And Operation Should Say    new-worker: starting
     And Wait Until Ray Is Being Started On    new-worker
@@ -294,6 +295,7 @@ A Worker Unplugged During The Stop Is Named
     Then Every Node Should Be Clean
 
 A Worker Without Power During The Start Is Named
+    [Tags]    cgroup
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
     And Operation Should Say    worker-2: starting
