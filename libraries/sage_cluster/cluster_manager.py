@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 from sage_cli.deprecation import former_arguments, formerly_positional
 from sage_cluster import compat
 from sage_cluster.cluster_report import ClusterReport
-from sage_cluster.config.exposure import open_ports_warning
 from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -365,10 +364,8 @@ class ClusterManager:
         """A service stays: it repairs only what is wanted."""
         return _tried("end the supervisor", lambda: self.supervision.is_service() or self.supervision.end())
 
-    def _start_warnings(self, head: OperationResult) -> list[str]:
-        is_open = any(node.details.get("has_token") is False for node in head.nodes)
-        warnings = [open_ports_warning(self.config.load(), self.config.path)] if is_open else []
-        warnings += [
+    def _start_warnings(self) -> list[str]:
+        warnings = [
             f"other controllers may not see this one, as on {problem}" for problem in self._coordinator.problems
         ]
         if self._coordinator.intent.value(PAUSED):
@@ -389,7 +386,7 @@ class ClusterManager:
         )
         error = "the workers were not started, because the head did not start"
         parts = [
-            _with_warnings(head, self._start_warnings(head)),
+            _with_warnings(head, self._start_warnings()),
             workers or OperationResult("start workers", error=error),
         ]
         if _on_any(head):

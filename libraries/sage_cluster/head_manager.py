@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 
 from sage_cli.deprecation import former_arguments, formerly_positional
 from sage_cluster import compat
+from sage_cluster.config.exposure import open_ports_warning
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.coordinator import shared_context
@@ -163,6 +164,8 @@ class HeadManager:
         if answer["node_id"] not in {row["node_id"] for row in answer["nodes"] if row["state"] == "ALIVE"}:
             raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)
         details = {key: value for key, value in answer.items() if key not in {"nodes", "dashboard"}}
+        if answer.get("has_token") is False:
+            details["warnings"] = [*answer.get("warnings", ()), open_ports_warning(config, self._config.path)]
         if answer["dashboard"]:
             try:
                 details["dashboard"] = _checked(head, answer["dashboard"])["url"]

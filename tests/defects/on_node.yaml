@@ -8,8 +8,8 @@
   subtle: true
 - name: a taken port is not seen
   file: on_node/start.py
-  find: "    preflight.check_ports(spec, found.environment)\n    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    keep"
-  put: "    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    keep"
+  find: "    preflight.check_ports(spec, found.environment)\n    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    # One"
+  put: "    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    # One"
   harm: Ray fails late, and does not say which program has its port.
   caught_by: lifecycle / A Taken Head Port Is Named
 - name: what runs is started again
@@ -227,8 +227,8 @@
   subtle: true
 - name: the address of a stopped cluster stays on its nodes
   file: on_node/session_files.py
-  find: ("session_latest", "ray_current_cluster", "prom_metrics
-  put: ("session_latest", "prom_metrics
+  find: (LATEST, "ray_current_cluster", "prom_metrics
+  put: (LATEST, "prom_metrics
   harm: After a stop every `ray.init()` on the node tries the dead cluster and fails, where it would start a Ray of its own.
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a head that is named in another way is another cluster

@@ -112,10 +112,12 @@ class ApplicationKeywords(Component):
 
         | Metric Should Be | ray_serve_num_http_requests_total{route="/price"} | at least 10 | within=30 s |
         """
-        nodes = self._nodes(target)
+        nodes, cluster = self._nodes(target), self.context.cluster
+        token = cluster.head.token() if cluster.config.get("cluster.auth_token_path") else ""
 
         def value() -> float | str:
-            return total(metric, (one for node in nodes for one in scrape(node, self.context.ray_directory(node.name))))
+            pages = (scrape(node, self.context.ray_directory(node.name), token) for node in nodes)
+            return total(metric, (sample for page in pages for sample in page))
 
         def is_right(seen: float | str) -> bool:
             return not isinstance(seen, str) and comparison.holds_for(seen)

@@ -17,8 +17,11 @@ from SageLibrary.waiting import patient
 SCRAPE_SECONDS = 5.0
 
 
-def scrape(node: Machine, ray_directory: str) -> list[Sample]:
-    """All samples of a node; none while its Ray does not answer. The calling thread has to reach the nodes."""
+def scrape(node: Machine, ray_directory: str, token: str = "") -> list[Sample]:
+    """All samples of a node; none while its Ray does not answer. The calling thread has to reach the nodes.
+
+    Since Ray 2.61 the metrics of a cluster that has a ``token`` need it.
+    """
     port = raylet_option(node, "metrics-export-port")
     if not port.isdigit() or not int(port):  # the agent chose one, and wrote it down
         file = f"{ray_directory}/session_latest/metrics_export_port_{raylet_option(node, 'node_id')}"
@@ -27,7 +30,7 @@ def scrape(node: Machine, ray_directory: str) -> list[Sample]:
         return []
     connection = http.client.HTTPConnection(node.cluster_address, int(port), timeout=patient(SCRAPE_SECONDS))
     try:
-        connection.request("GET", "/metrics")
+        connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"} if token else {})
         return list(samples_in(connection.getresponse().read().decode(errors="replace")))
     except (OSError, http.client.HTTPException, ValueError):
         return []

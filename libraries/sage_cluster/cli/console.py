@@ -63,6 +63,9 @@ def print_result(result: OperationResult, print_nodes: Callable[[OperationResult
     """The table, what failed in full, and the verdict."""
     if result.nodes:
         print_nodes(result)
+    for node in result.nodes:
+        if advice := node.details.get("driver_advice"):
+            click.echo(advice)
     _print_warnings(result.warnings)
     if result.message:
         click.secho(result.message, fg="red")

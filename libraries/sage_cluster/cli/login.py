@@ -41,8 +41,9 @@ def quoted(value: str) -> str:
 def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
     """Log in to a node, or run a command on it.
 
-    Uses the configured user, key and known hosts. NODE defaults to the head. With token authentication, Ray commands on
-    the node get the cluster's address and token. Exits with the command's status, or 255 if the node is unreachable.
+    Uses the configured user, key and known hosts. NODE defaults to the head. Ray commands on the node get the cluster's
+    token and address, or RAY_AUTH_MODE=disabled if it has no token. Exits with the command's status, or 255 if the node
+    is unreachable.
 
     \b
     Examples:
@@ -80,17 +81,19 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
 
 
 def _ray_environ(call: Call, name: str) -> dict[str, str]:
-    """The variables for Ray's programs on a node that runs with a token. They name its file, not the token itself."""
+    """The variables for Ray's programs on a node. They name the token's file, not the token itself."""
     from contextlib import suppress
 
     from sage_cluster.errors import SageError
     from sage_cluster.nodes.agent import RayNodes
+    from sage_cluster.on_node.authentication import WITHOUT_TOKEN
     from sage_cluster.ssh.pool import SshPool
 
     node = call.node(name)
-    if node.auth_token_path:
-        with suppress(SageError), SshPool(lambda: call.config.load().ssh) as pool:  # ssh itself reports that
-            nodes = RayNodes(pool)
-            if raylet := nodes.probe(node)["raylet"]:
-                return {**nodes.client_environ(node), "RAY_ADDRESS": raylet["gcs_address"]}
+    if not node.auth_token_path:
+        return dict(WITHOUT_TOKEN)  # since Ray 2.61 they would ask for one
+    with suppress(SageError), SshPool(lambda: call.config.load().ssh) as pool:  # ssh itself reports that
+        nodes = RayNodes(pool)
+        if raylet := nodes.probe(node)["raylet"]:
+            return {**nodes.client_environ(node), "RAY_ADDRESS": raylet["gcs_address"]}
     return {}

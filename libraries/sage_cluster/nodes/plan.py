@@ -12,7 +12,7 @@ from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.parallel import on_all
 from sage_cluster.nodes.rolling_restart import left_alone
 from sage_cluster.nodes.spec import RayNode, head_node, peers_of, worker_nodes
-from sage_cluster.nodes.worker_steps import WorkerSteps, counted_on, reached
+from sage_cluster.nodes.worker_steps import WorkerSteps, counted_on, head_to_join
 from sage_cluster.on_node.protocol import StartPlan
 
 CHECKING = "checking"
@@ -66,7 +66,7 @@ class Plans:
             self._nodes.plan_start,
             session=raylet["session"],
             fence=restart,
-            head_raylet=reached(head, raylet),
+            head_raylet=head_to_join(head, view, raylet),
             head_versions=view.get("versions"),
         )
         return self._starts(workers, lambda node: plan(node, counts_on=counted_on(view, node)))

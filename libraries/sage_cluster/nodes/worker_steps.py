@@ -38,7 +38,7 @@ class WorkerSteps:
         head = head_node(config)
         view, head_raylet = self.running_head(versions=config.cluster.version_check)
         self._nodes.fetch_token(head)
-        reached_head = reached(head, head_raylet)
+        reached_head = head_to_join(head, view, head_raylet)
         begun: list[str] = []
         started: dict[str, Started] = {}
 
@@ -176,6 +176,11 @@ def reached(node: RayNode, raylet: RayletIdentity) -> ReachedRaylet:
     """Where others reach a node's raylet and workers."""
     port = a_worker_port(node.spec["ray_args"])
     return {"node_id": raylet["node_id"], "address": raylet["address"], "ports": raylet["ports"], "worker_port": port}
+
+
+def head_to_join(head: RayNode, view: Probe, raylet: RayletIdentity) -> ReachedRaylet:
+    """As `reached`, with the directory that the workers of a Ray before 2.55 take over."""
+    return {**reached(head, raylet), "temp_dir": view.get("temp_dir", "")}
 
 
 def _joined(result: NodeResult, rows: Mapping[str, RayRow], blocked: Mapping[str, str]) -> NodeResult:

@@ -25,6 +25,7 @@ from sage_cluster.on_node.ray_arguments import (
     argument,
     given_port,
 )
+from sage_cluster.on_node.versions import minor_release
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -41,8 +42,7 @@ LISTEN_FILE, RUNTIME_ENV_FILE = "dashboard_agent_listen_port", "runtime_env_agen
 
 def is_affected(ray_version: str) -> bool:
     """Whether the raylet of this release waits for port files of the known format; not of an unknown release."""
-    release = re.match(r"(\d+)\.(\d+)\.", ray_version)
-    return release is not None and OLDEST <= (int(release[1]), int(release[2])) <= NEWEST
+    return OLDEST <= minor_release(ray_version) <= NEWEST
 
 
 def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collection[int] = ()) -> list[str]:

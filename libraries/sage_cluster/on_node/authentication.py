@@ -23,6 +23,8 @@ FILE = "sage_cluster_auth_token"
 MODE = "RAY_AUTH_MODE"
 WITHOUT_TOKEN = {MODE: "disabled"}
 KEY = "cluster.auth_token_path"
+DEFAULT_SINCE = (2, 61)
+"""From this release on, Ray's programs expect a token unless they are told otherwise."""
 
 
 class TokenError(CannotError):
@@ -103,6 +105,21 @@ def ray_environ(temp_dir: str) -> dict[str, str]:
     if not kept_token(temp_dir):
         return dict(WITHOUT_TOKEN)
     return {**token_environ(temp_dir), "RAY_AUTH_TOKEN_PATH": state_files.find(temp_dir, FILE)}
+
+
+def driver_advice(temp_dir: str, ray_version: str) -> str:
+    """The variables without which a driver here cannot join; empty where it needs none, or the release is unknown."""
+    import shlex
+
+    from sage_cluster.on_node.versions import minor_release
+
+    if kept_token(temp_dir):
+        needed = f"{MODE}=token RAY_AUTH_TOKEN_PATH={shlex.quote(f'{temp_dir}/{FILE}')}"
+    elif minor_release(ray_version) >= DEFAULT_SINCE:
+        needed = f"{MODE}=disabled"
+    else:
+        return ""
+    return f"ray.init() on the head needs {needed}; 'sage-cluster ssh' sets that"
 
 
 def client_environ(spec: NodeSpec) -> Variables:

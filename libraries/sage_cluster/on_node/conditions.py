@@ -55,10 +55,11 @@ def disk_space(directory: str) -> tuple[int, int]:
 def warnings_of(spec: NodeSpec, raylet: Process | None) -> list[str]:
     """Of the disk, and of the object store of the raylet that runs or, without one, would be started."""
     found = []
-    free, total = disk_space(spec["temp_dir"])
+    directory = raylet.options.get("--temp-dir", spec["temp_dir"]) if raylet else spec["temp_dir"]
+    free, total = disk_space(directory)
     if total and free < max(LOW_BYTES, LOW_SHARE * total):
         found.append(
-            f"the disk of temp_dir {spec['temp_dir']} is nearly full: {free / 1e6:.0f} MB of {total / 1e6:.0f} MB are "
+            f"the disk of temp_dir {directory} is nearly full: {free / 1e6:.0f} MB of {total / 1e6:.0f} MB are "
             "free, and Ray cannot spill objects or write logs for long; make room"
         )
     room = disk_space(SHARED_MEMORY)

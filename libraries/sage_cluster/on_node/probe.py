@@ -43,6 +43,7 @@ def probe(spec: ProbeSpec) -> Probe:
         **_versions(spec, raylet),
         "processes": [{"role": p.role, "pid": p.pid, "start": p.start, "state": p.state} for p in processes],
         "raylet": {"pid": raylet.pid, "state": raylet.state, **identity_of(raylet, sockets)} if raylet else None,
+        "temp_dir": temp_dir,
         "gcs_running": gcs is not None,
         "health": "hung" if gcs and gcs.state == "T" else raylet_health(temp_dir, raylet),
         "ports": sorted(listening_ports([p.pid for p in processes], sockets=sockets)),
@@ -113,8 +114,9 @@ def raylet_health(temp_dir: str, raylet: Process | None) -> str:
 
 
 def _ask_agent(temp_dir: str, raylet: Process) -> str:
+    session = raylet.imposed_session or f"{temp_dir}/{raylet.session}"
     try:
-        with open(f"{temp_dir}/{raylet.session}/dashboard_agent_listen_port_{raylet.node_id}") as file:
+        with open(f"{session}/dashboard_agent_listen_port_{raylet.node_id}") as file:
             port = int(file.read())
     except (OSError, ValueError):
         return "unknown"

@@ -71,12 +71,16 @@ class NodeSpec(TypedDict):
 
 
 class ReachedRaylet(TypedDict):
-    """Where a raylet is reached: its ``ports``, and the first port of workers on its node, 0 if they use any."""
+    """Where a raylet is reached: its ``ports``, and the first port of workers on its node, 0 if they use any.
+
+    A head's has the ``temp_dir`` in which it runs.
+    """
 
     node_id: str
     address: str
     ports: Many[int]
     worker_port: int
+    temp_dir: NotRequired[str]
 
 
 class StartSpec(NodeSpec):
@@ -361,11 +365,15 @@ class StartPlan(TypedDict):
 
 
 class HeadStarted(Started):
-    """With Ray's ``nodes``, and the dashboard's answer where one is wanted."""
+    """With Ray's ``nodes``, and the dashboard's answer where one is wanted.
+
+    ``driver_advice`` names the variables that `ray.init()` needs there, if any.
+    """
 
     nodes: Many[RayRow]
     dashboard: Dashboard | None
     has_token: NotRequired[bool]
+    driver_advice: NotRequired[str]
 
 
 class Stopped(TypedDict):
@@ -395,6 +403,7 @@ class OptionalProbe(TypedDict, total=False):
     record: Record
     work: Many[WorkRow]
     fingerprint: str
+    temp_dir: str
 
 
 class Probe(OptionalProbe):

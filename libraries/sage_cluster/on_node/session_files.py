@@ -6,11 +6,13 @@ import os
 import shutil
 import stat
 import time
+import zlib
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from sage_cluster.on_node import state_files
-from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, is_own
+from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, Process, is_own, linked_sessions, readable_processes
 
 SESSION_NAME = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
 WAITING = "saved_"
@@ -18,6 +20,9 @@ MOVE_SECONDS = 10.0
 """Logs may be large, and a shared home slow when all nodes write there at once: they must not use up a stop's time."""
 CHUNK_BYTES = 2**20
 MOUNTS = Path("/proc/self/mounts")
+LATEST = "session_latest"
+NODES = "sage_cluster_nodes"
+"""A directory in a linked session, with a file for each node of this machine that has not saved its logs yet."""
 
 
 def session_directories(temp_dir: str) -> list[Path]:
@@ -27,12 +32,39 @@ def session_directories(temp_dir: str) -> list[Path]:
 
 def session_logs(temp_dir: str) -> list[Path]:
     """Where this user's sessions below ``temp_dir`` have their logs, the newest last."""
-    return [one / "logs" for one in session_directories(temp_dir) if (one / "logs").is_dir()]
+    linked = [Path(link) for link, target in linked_sessions(temp_dir).items() if _is_own_directory(Path(target))]
+    return [one / "logs" for one in sorted(session_directories(temp_dir) + linked) if (one / "logs").is_dir()]
+
+
+def link_session(temp_dir: str, session: str) -> None:
+    """Let ``temp_dir`` lead to a session that Ray has, or will have, elsewhere. Raises OSError."""
+    mark = _mark(temp_dir, Path(session))
+    mark.parent.mkdir(parents=True, exist_ok=True)
+    mark.touch()
+    for name in (os.path.basename(session), LATEST):
+        Path(temp_dir, name).unlink(missing_ok=True)
+        Path(temp_dir, name).symlink_to(session)
+
+
+def adopt_sessions(temp_dir: str, processes: Sequence[Process]) -> None:
+    """Link the sessions that these processes have elsewhere, as after a start by an earlier release."""
+    for session in {process.imposed_session for process in processes} - {"", *linked_sessions(temp_dir).values()}:
+        if _is_own_directory(Path(session)):
+            with suppress(OSError):  # a full disk must not prevent a stop
+                link_session(temp_dir, session)
+
+
+def _mark(temp_dir: str, session: Path) -> Path:
+    return session / NODES / f"{zlib.crc32(os.fsencode(os.path.normpath(temp_dir))):08x}"
+
+
+def _is_own_directory(path: Path) -> bool:
+    return is_own(path) and path.is_dir() and not path.is_symlink()
 
 
 def _own_directories(place: str, pattern: str) -> list[Path]:
     try:
-        return sorted(p for p in Path(place).glob(pattern) if is_own(p) and p.is_dir() and not p.is_symlink())
+        return sorted(p for p in Path(place).glob(pattern) if _is_own_directory(p))
     except PermissionError:
         return []  # nothing there belongs to this user
 
@@ -42,9 +74,11 @@ def remove_sessions(temp_dir: str, log_dir: str, keep: int) -> list[str]:
 
     Only names that Ray itself makes are touched. Of the saved logs the newest ``keep`` sessions stay. Logs that cannot
     be moved wait in ``temp_dir`` for the next time: see `waiting_logs`. Returns the names of the removed sessions;
-    one in which another user has files, such as the root of a container, stays with these.
+    one in which another user has files, such as the root of a container, stays with these. A linked session
+    stays while another node of this machine uses it.
     """
-    removed = []
+    linked = linked_sessions(temp_dir).items()
+    removed = [Path(link).name for link, session in linked if _leave(Path(link), Path(session), bool(log_dir))]
     for directory in session_directories(temp_dir):
         if log_dir and (directory / "logs").is_dir():
             with suppress(OSError):  # as on a disk that has become read-only: the next start names it
@@ -52,15 +86,52 @@ def remove_sessions(temp_dir: str, log_dir: str, keep: int) -> list[str]:
         _remove(directory)
         if not directory.exists():
             removed.append(directory.name)
-    for name in ("session_latest", "ray_current_cluster", "prom_metrics_service_discovery.json"):
-        leftover = Path(temp_dir) / name
-        if is_own(leftover) and (leftover.is_symlink() or leftover.is_file()):
-            with suppress(OSError):
-                leftover.unlink()
+    _remove_leftovers(Path(temp_dir))
     state_files.remove(temp_dir, DASHBOARD_COMMAND)
     if log_dir:
         _keep_logs(temp_dir, Path(log_dir).expanduser(), keep)
     return removed
+
+
+def _remove_leftovers(directory: Path) -> None:
+    for name in (LATEST, "ray_current_cluster", "prom_metrics_service_discovery.json"):
+        leftover = directory / name
+        if is_own(leftover) and (leftover.is_symlink() or leftover.is_file()):
+            with suppress(OSError):
+                leftover.unlink()
+
+
+def _leave(link: Path, session: Path, saves_logs: bool) -> bool:
+    """Remove the link to a session, and the session unless another node needs it. Returns whether that was removed."""
+    mark = _mark(str(link.parent), session)
+    is_there = _is_own_directory(session)
+    if is_there and saves_logs:
+        with suppress(OSError):
+            waiting = _new_name(link.with_name(f"{WAITING}{link.name}"))
+            shutil.copytree(session / "logs", waiting, symlinks=True, copy_function=_link_or_copy)
+    try:
+        link.unlink()
+        if not is_there:
+            return False
+        mark.unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            mark.parent.rmdir()  # fails for all nodes but the last
+    except OSError:
+        return False
+    running = {process.session for process in readable_processes(str(session.parent)) if process.role == "raylet"}
+    if session.name in running or (session / "logs" / "gcs_server.out").exists():  # a head removes its own
+        return False
+    _remove(session)
+    if not (session.parent / LATEST).exists():
+        _remove_leftovers(session.parent)
+    return not session.exists()
+
+
+def _link_or_copy(source: str, target: str) -> None:
+    try:
+        os.link(source, target)
+    except OSError:
+        shutil.copy2(source, target)
 
 
 def _remove(directory: Path) -> None:

@@ -5,16 +5,20 @@ the node id of such a process, in one of Ray's options; when it is an agent of R
 and its environment, and has a file of the session open; when it carries the pid of such a raylet, or was started by
 `sage-cluster` for this directory (environment variables that children inherit); or when it descends from one of these.
 A command line that merely mentions Ray, that of a log reader say, does not belong, and neither does another user's Ray.
+
+Before Ray 2.55 a worker's session is below the head's directory. Its processes belong to the directory that they were
+started for, also where the head is on the same machine.
 """
 
 from __future__ import annotations
 
 import os
 import pwd
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.processes import ProcessStat, all_processes, open_files, owner, read_strings
+from sage_cluster.on_node.processes import ProcessStat, all_processes, open_files, owner, read_strings, variable
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,6 +31,7 @@ FINGERPRINT = "SAGE_CLUSTER_FINGERPRINT"
 DASHBOARD_COMMAND = "sage_cluster_dashboard.json"
 """The state file that says how Ray runs the dashboard."""
 SESSION_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-name")
+RAYLET_PID = "RAY_RAYLET_PID"
 OTHER = "other"
 AGENTS = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
 """Their titles. An actor's is of its class, and may be alike."""
@@ -59,8 +64,17 @@ class Process(ProcessStat):
         self.environ = read_strings(self.pid, "environ")
         self.role = _role(argv)
         self.session = ""
+        self.started_for = variable(self.environ, COOKIE)
+        self.imposed_session = ""
+        """The path of the session of a raylet that was started for ``temp_dir``, and has not put it there."""
         if self.role != OTHER:
             self.session = _session([options.get(name, "") for name in SESSION_OPTIONS], temp_dir)
+        # A Ray that a task has started inherits the directory's variable too.
+        is_ours = _is_same(self.started_for, temp_dir) and not variable(self.environ, RAYLET_PID)
+        if self.role == "raylet" and not self.session and is_ours:
+            path = options.get("--session-dir", "")
+            self.session = _session([path], os.path.dirname(path))
+            self.imposed_session = path if self.session else ""
         if self.role == "agent" and not self.session:
             self.session = _session(open_files(self.pid), os.path.realpath(temp_dir))
         self.node_id = options.get("--node-id", "")
@@ -84,11 +98,11 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
     """As `session_processes`, and beside them Ray's own processes of other users' sessions there."""
     everything = {process.pid: process for process in readable_processes(temp_dir)}
     me = os.geteuid()
-    named = [p for p in everything.values() if p.session]
-    found = {p.pid for p in named if owner(p.pid) == me}
+    named = [p for p in everything.values() if p.session and not _is_of_neighbour(p, everything, temp_dir)]
+    found = {p.pid for p in (*named, *_orphaned_agents(everything, temp_dir)) if owner(p.pid) == me}
     foreign = [p for p in named if p.pid not in found and owner(p.pid) != -1]
     node_ids = {everything[pid].node_id for pid in found} - {""}
-    marks = {f"RAY_RAYLET_PID={pid}" for pid in found if everything[pid].role == "raylet"} | {f"{COOKIE}={temp_dir}"}
+    marks = {f"{RAYLET_PID}={pid}" for pid in found if everything[pid].role == "raylet"} | {f"{COOKIE}={temp_dir}"}
     found |= {
         p.pid
         for p in everything.values()
@@ -103,6 +117,17 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
     found -= _own_ancestry(everything)
     order = {"raylet": 0, "gcs": 1}
     return sorted((everything[pid] for pid in found), key=lambda p: (order.get(p.role, 2), p.pid)), foreign
+
+
+def linked_sessions(temp_dir: str) -> dict[str, str]:
+    """This user's links in ``temp_dir`` to sessions of the same name elsewhere: the target of each by its path."""
+    links = {}
+    with suppress(OSError):
+        for name in sorted(os.listdir(temp_dir)):
+            path = os.path.join(temp_dir, name)
+            if name.startswith("session_2") and os.path.islink(path) and is_own(path):
+                links[path] = os.readlink(path)
+    return {path: target for path, target in links.items() if os.path.basename(target) == os.path.basename(path)}
 
 
 def named(processes: Sequence[Process]) -> list[str]:
@@ -146,6 +171,31 @@ def readable_processes(temp_dir: str) -> list[Process]:
     """Every process with a command line, whether or not it is of a session below ``temp_dir``."""
     found = ((process, read_strings(process.pid, "cmdline")) for process in all_processes())
     return [Process(process, argv, temp_dir) for process, argv in found if argv]
+
+
+def _is_same(directory: str, other: str) -> bool:
+    return os.path.normpath(directory) == os.path.normpath(other)
+
+
+def _raylet_above(process: Process, everything: dict[int, Process]) -> Process | None:
+    """The raylet that has started an agent, directly or by a shell."""
+    parent = everything.get(process.parent)
+    above = (parent, everything.get(parent.parent)) if parent else ()
+    return next((one for one in above if one and one.role == "raylet"), None)
+
+
+def _is_of_neighbour(process: Process, everything: dict[int, Process], temp_dir: str) -> bool:
+    """Whether it was started for another node of this machine, which shares the session."""
+    raylet = _raylet_above(process, everything) if process.role == "agent" else None
+    started_for = (raylet or process).started_for
+    return bool(started_for) and not _is_same(started_for, temp_dir)
+
+
+def _orphaned_agents(everything: dict[int, Process], temp_dir: str) -> list[Process]:
+    """Agents in a linked session whose raylet has ended: only their open files tell where they belong."""
+    orphans = [p for p in everything.values() if p.role == "agent" and not _raylet_above(p, everything)]
+    places = tuple(f"{os.path.realpath(link)}/" for link in linked_sessions(temp_dir)) if orphans else ()
+    return [p for p in orphans if places and any(path.startswith(places) for path in open_files(p.pid))]
 
 
 def _session(paths: Sequence[str], temp_dir: str) -> str:

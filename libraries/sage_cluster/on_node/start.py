@@ -16,8 +16,15 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import agent_ports, default_address, preflight
-from sage_cluster.on_node.authentication import keep_token, kept_token, ray_environ, receive_token, remove_token
+from sage_cluster.on_node import agent_ports, default_address, head_directory, preflight
+from sage_cluster.on_node.authentication import (
+    driver_advice,
+    keep_token,
+    kept_token,
+    ray_environ,
+    receive_token,
+    remove_token,
+)
 from sage_cluster.on_node.conditions import warnings_of
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
@@ -27,13 +34,13 @@ from sage_cluster.on_node.logind import logout_warnings
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_neighbours, unless_stopped
 from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner, with_port
-from sage_cluster.on_node.processes import ProcessHandle, is_alive
+from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_strings
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
-from sage_cluster.on_node.session_files import remove_sessions, session_logs
-from sage_cluster.on_node.sessions import COOKIE, FINGERPRINT, HEAD, Process, named, session_processes
+from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, session_logs
+from sage_cluster.on_node.sessions import COOKIE, FINGERPRINT, HEAD, Process, linked_sessions, named, session_processes
 from sage_cluster.on_node.stop import force_stop
-from sage_cluster.on_node.versions import as_environ
+from sage_cluster.on_node.versions import as_environ, versions_in
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:
@@ -84,7 +91,15 @@ def start_head(spec: StartSpec) -> HeadStarted:
     dashboard = wait_until(partial(query_dashboard, spec, address), deadline, is_over) if spec["dashboard"] else None
     warnings = [*started.get("warnings", ()), *default_address.announce(with_port(address, spec["head_port"]))]
     has_token = bool(kept_token(spec["temp_dir"]))
-    return {**started, "warnings": warnings, "nodes": nodes, "dashboard": dashboard, "has_token": has_token}
+    versions = versions_in(read_strings(started["raylet_pid"], "environ"))
+    return {
+        **started,
+        "warnings": warnings,
+        "nodes": nodes,
+        "dashboard": dashboard,
+        "has_token": has_token,
+        "driver_advice": driver_advice(spec["temp_dir"], versions.get("ray", "")),
+    }
 
 
 @unless_stopped
@@ -102,9 +117,12 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     temp_dir = spec["temp_dir"]
     token = receive_token() if spec["token_authentication"] else ""
     found = preflight.look(spec, token, launcher.process.pid if launcher else 0)
+    adopt_sessions(temp_dir, found.running)
     if found.raylet:
         pid, identity = found.raylet.pid, identity_of(found.raylet)
         return {"already_running": True, "cleared": [], "command": [], "raylet_pid": pid, "warnings": [], **identity}
+    if imposed := head_directory.imposed_directory(spec, found.environment):
+        head_directory.check(imposed)
     preflight.make_directory(temp_dir)
     cleared = named(found.running)
     if found.running:
@@ -118,17 +136,19 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     preflight.check_ports(spec, found.environment)
     address = preflight.address_here(spec)
     command = _command(spec, found, address)
-    keep_token(temp_dir, found.token)
-    make_room_for_storage(found.keep)
     # One elsewhere is on the machine that had this node's name before, and has not ended.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
-    with ThreadPoolExecutor(max_workers=1) as executor:
+    turn = head_directory.joining(imposed, spec, time.monotonic() + spec["timeout"])
+    with turn, ThreadPoolExecutor(max_workers=1) as executor:
+        keep_token(temp_dir, found.token)
+        make_room_for_storage(found.keep)
         notice = executor.submit(report_ended, spec, ended)
         _run(command, found, spec, launcher)
     cleared += notice.result()
     preflight.close_directory(temp_dir)
     for process in session_processes(temp_dir):
         if process.role == "raylet":
+            adopt_sessions(temp_dir, [process])
             pid, identity = process.pid, identity_of(process)
             return {
                 "already_running": False,
@@ -155,6 +175,8 @@ def plan_start(spec: StartSpec) -> StartPlan:
     if found.raylet:
         return {"already_running": True, "address": found.raylet.address, "ends": [], "command": []}
     preflight.check_directory_to_be(spec["temp_dir"])
+    if imposed := head_directory.imposed_directory(spec, found.environment):
+        head_directory.check(imposed)
     if spec["head_raylet"]:
         preflight.check_route_to_head(spec)
     if not found.running:
@@ -249,13 +271,14 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: 
     environ = environ_of_ray(
         spec, found.environment, {**found.keep, **as_environ(found.versions), **ray_environ(temp_dir)}
     )
+    earlier = _server_logs(temp_dir) if linked_sessions(temp_dir) else {}  # of other nodes on this machine
     if launcher and not launcher.release(command, environ):
         launcher.discard()
         launcher = None
     with launcher.output if launcher else tempfile.TemporaryFile() as output:
         process = launcher.process if launcher else _spawn(command, found.environment, environ, output)
         _announce(spec, BEGUN)
-        problem = _await_end(process, temp_dir, float(spec["timeout"]), on_raylet)
+        problem = _await_end(process, temp_dir, float(spec["timeout"]), on_raylet, earlier)
         if not problem:
             _announce(spec, REGISTERED)
         if has_port_files and not problem:
@@ -300,7 +323,11 @@ def _await_agents(temp_dir: str, deadline: float) -> str:
 
 
 def _await_end(
-    process: subprocess.Popen[bytes], temp_dir: str, timeout: float, on_raylet: Callable[[Process], None]
+    process: subprocess.Popen[bytes],
+    temp_dir: str,
+    timeout: float,
+    on_raylet: Callable[[Process], None],
+    earlier_logs: Collection[str],
 ) -> str:
     """Wait until `ray start` ends; what went wrong, nothing when it ended well.
 
@@ -315,8 +342,7 @@ def _await_end(
             process, handle, LOOK_SECONDS if "raylet" in seen else min(LOOK_SECONDS, timeout / EARLY_LOOKS)
         ):
             now = time.monotonic()
-            places = session_logs(temp_dir)  # not those of other users, whose servers have nothing to do with this
-            begun = {role for role, log in SERVERS.items() if any((place / log).exists() for place in places)}
+            begun = {role for log, role in _server_logs(temp_dir).items() if log not in earlier_logs}
             alive = {role for role, server in seen.items() if is_alive(server)}
             if begun - alive:
                 seen |= {found.role: found for found in session_processes(temp_dir) if found.role in SERVERS}
@@ -333,6 +359,13 @@ def _await_end(
         handle.close()
     status = process.wait()
     return f"ended with status {status}" if status else ""
+
+
+def _server_logs(temp_dir: str) -> dict[str, str]:
+    """The role of each server by its first log, which Ray numbers in a shared session: raylet.1.out."""
+    places = session_logs(temp_dir)  # not those of other users, whose servers have nothing to do with this
+    patterns = {role: name.replace(".", "*.") for role, name in SERVERS.items()}
+    return {str(log): role for place in places for role, pattern in patterns.items() for log in place.glob(pattern)}
 
 
 def _ends_soon(process: subprocess.Popen[bytes], handle: ProcessHandle, seconds: float) -> bool:

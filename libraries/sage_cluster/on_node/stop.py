@@ -15,7 +15,7 @@ from sage_cluster.on_node.node_lock import alone
 from sage_cluster.on_node.ports import CONNECT_SECONDS, can_connect, is_for_others, resolve
 from sage_cluster.on_node.processes import ProcessStat, await_end, send, variable
 from sage_cluster.on_node.ray_arguments import argument
-from sage_cluster.on_node.session_files import remove_sessions, waiting_logs
+from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, waiting_logs
 from sage_cluster.on_node.sessions import HEAD, Process, find_processes, named, refuse_foreign, session_processes
 
 if TYPE_CHECKING:
@@ -41,6 +41,7 @@ def stop(spec: StopSpec) -> Stopped:
     before = session_processes(temp_dir)
     _refuse_other_cluster(before, spec)
     stop_mark.mark(spec)
+    adopt_sessions(temp_dir, before)
     orphans = {p.pid for p in before if p.role == "raylet" and _gcs_is_gone(p)}
     for process in before:
         # Without nodes of its own to end it has nothing to do, and takes a second for it (Ray 2.60).

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterable
 from contextlib import suppress
@@ -60,6 +61,12 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
         by_python = _query(environment.python, BOTH_VERSIONS, environment.environ)
         _compare(versions, by_python, f"{environment.python} has")
     return versions
+
+
+def minor_release(ray_version: str) -> tuple[int, ...]:
+    """The first two numbers of a version, such as (2, 54); none of an unknown one."""
+    found = re.match(r"(\d+)\.(\d+)\.", ray_version)
+    return tuple(map(int, found.groups())) if found else ()
 
 
 def versions_in(environ: Iterable[str]) -> Versions:

@@ -51,7 +51,7 @@ def test_a_head_that_would_ask_another_ray_than_it_runs_is_refused(
     cluster_manager.config.set("head.python_path", f"{OTHER}/python")
     result = cluster_manager.start_cluster()
     assert [node.name for node in result.nodes] == ["head"]
-    assert "head: Ray 2.60." in result.message
+    assert f"head: Ray {lab.ray_version} on Python" in result.message
     assert f"{OTHER}/python has Ray 2.0.0 on Python 3.11.99" in result.message
     assert lab.run("head", ["pgrep", "-u", "sage", "-f", "gcs_server|raylet"]).stdout == ""
 

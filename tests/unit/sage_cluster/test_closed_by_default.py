@@ -8,6 +8,7 @@ from click.testing import CliRunner
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.access import OneTimeLogin
+from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.on_node import authentication, versions
 from tests.support.played_nodes import play_nodes
 
@@ -56,6 +57,33 @@ def test_the_command_changes_the_file_only_if_the_head_can_start(tmp_path, monke
 def test_only_a_ray_that_is_known_to_have_no_tokens_starts_without(tmp_path, monkeypatch, lacking, token):
     monkeypatch.setattr(versions, "unknown_option", lambda *_: lacking)
     assert authentication.usable_token(None, str(tmp_path), "secret") == token
+
+
+@pytest.mark.parametrize("command", [["start"], ["head", "start"], ["head", "restart", "--yes"]])
+def test_every_start_of_a_head_that_fell_back_to_no_token_warns_and_passes_on_its_advice(
+    tmp_path, monkeypatch, command
+):
+    monkeypatch.setattr(RayNodes, "fetch_token", lambda *_: None)
+    play_nodes(monkeypatch)
+    played, more = RayNodes.start_head, {"has_token": False, "driver_advice": "the advice"}
+    monkeypatch.setattr(RayNodes, "start_head", lambda *given, **options: played(*given, **options) | more)
+    path = tmp_path / "config.yaml"
+    path.write_text(f"head: {{host: head}}\nrecovery: {{enabled: false}}\ncluster: {{auth_token_path: {tmp_path}/t}}\n")
+    output = run(path, *command).output
+    assert (output.count("install Ray 2.52 or newer"), output.count("the advice")) == (1, 1), output
+
+
+@pytest.mark.parametrize(("version", "is_needed"), [("2.60.1", False), ("2.61.0", True), ("", False)])
+def test_a_driver_is_told_to_turn_tokens_off_only_where_ray_expects_one(tmp_path, version, is_needed):
+    advice = authentication.driver_advice(str(tmp_path), version)
+    assert "needs RAY_AUTH_MODE=disabled;" in advice if is_needed else not advice
+
+
+def test_a_driver_is_told_where_the_token_is(tmp_path):
+    (path := tmp_path / authentication.FILE).write_text("secret")
+    path.chmod(0o600)
+    advice = authentication.driver_advice(str(tmp_path), "2.52.1")
+    assert f"needs RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH={path};" in advice
 
 
 def test_the_link_gives_the_token_to_its_first_visitor_only():

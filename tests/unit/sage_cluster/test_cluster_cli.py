@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import resource
+import subprocess
 import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -331,6 +332,13 @@ def test_ssh_tries_the_configured_key_alone(config: Path, monkeypatch: pytest.Mo
     call("--config", config, "ssh", "a")
     assert ["IdentitiesOnly=yes" in argv for argv in run] == [False, True]
     assert "IdentityFile=/my/key" in run[1]
+
+
+def test_ssh_tells_rays_programs_that_the_cluster_has_no_token(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    run: list[list[str]] = []
+    monkeypatch.setattr("os.execvp", lambda _, argv: run.append(argv))
+    call("--config", config, "ssh", "a", "echo $RAY_AUTH_MODE")
+    assert subprocess.check_output(["sh", "-c", run[0][-1]], env={}, text=True) == "disabled\n"
 
 
 def test_a_node_that_is_lost_while_its_log_is_followed_is_reported(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,7 +15,7 @@ from sage_cluster.on_node import start as start_module
 from tests.support.dashboard import serving
 from tests.support.ports import free_port
 
-STARTED = {"node_id": "abc", "address": "127.0.0.1"}
+STARTED = {"node_id": "abc", "address": "127.0.0.1", "raylet_pid": os.getpid()}
 
 
 def start(temp_dir: Path, port: int, timeout: float, monkeypatch: pytest.MonkeyPatch, role: str = "dashboard") -> Any:
