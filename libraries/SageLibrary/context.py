@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from packaging.version import Version
 from robot.api import SkipExecution, logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
@@ -127,7 +128,7 @@ class Context:
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._found = lab.config_path.read_bytes()
         self._cluster = cluster_manager(lab.config_path, self.timeline.record)
-        make_odd(self._cluster.config, configuration, lab.ray_version)
+        make_odd(self._cluster.config, configuration)
         if workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)
@@ -160,10 +161,10 @@ class Context:
         return look(self.lab, {node.name: self.ray_directory(node.name) for node in self.lab.nodes})
 
     def ray_directory(self, node: str) -> str:
-        """Where Ray's files lie on a node, as configured."""
-        is_head = self.lab.node(node).role == "head" or node == self.cluster.config.get(
-            "head.host"
-        )  # it may have moved
+        """Where Ray's files lie on a node: as configured, but before Ray 2.55 always at the head's path."""
+        if self.lab.ray_version and Version(self.lab.ray_version) < Version("2.55"):
+            node = str(self.cluster.config.get("head.host"))
+        is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"  # it may move
         section = "head" if is_head else "worker"
         return str(self.cluster.config.get(f"{section}.temp_dir")).replace("{name}", node)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import secrets
 
-from packaging.version import Version
 from robot.api import logger
 
 from sage_cluster import ConfigManager
@@ -21,15 +20,12 @@ SERVE_PORT = 8000
 """Ray Serve listens there by default."""
 METRICS_PORT = "--metrics-export-port=9123"
 """For the head's `ray_args`: no other key of the configuration stands for it, and the raylet shows it."""
-WORKER_TEMP_DIR_SINCE = Version("2.55")
-"""Older releases of Ray ignore ``--temp-dir`` on a worker and use the head's path there."""
 
 
-def make_odd(config: ConfigManager, chosen: str = "", ray_version: str = "") -> None:
+def make_odd(config: ConfigManager, chosen: str = "") -> None:
     """Give the head, the dashboard and Ray's client ports of their own, and so on; sizes differ from node to node.
 
     ``chosen`` is the number that an earlier run printed, `DOCUMENTED` to change nothing, or nothing for a new number.
-    ``ray_version`` is the release on the nodes, if known.
     """
     if chosen == DOCUMENTED or config.get("head.head_port") in PORTS or Membership(config.path).wanted():
         return  # a kept lab, or one whose cluster runs: with other directories it would not be found
@@ -38,8 +34,6 @@ def make_odd(config: ConfigManager, chosen: str = "", ray_version: str = "") -> 
     odd = odd_values(seed)
     if config.get("head.dashboard") is False:  # the Ray of such a lab has no server for its client either
         del odd["head"]["ray_client_server_port"]
-    if ray_version and Version(ray_version) < WORKER_TEMP_DIR_SINCE:
-        odd["worker"]["temp_dir"] = odd["head"]["temp_dir"]
     for section, values in odd.items():
         config.set(section, {**config.get(section), **values})
     config.set("head.ray_args", [*config.get("head.ray_args"), METRICS_PORT])

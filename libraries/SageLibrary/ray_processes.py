@@ -13,7 +13,8 @@ _HELPERS = """
     DashboardAgent RuntimeEnvAgent JobSupervisor ServeController ServeControllerAvatar ProxyActor HAProxyManager
     _StatsActor _StatsSummaryActor _UsageCollectionActor _AutoscalingCoordinatorActor AutoscalingRequester
     ActorLocationTracker DatasetManager SplitCoordinator TrainController TrainStateActor SynchronizationActor
-    PlacementGroupCleaner PreemptionWatcher TunerInternal _QueueActor
+    PlacementGroupCleaner PreemptionWatcher TunerInternal _QueueActor ShuffleFileServer PushSplitCoordinator
+    NodeMonitor
 """
 """Ray's agents, and the actors that its libraries start for their own bookkeeping."""
 NOT_WORK = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_HELPERS.split())})\b"

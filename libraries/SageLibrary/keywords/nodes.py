@@ -14,6 +14,7 @@ from sage_cluster import ConfigManager
 from sage_lab.faults import cluster_processes
 from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.keywords.component import Component
+from SageLibrary.steps.drivers import WITHOUT_TOKEN
 from SageLibrary.steps.processes import no_process_should_be_left
 from SageLibrary.waiting import as_text, stays, wait_until
 
@@ -142,8 +143,9 @@ class NodeKeywords(Component):
         """
         addresses = (self.context.lab.node(node).cluster_address for node in ("head", worker))
         command = plain_start(self.context.cluster.config, worker, *addresses)
+        variables = [f"{name}={value}" for name, value in WITHOUT_TOKEN.items()]
         began = time.monotonic()
-        done = self.run_on(worker, command, "sage", START_SECONDS)
+        done = self.run_on(worker, ["env", *variables, *command], "sage", START_SECONDS)
         seconds = time.monotonic() - began
         if done.returncode:
             raise AssertionError(f"'ray start' on {worker} ended with status {done.returncode}, should be 0")

@@ -32,6 +32,7 @@ class OneAnswer:
 
     def __init__(self, results: Path, ended: Completed) -> None:
         self.lab = self
+        self.ray_version = "2.61.0"
         self.results = lambda: results
         self.run = lambda *_, **__: ended
         self.node = lambda name: SimpleNamespace(role=name, python="python3")
@@ -87,6 +88,14 @@ def test_a_node_is_looked_at_where_its_configuration_has_rays_files(tmp_path: Pa
     lab.run = run
     NodeKeywords(cast("Context", lab)).node_should_have_stale_session_files("head")
     assert "find '/tmp/of the head' " in asked[0]
+
+
+@pytest.mark.parametrize(("ray_version", "directory"), [("2.54.1", "/of/head"), ("2.55.0", "/own/worker-1")])
+def test_a_worker_is_observed_where_its_release_of_ray_keeps_its_files(tmp_path, ray_version, directory):
+    lab = OneAnswer(tmp_path, Completed((), 0, "", ""))
+    lab.ray_version = ray_version
+    lab.cluster.config = {"head.host": "head", "head.temp_dir": "/of/{name}", "worker.temp_dir": "/own/{name}"}
+    assert lab.ray_directory("worker-1") == directory
 
 
 def test_ray_started_by_hand_is_started_as_the_managers_start_it(tmp_path: Path) -> None:

@@ -49,7 +49,6 @@ def test_without_a_dashboard_ray_gets_no_port_for_its_client(config: ConfigManag
     assert "ray_client_server_port" not in config.path.read_text()
 
 
-@pytest.mark.parametrize(("ray_version", "is_shared"), [("2.49.2", True), ("2.54.1", True), ("2.55.0", False)])
-def test_workers_get_their_own_temp_dir_only_if_ray_uses_it(config, ray_version, is_shared):
-    make_odd(config, "2177", ray_version)
-    assert (config.get("worker.temp_dir") == config.get("head.temp_dir")) is is_shared
+def test_workers_get_a_temp_dir_of_their_own(config):
+    make_odd(config, "2177")
+    assert config.get("worker.temp_dir") != config.get("head.temp_dir")

@@ -105,5 +105,6 @@ def test_an_absent_label_is_answered_with_those_that_there_are():
 
 def test_rays_own_agents_and_helper_actors_are_no_work():
     helpers = ("ray::DashboardAgent", "ray::RuntimeEnvAgent", "ray::PreemptionWatcher", "ray::_StatsActor.update")
+    helpers += ("ray::ShuffleFileServer", "ray::PushSplitCoordinator.start_epoch", "ray::NodeMonitor")
     node = BusyNode("worker-1", "worker", "c", "h", processes=(*helpers, "ray::ProxyActorOfMine"))
     assert work_on(node) == ["ProxyActorOfMine"]
