@@ -1,12 +1,13 @@
 *** Settings ***
 Documentation     The managers with their own defaults, as a new user gets them, instead of the lab's configuration.
+...               It passes on every supported release of Ray: SAGE_LAB_RAY=2.49.2 in the environment selects one.
 
 Library           OperatingSystem
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up
 Suite Teardown    Leave The Lab
-Test Timeout      4 minutes
+Test Timeout      6 minutes
 
 Test Tags         defaults    service
 
@@ -20,14 +21,18 @@ ${TASK}    import ray, socket; ray.init(); on = ray.remote(lambda: socket.gethos
 
 *** Test Cases ***
 A New Configuration Needs Only Hosts And A Login To Run A Task
-    [Documentation]    The program names no address, and has to join the cluster rather than start a Ray of its own.
-    ...    It needs the token, which ``sage-cluster ssh`` would provide.
+    [Documentation]    One cluster goes through a start, a second start, a task, its logs, a repair and a stop.
     [Tags]    smoke
     Given The Cluster Is Stopped
     And Ray Is On The Users Path On    head    worker-1
     And A New Configuration Has The Lab's Hosts And Login
     When Command Should End With    0    --config "${FILE}" start    start cluster: done
-    Then A Plain Program Should Run A Task On    head    worker-1
+    Then A Second Start Should Keep The Raylets And Name The Authentication
+    And A Plain Program Should Run A Task On    head    worker-1
+    And Command Should End With    0    --config "${FILE}" logs worker-1 --lines 1000    (raylet)
+    And A Killed Raylet Should Be Replaced On    worker-1
+    When Command Should End With    0    --config "${FILE}" stop    stop cluster: done
+    Then Only Logs Should Be Left On    head    worker-1
     [Teardown]    Stop And Forget The New Cluster
 
 
@@ -53,13 +58,60 @@ A New Configuration Has The Lab's Hosts And Login
         Command Should End With    0    --config "${FILE}" config set ${key} "${value}"
     END
 
+The Raylets
+    [Documentation]    The pids on these nodes, each of which has to have one.
+    [Arguments]    @{nodes}
+    VAR    @{pids}=    @{EMPTY}
+    FOR    ${node}    IN    @{nodes}
+        ${pid}=    Run On Node    ${node}    pgrep -x raylet
+        Append To List    ${pids}    ${pid}
+    END
+    RETURN    ${pids}
+
+The Variables Of A Driver
+    [Documentation]    None before Ray 2.52, which has no tokens.
+    ${python}=    The Configured    head.python_path
+    ${version}=    Run On Node    head    ${python} -c "from importlib.metadata import version; print(version('ray'))"
+    IF    int($version.split('.')[1]) < 52    RETURN    ${EMPTY}
+    RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
+
+A Second Start Should Keep The Raylets And Name The Authentication
+    [Documentation]    It prints the variables that a driver needs, or warns that this Ray has no tokens.
+    ${before}=    The Raylets    head    worker-1
+    ${variables}=    The Variables Of A Driver
+    VAR    ${advice}=    ${{ $variables or 'install Ray 2.52 or newer, which has tokens' }}
+    Command Should End With    0    --config "${FILE}" start    start cluster: done    ${advice}
+    ${after}=    The Raylets    head    worker-1
+    Should Be Equal    ${after}    ${before}    the second start replaced a raylet
+
+A Killed Raylet Should Be Replaced On
+    [Documentation]    By the supervisor that the start began. The other raylet stays.
+    [Arguments]    ${node}
+    ${head}    ${killed}=    The Raylets    head    ${node}
+    Run On Node    ${node}    kill -KILL ${killed}
+    Run On Node    ${node}    until pgrep -x raylet | grep -qvx ${killed}; do sleep 0.2; done    timeout=2 minutes
+    Wait Until Keyword Succeeds    2 minutes    0.5 s    Command Should End With    0    --config "${FILE}" status
+    ${now}=    The Raylets    head    ${node}
+    Should Be Equal    ${now}[0]    ${head}
+    Should Not Be Equal    ${now}[1]    ${killed}
+
+Only Logs Should Be Left On
+    [Documentation]    No process of Ray, no session and no token in any directory; ``logs`` shows the saved logs.
+    [Arguments]    @{nodes}
+    FOR    ${node}    IN    @{nodes}
+        Run On Node    ${node}    ! pgrep -au sage '^(raylet|gcs_server|ray::)'
+        ${left}=    Run On Node    ${node}    find /tmp/ray_* -name 'session_*' -o -name '*token'
+        Should Be Empty    ${left}
+        Command Should End With    0    --config "${FILE}" logs ${node} --log raylet.out --lines 1000    (raylet)
+    END
+
 A Plain Program Should Run A Task On
-    [Documentation]    It runs on the head, with the cluster's Python.
+    [Documentation]    It runs on the head with the variables that ``start`` names, and has to join the cluster without
+    ...    an address rather than start a Ray of its own.
     [Arguments]    @{nodes}
     ${python}=    The Configured    head.python_path
-    VAR    ${token}=    /tmp/ray_sage_head/sage_cluster_auth_token
-    ${hosts}=    Run On Node    head
-    ...    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=${token} ${python} -c "${TASK}"    user=sage    timeout=90 s
+    ${variables}=    The Variables Of A Driver
+    ${hosts}=    Run On Node    head    ${variables} ${python} -c "${TASK}"    user=sage    timeout=90 s
     Should Contain    ${hosts}    ${{ str($nodes) }}
 
 Stop And Forget The New Cluster

@@ -3,7 +3,8 @@
 # Never more at once than two processors carry: what waits for a processor misses its deadlines, and says so of the cluster.
 # Unit tests run once. In a smoke run, up to three failed tests on nodes are run once more, alone, and are named as flaky
 # when they pass then; with 'all', a flaky test fails the run.
-# With 'all', coverage includes branches, subprocesses and the tests on nodes, and the day's shard of the planted defects runs.
+# With 'all', coverage includes branches, subprocesses and the tests on nodes, and the day's shard of the planted defects runs,
+# as does robot/defaults.robot on the day's release of Ray.
 # usage: scripts/test.sh [smoke|all]      which of the tests that need nodes; smoke by default
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
@@ -18,7 +19,9 @@ export SAGE_LAB_PROVIDER="${SAGE_LAB_PROVIDER:-container}"   # also beside the m
 set -m   # a process group for each layer, so that an interrupt reaches all of it and its tests clean up
 
 unit_tests=(tests/unit tests/simulation) markers=() tags=(--exclude slow)
-max_reruns=3 flaky=FAILED defect_shards=60
+max_reruns=3 flaky=FAILED defect_shards=60 day=$((EPOCHSECONDS / 86400))
+# The newest patch of each minor release that pyproject.toml allows.
+ray_releases=(2.49.2 2.50.1 2.51.2 2.52.1 2.53.0 2.54.1 2.55.1 2.56.1 2.57.1 2.58.2 2.59.0 2.60.1 2.61.0)
 layers=(lint unit integration acceptance coverage) scope="${1:-smoke}" measured=()
 if [[ "$scope" == smoke ]]; then
     unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke) flaky=flaky measured=(--cov --cov-report=)
@@ -66,7 +69,7 @@ collect() {   # wait for all layers, and say how each went
     done
 }
 
-rm -f results/{lint,unit,integration,acceptance,coverage,defects,layers,skipped}*.{txt,xml} results/output.xml
+rm -f results/{lint,unit,integration,acceptance,coverage,defects,defaults,layers,skipped}*.{txt,xml} results/output.xml
 say "lint and unit tests, then integration tests beside acceptance suites; what they say: results/LAYER.txt"
 start lint scripts/lint.sh
 collect
@@ -99,12 +102,16 @@ for layer in integration acceptance; do
 done
 if [[ "$scope" != smoke ]]; then
     unset COVERAGE_PROCESS_START
-    layers+=(defects)
+    layers+=(defects defaults)
     COVERAGE_RCFILE=results/coverage/rc start coverage sh -c 'coverage combine --quiet && coverage report'
     collect
-    start defects sage-test defects --lanes 2 --shard "$((EPOCHSECONDS / 86400 % defect_shards + 1))/$defect_shards"
+    start defects sage-test defects --lanes 2 --shard "$((day % defect_shards + 1))/$defect_shards"
     collect
     amount[defects]=$(sed -n 's/ defects were caught$/ caught/p' results/defects.txt)
+    ray=${ray_releases[day % ${#ray_releases[@]}]}
+    SAGE_LAB_RAY=$ray acceptance defaults run --outputdir results/defaults robot/defaults.robot
+    collect
+    amount[defaults]+=" on Ray $ray"
 fi
 amount[coverage]=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
 

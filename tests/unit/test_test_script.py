@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import psutil
 import pytest
+from packaging.requirements import Requirement
 
 from tests.support.programs import make_program
 from tests.support.waiting import wait_for
@@ -84,3 +87,26 @@ def test_the_nightly_run_traces_every_layer_with_branches(tmp_path):
     traced = f'grep -s "^branch" "$COVERAGE_PROCESS_START" >>{tmp_path}/traced; true'
     subprocess.run([project(tmp_path, pytest=traced, sage_test=traced), "all"], capture_output=True, check=True)
     assert (tmp_path / "traced").read_text().splitlines() == ["branch = true"] * 3
+
+
+def ray_releases() -> list[str]:
+    return re.findall(r"^ray_releases=\((.*)\)$", SCRIPT.read_text(), re.MULTILINE)[0].split()
+
+
+def test_the_nightly_releases_are_one_of_each_minor_release_that_the_project_allows():
+    dependencies = tomllib.loads((SCRIPT.parents[1] / "pyproject.toml").read_text())["project"]["dependencies"]
+    (allowed,) = (one.specifier for one in map(Requirement, dependencies) if one.name == "ray")
+    minors = [f"2.{minor}" for minor in range(200) if f"2.{minor}.0" in allowed]
+    assert [release.rpartition(".")[0] for release in ray_releases()] == minors
+
+
+def test_the_nightly_run_tests_the_defaults_on_the_next_release_each_day(tmp_path):
+    fails = f'case "$*" in *defaults.robot) echo "$SAGE_LAB_RAY" >>{tmp_path}/tested; exit 1 ;; esac'
+    script = project(tmp_path, pytest="", sage_test=fails)
+    text, releases = script.read_text(), ray_releases()
+    for day in (1, 2, len(releases)):
+        script.write_text(text.replace("EPOCHSECONDS", str(day * 86400)))
+        ended = subprocess.run([script, "all"], capture_output=True, text=True, check=False)
+        assert ended.returncode == 1
+    assert (tmp_path / "tested").read_text().split() == [releases[1], releases[2], releases[0]]
+    assert re.search(f"^defaults +FAILED .* on Ray {releases[0]} ", ended.stdout, re.MULTILINE)
