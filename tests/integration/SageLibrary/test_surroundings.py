@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.programs import make_program
+
 ROOT = Path(__file__).parents[3]
 LAB = "t-surroundings"
 NOBODY = "65534"
@@ -43,7 +45,7 @@ def copy() -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="sage-copy-", dir="/tmp") as directory:
         place = Path(directory) / "project"
         shutil.copytree(ROOT, place, ignore=shutil.ignore_patterns(".git", ".venv", "results", ".*_cache"))
-        (place / ".venv/bin").mkdir(parents=True)
+        make_program(place / ".venv/bin/python")
         inputs = b"".join((place / name).read_bytes() for name in ("pyproject.toml", "constraints.txt"))
         digest = hashlib.sha256(inputs + b"--constraint constraints.txt\n").hexdigest()
         (place / ".venv/installed").write_text(f"{digest} dev\n")

@@ -202,7 +202,8 @@ def test_a_pulled_cable_is_kept_while_the_machine_is_off(programs: Path, tmp_pat
 
 
 @pytest.mark.parametrize("temporary", ["tmp", "var/tmp"])
-def test_temporary_directory_stays_writable_with_an_environment_below_it(tmp_path, temporary):
+def test_temporary_directory_stays_writable_with_an_environment_below_it(tmp_path, temporary, monkeypatch):
+    monkeypatch.setattr(base_layer, "_fill_etc", lambda _: None)  # only root can copy this machine's /etc
     environment = Path("/", temporary, "team", "venv")
     base_layer.prepare_image(tmp_path, [environment])
     base_layer._make_reachable(tmp_path, environment)

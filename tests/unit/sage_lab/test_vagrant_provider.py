@@ -44,7 +44,7 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
         monkeypatch.setenv(name, str(value))
     monkeypatch.setattr(provider, "BATCH", 2)
     monkeypatch.setattr(libvirt, "LOGS", tmp_path / "qemu")
-    monkeypatch.setattr("os.geteuid", lambda: 0)
+    monkeypatch.setattr("sage_lab.machine.user_namespace.is_root", lambda: True)  # pytest must stay in its namespaces
     libvirt.LOGS.mkdir()
     (libvirt.LOGS / "t-vm_extra.log").write_text("QEMU's own words")
     session: list[dict[str, Any]] = [
