@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -72,3 +73,17 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
     assert raised.value.fix.startswith(f"the full output is in {logs / 'vagrant.log'}")
     assert "Machine booted" in (logs / "vagrant.log").read_text()
     assert (logs / "qemu" / "t-vm_extra.log").read_text() == "QEMU's own words"
+
+
+@pytest.mark.parametrize(
+    ("driver", "slowdown", "boot", "banner"), [("kvm", 1, 60, 2), ("kvm", 15, 900, 30), ("qemu", 5, 600, 20)]
+)
+def test_timeouts_under_kvm_grow_with_the_slowdown(tmp_path, monkeypatch, driver, slowdown, boot, banner):
+    made = {"driver": driver, "control": "198.18.2", "cluster": "198.18.3", "addresses": {}}
+    (tmp_path / free_networks.FILE).write_text(json.dumps(made))
+    (tmp_path / "slowdown").write_text(str(slowdown))
+    deadlines = []
+    monkeypatch.setattr(provider.sshd, "wait", lambda *_, deadline: deadlines.append(deadline))
+    lab = provider.VagrantProvider("t-vm", tmp_path, Topology.of(workers=1))
+    lab.wait(lab.machines)
+    assert (deadlines, lab.banner_within()) == ([boot], banner)

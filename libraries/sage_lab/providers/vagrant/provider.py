@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import yaml
 
 from sage_cli.data import shipped
-from sage_lab import files
+from sage_lab import files, slowdown
 from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError, NodeStateError
 from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, lock, user_namespace
@@ -129,11 +129,11 @@ class VagrantProvider(Provider):
 
     def wait(self, nodes: Sequence[LabNode]) -> None:
         """Wait until the SSH servers of these answer; raises NodeNotReadyError."""
-        sshd.wait(self.inside, nodes, deadline=_READY[self._made["driver"]])
+        sshd.wait(self.inside, nodes, deadline=self._timeout(_READY))
 
     def banner_within(self) -> float:
         """Seconds that the SSH server of a healthy machine may take to send its banner."""
-        return _GREET[self._made["driver"]]
+        return self._timeout(_GREET)
 
     def console(self, node: str) -> Path:
         own = self.directory / _CONSOLES / f"{libvirt.name_of(self.lab, node)}.console.log"
@@ -146,6 +146,10 @@ class VagrantProvider(Provider):
         behind = time.time() - float(shown)
         # Relative, so that it does not matter how long the command takes to start.
         connection.run(["date", f"--set={behind:+.3f} seconds"], root=True, timeout=_SETTING)
+
+    def _timeout(self, seconds: Mapping[str, float]) -> float:
+        """The timeout for this lab's driver. KVM's grows with the slowdown, because nested KVM can be slow."""
+        return max(seconds[self._made["driver"]], seconds["kvm"] * slowdown.of(self.directory))
 
     def _go_on(self) -> None:
         for machine in self.machines:
