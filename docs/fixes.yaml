@@ -107,10 +107,11 @@ fix:
   "option … cannot be …": Choose one of the values in the message.
   "'…' cannot be injected: …": The message says why, and what was undone; bring the node into the state that the fault asks for.
   FaultError: Check that the node is running and reachable (`sage-lab status`), then inject the fault again.
-  "no rootless lab is possible here: …": "The message names the kernel's setting that refuses user namespaces, if one does: `sudo sysctl NAME=VALUE`."
+  "no rootless lab is possible here: …": "If a kernel setting refuses user namespaces, the message has the command that changes it."
   "this user cannot create tap devices, which the machines need for their network": Run `sudo chmod 666 /dev/net/tun`, or `sudo modprobe tun` if the device is missing.
   "cannot determine when it booted: …": Check that the node answers (`sage-lab ssh NODE uptime`).
   OSError: Check which program listens on port 22 of the node.
+  ConnectionRefusedError: Check with `sage-cluster status` that the head runs, and that `head.dashboard` is true.
 
   # Keywords of the suites
   ManagersError: Correct the name or the module as docs/other-managers.md says.

@@ -34,6 +34,7 @@ BUILT_IN = {
     "AttributeError": "A program used a name that the module does not have.",
     "ClickException": "The command failed.",
     "ConnectionError": "A connection failed, or the server sent an unexpected reply.",
+    "ConnectionRefusedError": "Nothing listens on the port.",
     "ConnectionResetError": "The other side closed the connection.",
     "EOFError": "The other side closed the connection.",
     "KeyError": "The name is unknown.",
