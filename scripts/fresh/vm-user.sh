@@ -33,4 +33,5 @@ if [[ ! -x /usr/sbin/libvirtd ]]; then
     command="$(grep -m 1 '^ *sudo apt-get ' <<<"$advice")"
     sh -c "${command//sudo apt-get/apt-get -qq}" >/dev/null
 fi
-as_runner make box SAGE_BOX_DIRECTORY="$home/.cache/sage-lab/box"
+box="$home/.cache/sage-lab/box"
+[[ -e "$box/sage-lab.box.name" ]] || as_runner make box SAGE_BOX_DIRECTORY="$box"
