@@ -64,7 +64,7 @@ The Raylets
     VAR    @{pids}=    @{EMPTY}
     FOR    ${node}    IN    @{nodes}
         ${pid}=    Run On Node    ${node}    pgrep -x raylet
-        Append To List    ${pids}    ${pid}
+        Append To List    ${pids}    ${pid.strip()}
     END
     RETURN    ${pids}
 
