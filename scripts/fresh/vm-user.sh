@@ -11,6 +11,17 @@ export DEBIAN_FRONTEND=noninteractive
 home=/home/runner
 as_runner() { setpriv --reuid runner --regid runner --init-groups env HOME="$home" USER=runner "$@"; }
 
+# The root shares /dev and /sys with this machine, where packages would change the modes of devices and load AppArmor
+# profiles. These mounts last until the command of `make fresh` ends.
+devices="$(mktemp -d)"
+mount -t tmpfs -o mode=755 tmpfs "$devices"
+cp --archive --one-file-system /dev/. "$devices"
+for tree in pts shm; do mount --rbind "/dev/$tree" "$devices/$tree"; done
+mount --move "$devices" /dev
+rmdir "$devices"
+umount --lazy /sys
+mount -t sysfs -o ro sysfs /sys
+
 if ! id runner >/dev/null 2>&1; then
     # A package must not start its service in this machine's network.
     install -m 755 /dev/stdin /usr/sbin/policy-rc.d <<<$'#!/bin/sh\nexit 101'
