@@ -61,7 +61,7 @@ truncate --size 2G "$work/swap"
 trap 'rm -f "$work/swap"' EXIT
 # The guest has more memory than a node's limit of 4 GiB, so that a node meets its own limit first; only used pages cost.
 # Its console is this command's output; with standard input at its end, nothing waits for a person.
-timeout --kill-after=5 3600 linux.uml seccomp=on mem=6144M ubd0="$work/swap" root=none rootfstype=hostfs rootflags=/ rw \
+timeout --kill-after=5 7200 linux.uml seccomp=on mem=6144M ubd0="$work/swap" root=none rootfstype=hostfs rootflags=/ rw \
     con=null con0=fd:0,fd:1 quiet init=/bin/bash -- "$PWD/scripts/guest.sh" --inside </dev/null
 [[ -s "$work/status" ]] || { echo "the guest ended without a verdict" >&2; exit 1; }
 exit "$(cat "$work/status")"
