@@ -8,7 +8,6 @@ import sys
 import time
 from dataclasses import replace
 from datetime import UTC, datetime
-from importlib.metadata import version
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
@@ -110,7 +109,7 @@ def test_only_a_run_that_passed_is_remembered_as_green(tmp_path: Path) -> None:
     assert green.last_green(tmp_path, "Robot") == {
         "time": "2026-01-01T00:00:00+00:00",
         "commit": "",
-        "ray": version("ray"),
+        "ray": "2.60.1",  # of the run, whichever Ray is installed
         "seconds": {"Robot.Failure: One": 100.0},
     }
     assert green.last_green(tmp_path, "Other") is None
