@@ -18,13 +18,14 @@ files:
         grep -qs $directory ~/.bashrc || echo "PATH=$directory:\$PATH" >> ~/.bashrc
     head_start_ray_commands:   # the newer autoscaler takes the head for a worker (2.60), and starts one too few
       - ray stop
-      - RAY_enable_autoscaler_v2=0 ray start --head --port={{ head.head_port }} {{ head.temp_dir | option("--temp-dir") }}
-        --dashboard-host={{ head.dashboard_host }} --dashboard-port={{ head.dashboard_port }} --disable-usage-stats
+      - RAY_AUTH_MODE=disabled RAY_enable_autoscaler_v2=0 ray start --head --port={{ head.head_port }}
+        {{ head.temp_dir | option("--temp-dir") }} --disable-usage-stats
+        --dashboard-host={{ head.dashboard_host }} --dashboard-port={{ head.dashboard_port }}
         {{ head.num_cpus | option("--num-cpus") }} {{ head.object_store_memory | option("--object-store-memory") }}
         --autoscaling-config=~/ray_bootstrap_config.yaml
     worker_start_ray_commands:
       - ray stop
-      - ray start --address=$RAY_HEAD_IP:{{ head.head_port }} --disable-usage-stats
+      - RAY_AUTH_MODE=disabled ray start --address=$RAY_HEAD_IP:{{ head.head_port }} --disable-usage-stats
         {{ worker.num_cpus | option("--num-cpus") }} {{ worker.object_store_memory | option("--object-store-memory") }}
 commands:
   start: RAY_TMPDIR=$PWD ray up --yes cluster.yaml

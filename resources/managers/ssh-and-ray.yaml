@@ -8,11 +8,13 @@ files:
       UserKnownHostsFile "{{ ssh.known_hosts }}"
       ConnectTimeout 5
   head.sh: |
+    export RAY_AUTH_MODE=disabled   # since Ray 2.61, a token is the default
     {{ remote.ray_command }} stop
     {{ remote.ray_command }} start --head --port={{ head.head_port }} {{ head.temp_dir | option("--temp-dir") }} \
         --dashboard-host={{ head.dashboard_host }} --dashboard-port={{ head.dashboard_port }} --disable-usage-stats \
         {{ head.num_cpus | option("--num-cpus") }} {{ head.object_store_memory | option("--object-store-memory") }}
   worker.sh: |
+    export RAY_AUTH_MODE=disabled   # since Ray 2.61, a token is the default
     {{ remote.ray_command }} stop
     {{ remote.ray_command }} start --address={{ head.host }}:{{ head.head_port }} --disable-usage-stats \
         {{ worker.num_cpus | option("--num-cpus") }} {{ worker.object_store_memory | option("--object-store-memory") }}
