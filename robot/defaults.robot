@@ -1,6 +1,6 @@
 *** Settings ***
 Documentation     The managers with their own defaults, as a new user gets them, instead of the lab's configuration.
-...               It passes on every supported release of Ray: SAGE_LAB_RAY=2.49.2 in the environment selects one.
+...               SAGE_LAB_RAY=2.49.2 in the environment selects another release of Ray.
 
 Library           OperatingSystem
 Resource          ../resources/cluster.resource
