@@ -93,6 +93,7 @@ class Launcher:
     def _configuration(self) -> dict[str, Any]:
         head, settings = self._config.head, self._config.worker
         ray = self._config.remote.ray_command or str(Path(sys.prefix) / "bin" / "ray")
+        start = f"RAY_AUTH_MODE=disabled {ray} start"  # Ray 2.61 expects a token by default
         both = f"--temp-dir={head.temp_dir} --node-name=$(hostname) --disable-usage-stats"
         ports = f"--port={head.head_port} --dashboard-port={head.dashboard_port} --dashboard-host={head.dashboard_host}"
         address = {node.name: node.cluster_address for node in self._lab.nodes}
@@ -107,11 +108,11 @@ class Launcher:
             "max_workers": len(address),
             "auth": {"ssh_user": self._config.ssh.user, "ssh_private_key": self._config.ssh.key_path},
             "head_start_ray_commands": [
-                f"{ray} start --head {ports} --autoscaling-config=~/ray_bootstrap_config.yaml {both} "
+                f"{start} --head {ports} --autoscaling-config=~/ray_bootstrap_config.yaml {both} "
                 f"{_limits(head.num_cpus, head.object_store_memory)}"
             ],
             "worker_start_ray_commands": [
-                f"{ray} start --address=$RAY_HEAD_IP:{head.head_port} {both} "
+                f"{start} --address=$RAY_HEAD_IP:{head.head_port} {both} "
                 f"{_limits(settings.num_cpus, settings.object_store_memory)}"
             ],
         }
