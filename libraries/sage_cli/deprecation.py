@@ -65,7 +65,9 @@ def former_arguments(translate: Translate, *, optional: str = "") -> Callable[[C
         signature = inspect.signature(initialise)
         former = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
         own = [one.replace(default=None) if one.name == optional else one for one in signature.parameters.values()]
-        call.__signature__ = signature.replace(parameters=[*own, former])  # type: ignore[attr-defined]
+        if all(one.kind is not former.kind for one in own):  # a signature may have only one **parameter
+            own.append(former)
+        call.__signature__ = signature.replace(parameters=own)  # type: ignore[attr-defined]
         cls.__init__ = call  # type: ignore[misc]
         return cls
 
