@@ -351,6 +351,7 @@ class Lab(compat.FormerLab):
             self.directory,
             head,
             lambda text, timeout: self.run(head, [self.node(head).python, "-c", text], user="sage", timeout=timeout),
+            self._provider.sharing_one_cpu(),
         )
         if slower > 1:
             report(f"slowdown {slower:g}: all timeouts are multiplied by it")

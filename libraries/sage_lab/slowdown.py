@@ -17,17 +17,18 @@ _FORMER_FILE = "pace"
 _DEADLINE = 300.0
 
 
-def measure(directory: Path, head: str, import_ray: Callable[[str, float], Completed]) -> float:
+def measure(directory: Path, head: str, import_ray: Callable[[str, float], Completed], sharing: int = 1) -> float:
     """Measure how long the head takes to import Ray, and save the slowdown in the lab's directory.
 
     ``import_ray`` runs a Python program on the head with a timeout in seconds. CPU time is measured, so that a busy
     machine does not make its containers slow; under software emulation the guest cannot tell the difference.
+    The result is multiplied by ``sharing``, the number of nodes that take turns on a single CPU.
     Raises NodeNotReadyError when the head cannot import Ray.
     """
     seconds = _import_seconds(head, import_ray)
     if seconds > REFERENCE:  # the first import after a boot also fills the caches of the disk and of an emulator
         seconds = min(seconds, _import_seconds(head, import_ray))
-    slowdown = round(max(1.0, seconds / REFERENCE), 1)
+    slowdown = round(max(1.0, sharing * seconds / REFERENCE), 1)
     (directory / _FILE).write_text(f"{slowdown}\n", encoding="utf-8")
     return slowdown
 

@@ -183,6 +183,10 @@ class Provider(ABC):
         """For how long the machines have waited for CPUs that other programs used; 0 where that is not measured."""
         return 0.0
 
+    def sharing_one_cpu(self) -> int:
+        """How many machines take turns on this machine's only CPU; 1 where it has more, or they run elsewhere."""
+        return 1
+
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
         """The command after which the lab has this topology, which has these ``nodes`` more than now."""
         spares = "".join(f" --spare {spare}" for spare in topology.spares)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
@@ -91,6 +92,9 @@ class NamespacedProvider(Provider):
 
     def describe(self) -> Mapping[str, Any]:
         return {"environment": [sys.prefix, sys.base_prefix]}
+
+    def sharing_one_cpu(self) -> int:
+        return len(self.machines) if os.cpu_count() == 1 else 1
 
     def install_ray(self, report: Report) -> None:
         """Install the nodes' Ray, if it is missing, and make the directory for other releases; raises LabError."""

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from sage_lab import Lab, LabError, NodeStateError, SweepError, Topology
+from sage_lab import Completed, Lab, LabError, NodeStateError, SweepError, Topology, slowdown
 from sage_lab.errors import HostCommandError, MissingProgramError
 from sage_lab.machine import cgroups
 from sage_lab.model import nodes_of
@@ -221,3 +221,14 @@ def test_a_slow_node_has_longer_to_send_its_ssh_banner(
     assert not head.health().ssh
     (tmp_path / "slowdown").write_text("3.0\n")
     assert head.health().ssh
+
+
+@pytest.mark.parametrize("cpus", [1, 2])
+def test_containers_on_a_single_cpu_slow_each_other_down(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cpus: int
+) -> None:
+    provider = made(tmp_path).node("head").provider
+    monkeypatch.setattr(os, "cpu_count", lambda: cpus)
+    imported = Completed((), 0, "slowdown 2.0\n", "")
+    measured = slowdown.measure(tmp_path, "head", lambda *_: imported, provider.sharing_one_cpu())
+    assert measured == (2.0 * len(provider.machines) if cpus == 1 else 2.0)
