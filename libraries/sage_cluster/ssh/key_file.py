@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import copy
 import io
+import threading
+from functools import lru_cache
 from pathlib import Path
 
 import paramiko
@@ -26,17 +29,26 @@ KINDS: dict[type, type[paramiko.PKey]] = {
 UNREADABLE = (OSError, ValueError, TypeError, UnsupportedAlgorithm, paramiko.SSHException)
 opened: dict[str, str] = {}
 """Decrypted keys by their file, in OpenSSH's format. They are passed on to a supervisor."""
+_parsing = threading.Lock()
 
 
 def load(path: Path, data: bytes) -> paramiko.PKey:
     """The key in a file's ``data``. Raises TypeError where a passphrase is missing, else an error of UNREADABLE."""
-    kind, text = _read(opened[str(path)].encode() if str(path) in opened else data)
-    return kind.from_private_key(io.StringIO(text))
+    with _parsing:  # parallel connections would all miss the cache
+        key = _parse(opened[str(path)].encode() if str(path) in opened else data)
+    return copy.copy(key)  # a login attaches its certificate to the key
 
 
 def open_with(path: Path, passphrase: str) -> None:
     """Have `load` know the key of this file from now on. Raises ValueError for a wrong passphrase."""
     _, opened[str(path)] = _read(path.read_bytes(), passphrase.encode())
+
+
+@lru_cache
+def _parse(data: bytes) -> paramiko.PKey:
+    """Parse a key. Cached, because validating an RSA key blocks all threads for about 0.1 s."""
+    kind, text = _read(data)
+    return kind.from_private_key(io.StringIO(text))
 
 
 def _read(data: bytes, passphrase: bytes | None = None) -> tuple[type[paramiko.PKey], str]:
