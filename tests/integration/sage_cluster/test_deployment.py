@@ -78,7 +78,9 @@ def test_a_ray_that_runs_keeps_to_its_release_until_it_is_restarted(
     address = f"{lab.node('head').cluster_address}:6379"
 
     def answer() -> str:
-        done = lab.run("head", [python, "-", address], user="sage", timeout=90, stdin=ask)
+        done = lab.run(
+            "head", ["env", "RAY_AUTH_MODE=disabled", python, "-", address], user="sage", timeout=90, stdin=ask
+        )
         return done.stdout.strip() or done.stderr
 
     assert answer() == "1"

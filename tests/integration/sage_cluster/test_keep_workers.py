@@ -63,7 +63,7 @@ def kill(lab: Lab, node: NodeStatus, role: str = "") -> None:
 
 
 def on_the_head(lab: Lab, program: str) -> str:
-    done = lab.run("head", [lab_python(lab), "-c", program], user="sage", timeout=90)
+    done = lab.run("head", ["env", "RAY_AUTH_MODE=disabled", lab_python(lab), "-c", program], user="sage", timeout=90)
     assert done.returncode == 0, done.stderr
     return done.stdout.strip()
 

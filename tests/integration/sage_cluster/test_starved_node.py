@@ -43,7 +43,8 @@ def test_a_starved_worker_starts_and_runs_a_task_with_a_runtime_environment(lab,
     assert result.success, result.message
     assert result.elapsed > RAYLET_WAITS, "the start ended before its agents were there"
     assert {node.name: node.state for node in starved.status_cluster().nodes}["worker-1"] is NodeState.RUNNING
-    done = lab.run("head", [lab.node("head").python, "-c", TASK], user="sage", timeout=90)
+    driver = ["env", "RAY_AUTH_MODE=disabled", lab.node("head").python, "-c", TASK]
+    done = lab.run("head", driver, user="sage", timeout=90)
     assert "answer set" in done.stdout, done.stderr
 
 
