@@ -161,7 +161,7 @@ class Context:
         return look(self.lab, {node.name: self.ray_directory(node.name) for node in self.lab.nodes})
 
     def ray_directory(self, node: str) -> str:
-        """Where Ray's files lie on a node: as configured, but before Ray 2.55 always at the head's path."""
+        """Ray's directory on a node: as configured, but before Ray 2.55 always at the head's path."""
         if self.lab.ray_version and Version(self.lab.ray_version) < Version("2.55"):
             node = str(self.cluster.config.get("head.host"))
         is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"  # it may move

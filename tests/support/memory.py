@@ -21,7 +21,7 @@ for number in range(int(sys.argv[1])):
     if number < {4 * EXCESS // CHUNK}:
         held[-1].madvise({MADV_PAGEOUT})
 """
-"""It offers its first chunks for swapping: an allocation that outruns the swap device is killed without any limit."""
+"""Pages out its first chunks, as an allocation that outruns the swap device is killed even without a swap limit."""
 EVENTS = "cd /sys/fs/cgroup && grep -hs '^oom_kill ' memory.events memory/memory.oom_control"
 
 

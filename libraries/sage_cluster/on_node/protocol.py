@@ -71,7 +71,7 @@ class NodeSpec(TypedDict):
 
 
 class ReachedRaylet(TypedDict):
-    """Where a raylet is reached: its ``ports``, and the first port of workers on its node, 0 if they use any.
+    """A raylet's address, its ``ports``, and the first port of workers on its node, 0 if they use any.
 
     A head's has the ``temp_dir`` in which it runs.
     """

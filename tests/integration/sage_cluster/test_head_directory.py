@@ -11,7 +11,7 @@ pytestmark = pytest.mark.lab
 SESSIONS = ["sh", "-c", "find /tmp/ray_* -name 'session_*'"]
 ADD_USER = "useradd -m -p '*' guest && cp -r ~sage/.ssh ~guest/ && chown -R guest ~guest/.ssh"
 RELEASE = "91d74fc"
-"""It did not link the workers' sessions."""
+"""This release did not link the workers' sessions."""
 
 
 @pytest.fixture

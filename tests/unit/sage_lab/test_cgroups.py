@@ -1,4 +1,4 @@
-"""Where the trees of control groups are, whatever else is mounted beside them, and the swap limit in each kind."""
+"""Finding the cgroup trees among other mounts, and the swap limit under cgroup v1 and v2."""
 
 from __future__ import annotations
 
