@@ -91,6 +91,15 @@ def test_the_key_is_made_on_demand_and_the_spare_waits_to_be_named(project):
     }
 
 
+@pytest.mark.parametrize(("driver", "host_cpus", "cpus"), [("kvm", 8, 2), ("kvm", 1, 1), ("qemu", 8, 1)])
+def test_a_machine_has_no_more_cpus_than_its_host(project, monkeypatch, driver, host_cpus, cpus):
+    monkeypatch.setenv("SAGE_ACCELERATION", driver)
+    monkeypatch.setattr(acceleration, "try_kvm", lambda: acceleration.Attempt(True, "booted"))
+    monkeypatch.setattr(os, "cpu_count", lambda: host_cpus)
+    before_vagrant_up.prepare(project)
+    assert project.settings()["cpus"] == cpus
+
+
 def test_machines_keep_their_settings_and_a_spare_that_exists_starts_with_them(up, monkeypatch):
     before = up.settings()
     create(up, "new-worker")

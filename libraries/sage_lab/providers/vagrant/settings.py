@@ -81,7 +81,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
         "wheels": str(wheels) if wheels else saved.get("wheels"),
         "topology": topology.as_dict(),
         "machines": machines,
-        "cpus": 2 if driver == "kvm" else 1,  # keeping two emulated CPUs coherent costs more than the second one gives
+        "cpus": _cpus(driver),
         "memory_mib": topology.memory // MIB,
         "disk_mib": topology.disk // MIB,
         "lab_port": LAB_PORT,
@@ -108,6 +108,12 @@ def _driver(saved: dict[str, Any], report: Report) -> str:
             fix="unset it, or run 'vagrant destroy -f' first",
         )
     return str(saved["driver"])
+
+
+def _cpus(driver: str) -> int:
+    """The CPUs of each machine: no more than the host has, or they would spin while they wait for each other."""
+    # Keeping two emulated CPUs coherent costs more than the second one gives.
+    return min(2, os.cpu_count() or 1) if driver == "kvm" else 1
 
 
 def _networks(*, is_new: bool) -> list[str]:
