@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
@@ -19,6 +20,7 @@ from sage_lab.progress import Report
 from sage_lab.topology import Topology
 
 Result = TypeVar("Result")
+_BANNER_SECONDS = 2.0
 
 
 class Capability(StrEnum):
@@ -67,7 +69,7 @@ class Machine(LabNode, ABC):
         ``timeout`` is in seconds, multiplied by the node's slowdown. A failing command does not raise; raises
         CommandTimeoutError (and kills the command on the node), or NodeStateError when the node is off or frozen.
         """
-        return self._run(argv, user=user, timeout=timeout * slowdown.of(self.provider.directory), stdin=stdin)
+        return self._run(argv, user=user, timeout=self.provider.scaled(timeout), stdin=stdin)
 
     @abstractmethod
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed: ...
@@ -183,9 +185,17 @@ class Provider(ABC):
         """For how long the machines have waited for CPUs that other programs used; 0 where that is not measured."""
         return 0.0
 
+    def scaled(self, seconds: float) -> float:
+        """A timeout, multiplied by the lab's slowdown."""
+        return seconds * slowdown.of(self.directory)
+
+    def banner_within(self) -> float:
+        """Seconds that the SSH server of a healthy machine may take to send its banner."""
+        return self.scaled(_BANNER_SECONDS)
+
     def sharing_one_cpu(self) -> int:
         """How many machines take turns on this machine's only CPU; 1 where it has more, or they run elsewhere."""
-        return 1
+        return len(self.machines) if os.cpu_count() == 1 else 1
 
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
         """The command after which the lab has this topology, which has these ``nodes`` more than now."""

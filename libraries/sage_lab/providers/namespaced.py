@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
@@ -11,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple, Protocol, TypeVar
 
-from sage_lab import files, slowdown
+from sage_lab import files
 from sage_lab.errors import CommandTimeoutError, LabError, NodeStateError
 from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, lock, namespaces, other_ray
@@ -25,7 +24,6 @@ from sage_lab.topology import Topology
 Result = TypeVar("Result")
 STATES: Mapping[str, State] = {"running": "running", "paused": "paused"}
 """The states of existing containers, as runc and engines name them; any other is ``stopped``."""
-_BANNER_SECONDS = 2.0
 
 
 class User(NamedTuple):
@@ -93,9 +91,6 @@ class NamespacedProvider(Provider):
     def describe(self) -> Mapping[str, Any]:
         return {"environment": [sys.prefix, sys.base_prefix]}
 
-    def sharing_one_cpu(self) -> int:
-        return len(self.machines) if os.cpu_count() == 1 else 1
-
     def install_ray(self, report: Report) -> None:
         """Install the nodes' Ray, if it is missing, and make the directory for other releases; raises LabError."""
         other_ray.CACHE.mkdir(parents=True, exist_ok=True)
@@ -150,7 +145,7 @@ class NamespacedMachine(Machine):
         return NodeHealth.of(
             self,
             state=state,
-            ssh=sshd.answers(self.provider.inside, self, timeout=self._scaled(_BANNER_SECONDS)),
+            ssh=sshd.answers(self.provider.inside, self, timeout=self.provider.banner_within()),
             plugged=self._plugged(process),
             memory=self.provider.runtime.memory(self.name, process) if process else (0, 0),
             disk=self._disk(),
@@ -169,7 +164,7 @@ class NamespacedMachine(Machine):
             if self._state() != "stopped":
                 return
             self._begin()
-        sshd.wait(self.provider.inside, [self], deadline=self._scaled(self.provider.boots_within))
+        sshd.wait(self.provider.inside, [self], deadline=self.provider.scaled(self.provider.boots_within))
 
     @outside
     def freeze(self) -> None:
@@ -221,10 +216,6 @@ class NamespacedMachine(Machine):
     def _disk(self) -> tuple[int, int]:
         """How much of the node's disk is in use, and how large it is, in bytes."""
         return self.provider.layers.usage(self.name)
-
-    def _scaled(self, seconds: float) -> float:
-        """A timeout, multiplied by the lab's slowdown."""
-        return seconds * slowdown.of(self.provider.directory)
 
     def _state(self) -> State:
         return self.provider.runtime.look(self.name)[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
     made = Lab("t-slowdown", tmp_path, Choice.of(Topology.of(workers=1), "vagrant"))
     made.config_path.write_text("head: {host: head}\nssh: {user: sage, connect_timeout: 3}\n")
     made.ssh_config_path.write_text("Host *\n    ConnectTimeout 10\n    LogLevel ERROR\n")
+    monkeypatch.setattr(os, "cpu_count", lambda: 2)
     SAID.clear()
     return made
 
@@ -63,3 +65,10 @@ def test_cold_caches_do_not_count(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(lab, "run", lambda *_, **__: Completed((), 0, next(answers), ""))
     lab._measure_slowdown(SAID.append)
     assert lab.slowdown == 6
+
+
+def test_virtual_machines_on_a_single_cpu_slow_each_other_down(lab, monkeypatch):
+    monkeypatch.setattr(os, "cpu_count", lambda: 1)
+    let_it_say(lab, monkeypatch, "slowdown 1.5\n")
+    lab._measure_slowdown(SAID.append)
+    assert lab.slowdown == 3

@@ -11,9 +11,11 @@ import pytest
 
 from sage_lab import Inventory, MachineError
 from sage_lab.inventory import ListedMachine
+from sage_lab.providers import sshd
 from sage_lab.providers.known_hosts import keys_of
 from sage_lab.providers.ssh_access import Access, SshAccess
 from sage_lab.providers.static.check import check
+from sage_lab.providers.static.provider import StaticProvider
 from tests.support.hostile_ssh import HOST_KEY
 
 KEY = f"{HOST_KEY.get_name()} {HOST_KEY.get_base64()}"
@@ -51,3 +53,14 @@ def test_a_key_that_is_added_later_is_found_also_under_a_hashed_name(tmp_path: P
     assert keys_of(known, "b") == {}
     known.write_text(f"a {KEY}\n{paramiko.HostKeys.hash_host('b')} {KEY}\n")
     assert keys_of(known, "b") == {HOST_KEY.get_name(): HOST_KEY}
+
+
+def test_a_slow_machine_has_longer_to_report_its_health(tmp_path, monkeypatch):
+    listed = ListedMachine("head", "head", "127.0.0.1", "me", "key")
+    (head,) = StaticProvider("t-slow", tmp_path, Inventory("machines.yaml", (listed,), "known_hosts")).machines
+    timeouts = []
+    monkeypatch.setattr(sshd, "answers", lambda *_, timeout=None: timeouts.append(timeout))
+    monkeypatch.setattr(SshAccess, "sizes", lambda _, timeout=None: timeouts.append(timeout) or {})
+    (tmp_path / "slowdown").write_text("3.0\n")
+    head.health()
+    assert timeouts == [6, 30]

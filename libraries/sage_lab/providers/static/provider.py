@@ -37,6 +37,7 @@ REASONS: Mapping[Capability, str] = {
 }
 _FACTS = "machines.json"
 _LINK = "cluster0"
+_SIZES_SECONDS = 10.0
 
 log = logging.getLogger(__name__)
 
@@ -85,6 +86,9 @@ class StaticProvider(Provider):
 
     def enter(self) -> None:
         """Does nothing: the machines are reachable from everywhere."""
+
+    def sharing_one_cpu(self) -> int:
+        return 1
 
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:  # noqa: ARG002
         return f"add {', '.join(nodes)} to the inventory"
@@ -136,9 +140,9 @@ class ExistingMachine(Machine):
 
     def health(self) -> NodeHealth:
         """The machine's own view of its health; ``unknown`` if it does not answer."""
-        ssh = sshd.answers(self.provider.inside, self)
+        ssh = sshd.answers(self.provider.inside, self, timeout=self.provider.banner_within())
         try:
-            sizes = self.connection.sizes()
+            sizes = self.connection.sizes(timeout=self.provider.scaled(_SIZES_SECONDS))
         except (NodeStateError, MachineError):
             return NodeHealth.of(self, state="unknown", ssh=ssh, plugged=ssh)
         return NodeHealth.of(self, state="running", ssh=ssh, plugged=ssh, **sizes)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import yaml
 
 from sage_cli.data import shipped
-from sage_lab import files, slowdown
+from sage_lab import files
 from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError, NodeStateError
 from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, lock, user_namespace
@@ -132,7 +132,6 @@ class VagrantProvider(Provider):
         sshd.wait(self.inside, nodes, deadline=self._timeout(_READY))
 
     def banner_within(self) -> float:
-        """Seconds that the SSH server of a healthy machine may take to send its banner."""
         return self._timeout(_GREET)
 
     def console(self, node: str) -> Path:
@@ -149,7 +148,7 @@ class VagrantProvider(Provider):
 
     def _timeout(self, seconds: Mapping[str, float]) -> float:
         """The timeout for this lab's driver. KVM's grows with the slowdown, because nested KVM can be slow."""
-        return max(seconds[self._made["driver"]], seconds["kvm"] * slowdown.of(self.directory))
+        return max(seconds[self._made["driver"]], self.scaled(seconds["kvm"]))
 
     def _go_on(self) -> None:
         for machine in self.machines:
