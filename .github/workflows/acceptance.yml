@@ -188,10 +188,11 @@ jobs:
       - run: provision/controller/install.sh vm
       - name: Remove the machines of a run that was killed
         run: vagrant destroy -f
+      - run: sage-lab doctor --workers 3
       - shell: bash # with pipefail
         run: |
           mkdir -p results/kvm
-          { vagrant up && vagrant up new-worker; } 2>&1 | tee results/kvm/vagrant.log
+          { vagrant up --no-tty && vagrant up --no-tty new-worker; } 2>&1 | tee results/kvm/vagrant.log
       - run: >-
           robot --outputdir results/kvm --exclude slow
           robot/lifecycle.robot robot/machines.robot robot/failure.robot robot/scaling.robot

@@ -212,7 +212,8 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     """Check that this machine can run a lab, and print how to fix what is missing.
 
     For root, checks for a container lab; the requirements of virtual machines are listed separately and do not affect
-    the exit status. For other users, checks for a lab of full machines, which needs no root.
+    the exit status. For other users, checks for a lab of full machines, which needs no root. With
+    SAGE_ACCELERATION=kvm, checks only for virtual machines on KVM.
 
     \b
     Examples:
@@ -228,7 +229,10 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     if topology is not None and workers is not None:
         raise click.UsageError("--topology already sets the number of workers and spares")
     wanted = Topology.load(topology) if topology else Topology.of(2 if workers is None else workers)
-    findings = container.examine(wanted) + vm.examine(wanted) if is_root() else vm.examine_for_user(wanted)
+    if os.environ.get("SAGE_ACCELERATION") == "kvm":
+        findings = vm.examine_for_kvm(wanted)
+    else:
+        findings = container.examine(wanted) + vm.examine(wanted) if is_root() else vm.examine_for_user(wanted)
     fit = container.fit(findings)
     install = packages.install_commands([findings[0].group, "VM lab"])
     if wants_json():

@@ -48,6 +48,12 @@ def examine(topology: Topology) -> list[Finding]:
     return [vagrant(), libvirt_plugin(), box(), kvm(), *examine_host(topology), user_mode_linux()]
 
 
+def examine_for_kvm(topology: Topology) -> list[Finding]:
+    """Check exactly the requirements of `vagrant up` on KVM, so that every failed finding counts."""
+    namespaces = [] if user_namespace.is_root() else [user_namespaces()]
+    return [vagrant(), libvirt_plugin(), box(), kvm(), *examine_host(topology), *namespaces]
+
+
 def examine_host(topology: Topology) -> list[Finding]:
     """Whether libvirt lets this user in, and disk and memory suffice for new machines of this topology."""
     return [libvirtd(), _disk(topology.workers), memory(topology, psutil.virtual_memory().available)]

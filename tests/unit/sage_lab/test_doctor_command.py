@@ -17,6 +17,7 @@ def doctor(monkeypatch):
 
     def run(*arguments, has_runc):
         runc = Finding("container lab", "runc", has_runc, "1.1" if has_runc else "missing", "install runc")
+        monkeypatch.delenv("SAGE_ACCELERATION", raising=False)
         monkeypatch.setattr(user_namespace, "is_root", lambda: True)
         monkeypatch.setattr(container, "examine", lambda _: [runc])
         monkeypatch.setattr(vm, "examine", lambda _: [Finding("VM lab", "KVM", good=False, found="missing")])
@@ -44,3 +45,15 @@ def test_workers_and_a_topology_exclude_each_other(doctor):
     result = doctor("--workers", "3", "--topology", __file__, has_runc=True)
     assert result.exit_code == 2
     assert "--topology already sets" in result.output
+
+
+@pytest.mark.parametrize("broken", ["", "kvm", "libvirtd", "libvirt_plugin", "user_namespaces"])
+def test_a_runner_that_demands_kvm_fails_on_each_missing_requirement(monkeypatch, broken):
+    monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
+    monkeypatch.setattr(user_namespace, "is_root", lambda: False)
+    monkeypatch.setattr(packages, "install_commands", lambda _: {})
+    for check in ("vagrant", "libvirt_plugin", "box", "kvm", "libvirtd", "user_namespaces", "memory", "_disk"):
+        monkeypatch.setattr(vm, check, lambda *_, check=check: Finding("VM lab", check, check != broken, "checked"))
+    result = CliRunner().invoke(main, ["doctor"])
+    assert result.exit_code == (1 if broken else 0)
+    assert result.stdout.endswith(f"{'cannot' if broken else 'can'} run a VM lab\n")
