@@ -46,7 +46,7 @@ declare -A package_of=(
 [[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish [chromium]=chromium [shellcheck]=shellcheck)
 [[ "$extra" != *bench ]] || package_of[rsync]=rsync
 [[ "$extra" != fresh ]] || package_of=([mmdebstrap]=mmdebstrap [git]=git [unshare]=util-linux)
-[[ "$extra ${2:-}" != "fresh runner" ]] || package_of+=([qemu-system-x86_64]=qemu-system-x86 [mke2fs]=e2fsprogs)
+[[ "$extra ${2:-}" != "fresh runner" ]] || package_of+=([qemu-system-x86_64]=qemu-system-x86 [mke2fs]=e2fsprogs [faketime]=faketime)
 [[ "$machines" != uml ]] || package_of[mke2fs]=e2fsprogs
 if [[ "$machines" == uml && ! -e "${SAGE_BOX_DIRECTORY:-results/box}/sage-lab.raw" ]]; then
     package_of[mmdebstrap]=mmdebstrap

@@ -16,12 +16,16 @@ chmod 600 "$disks/swap.raw"
 mkswap --quiet --label swap "$disks/swap.raw"
 
 kernels=("$root"/boot/vmlinuz-*) initrds=("$root"/boot/initrd.img-*)
-timeout --foreground --kill-after=10 "$time_limit" setpriv --pdeathsig KILL unshare --net qemu-system-x86_64 \
-    -accel tcg -cpu max -smp 2 -m 8G -nodefaults -display none -no-reboot \
+# On the host's clock, timer interrupts and polling leave the KVM guests too little CPU to boot. The library is preloaded
+# directly because the program faketime forks, and its QEMU would outlive a signal.
+slow_clock=(env 'LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1' 'FAKETIME=+0 x0.2')
+# One CPU, and no -icount: with either change, QEMU 7.2 crashes or hangs once KVM guests receive interrupts.
+timeout --foreground --kill-after=10 "$time_limit" setpriv --pdeathsig KILL unshare --net "${slow_clock[@]}" qemu-system-x86_64 \
+    -accel tcg -cpu max,la57=off -smp 1 -m 8G -nodefaults -display none -no-reboot \
     -drive "file=$disks/root.raw,format=raw,if=virtio,cache=unsafe" \
     -drive "file=$disks/swap.raw,format=raw,if=virtio,cache=unsafe" \
     -kernel "${kernels[-1]}" -initrd "${initrds[-1]}" \
-    -append 'root=LABEL=runner rw console=ttyS0 panic=-1 mitigations=off norandmaps init_on_alloc=0' \
+    -append 'root=LABEL=runner rw console=ttyS0 panic=-1 mitigations=off norandmaps init_on_alloc=0 kvm.halt_poll_ns=0' \
     -serial "file:$results/console.log" -serial stdio </dev/null || echo "the runner did not power off by itself" >&2
 
 debugfs -R "rdump /home/runner/sage-cluster-lab/results/kvm \"$results\"" "$disks/root.raw" 2>/dev/null

@@ -47,9 +47,9 @@ job() {
     mkdir -p results/kvm
     echo "workers: 1" >"$SAGE_TOPOLOGY"
     step provision/controller/install.sh vm
-    step sage-lab doctor --workers 1
     step vagrant destroy -f
-    step vagrant up
+    step sage-lab doctor --workers 1
+    step vagrant up --no-tty
     step check_domains
     step sage-lab faults inject "power cut" worker-1 --for 1s
     step check_snapshot
@@ -66,5 +66,8 @@ fi
 [[ -n "${FRESH:-}" ]] || { echo "This script changes the system. Run: make fresh COMMANDS=runner" >&2; exit 1; }
 trap 'echo "$?" >/runner-job.status' EXIT
 step check_system
-step usermod --append --groups libvirt,kvm runner
-as_runner "$PWD/scripts/fresh/runner-job.sh" --as-user
+# The README asks only for the group libvirt. Such a user cannot open /dev/kvm, so the probe goes through libvirt.
+step usermod --append --groups libvirt runner
+step as_runner env SAGE_ACCELERATION=kvm .venv/bin/sage-lab doctor --workers 1
+step usermod --append --groups kvm runner
+as_runner "$PWD/scripts/fresh/runner-job.sh" --as-user 2>&1 | cat   # a job has no terminal

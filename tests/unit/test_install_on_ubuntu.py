@@ -133,7 +133,9 @@ def test_the_managers_are_installed_without_the_packages_of_labs(ubuntu):
     assert SUCCESS not in done.stdout
 
 
-@pytest.mark.parametrize(("arguments", "more"), [((), set()), (("runner",), {"qemu-system-x86", "e2fsprogs"})])
+@pytest.mark.parametrize(
+    ("arguments", "more"), [((), set()), (("runner",), {"qemu-system-x86", "e2fsprogs", "faketime"})]
+)
 def test_fresh_needs_qemu_only_for_the_runner(ubuntu, arguments, more):
     ubuntu.add("git", "unshare")
     assert packages_in(ubuntu.run("fresh", *arguments).stderr) == {"mmdebstrap", *more}
