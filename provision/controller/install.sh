@@ -134,6 +134,7 @@ if [[ "$extra" == fresh || " ${missing[*]} " == *" $python-venv "* ]]; then
     exit $((${#advice[@]} > 0))
 fi
 
+trap print_advice EXIT   # also if pip fails
 versions=(--constraint constraints.txt)
 [[ -z "${NEWEST:-}" ]] || versions=(--upgrade --upgrade-strategy eager)
 wanted="$(cat pyproject.toml constraints.txt - <<<"${versions[*]}" | sha256sum | cut -d ' ' -f 1) ${extra:-run}"
@@ -165,6 +166,7 @@ if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*
     fi
     echo "$wanted" >.venv/installed
 fi
+trap - EXIT
 print_advice
 if [[ -n "$no_vagrant" ]]; then
     echo "Vagrant with its libvirt plugin cannot be installed from this distribution's packages." >&2

@@ -16,7 +16,11 @@ say() { printf '%6s s  %s\n' "$SECONDS" "$*"; }
 as_root=()
 if [[ $EUID -ne 0 ]]; then
     as_root=(unshare --user --map-root-user --mount)
-    "${as_root[@]}" mount -t tmpfs tmpfs /run 2>/dev/null || { "$SAGE_PYTHON" -m sage_lab.cli doctor; exit 1; } >&2
+    "${as_root[@]}" mount -t tmpfs tmpfs /run 2>/dev/null || {
+        echo "prepare.sh: $(id -un) cannot become root of a user namespace"
+        "$SAGE_PYTHON" -c 'from sage_lab.machine.user_namespace import how_to_allow; print("  ->", how_to_allow())'
+        exit 1
+    } >&2
 fi
 [[ ! -e "$out/uml" || ! -e "$out/sage-lab.raw" ]] || { say "kernel and disk are in $out"; exit; }   # maybe another user's
 command -v mmdebstrap >/dev/null || { printf 'prepare.sh: mmdebstrap is not installed\n  -> apt-get install mmdebstrap\n' >&2; exit 1; }

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from sage_lab.machine.user_namespace import how_to_allow
 from tests.support.programs import make_program
 
 ROOT = Path(__file__).parents[2]
@@ -41,7 +42,7 @@ class Workstation:
         (root / "pyproject.toml").touch()
         (root / "constraints.txt").touch()
         (root / "subuid").write_text("someone:100000:65536\n")
-        for name in ("provision/controller/install.sh", "provision/box/build.sh"):
+        for name in ("provision/controller/install.sh", "provision/box/build.sh", "provision/uml/prepare.sh"):
             text = (ROOT / name).read_text().replace(":/usr/sbin:/sbin", "").replace("$EUID", "1000")
             text = text.replace("/opt/vagrant", f"{root}/hashicorp").replace("/etc/subuid", f"{root}/subuid")
             (root / name).parent.mkdir(parents=True)
@@ -116,6 +117,25 @@ def test_with_sudo_the_available_packages_are_installed(ubuntu):
     assert "qemu-utils" in install
     assert "vagrant" not in install
     assert (done.returncode, "HashiCorp" in done.stderr) == (1, True)
+
+
+def test_missing_packages_are_named_even_if_pip_fails(ubuntu):
+    python = PYTHON.format(minor=12, real=sys.executable, has_venv="true")
+    ubuntu.add("python3", script=f'[ "$2" != pip ] || exit 7\n{python}')
+    done = ubuntu.run("vm")
+    assert done.returncode == 7
+    assert "qemu-utils" in packages_in(done.stderr)
+
+
+def test_restricted_user_namespaces_end_the_uml_build_with_their_fix(ubuntu):
+    ubuntu.add("unshare", script="exit 1")
+    (ubuntu.root / ".venv" / "bin").mkdir(parents=True)
+    make_program(ubuntu.root / ".venv" / "bin" / "python", f'#!/bin/sh\nexec {sys.executable} "$@"\n')
+    done = ubuntu.run(script="provision/uml/prepare.sh")
+    assert done.returncode == 1
+    cause, fix = done.stderr.splitlines()
+    assert "user namespace" in cause
+    assert fix == f"  -> {how_to_allow()}"
 
 
 def test_a_complete_machine_succeeds(ubuntu):
