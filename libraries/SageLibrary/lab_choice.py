@@ -10,7 +10,7 @@ from robot.api import logger
 
 from sage_cli.data import project_root, shipped
 from sage_lab import Lab, Topology
-from sage_lab.errors import LabExistsError
+from sage_lab.errors import LabError, LabExistsError, UnsupportedError
 from sage_lab.provider_names import FULL_MACHINES, UML, VAGRANT
 from sage_lab.providers.registry import DEFAULT
 from sage_lab.state import directory_of, is_complete, vagrant_project_of
@@ -59,6 +59,21 @@ def build(nodes: Topology, name: str | None = None) -> Lab:
         provider=os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT,
         inventory=os.environ.get("SAGE_LAB_INVENTORY"),
     )
+
+
+def require_root(lab: Lab, *, is_own: bool) -> None:
+    """Raise LabError if a node gives no root access, after taking the lab down if it ``is_own``."""
+    try:
+        for node in lab.nodes:
+            lab.run(node.name, ["true"], user="root")
+    except UnsupportedError as error:
+        if is_own:
+            lab.down()
+        raise LabError(
+            "suites need root to inspect the nodes after each test, but the inventory says 'become: none'",
+            where=error.where,
+            fix="allow sudo without a password there and write 'become: sudo', or write 'become: login'",
+        ) from error
 
 
 def _is_left_by_a_run(name: str) -> bool:

@@ -61,6 +61,8 @@ class LabKeywords(Component):
             lab, self.context.owns_lab = lab_choice.obtain(nodes)
             self.context.expected_nodes = [node.name for node in nodes_of(nodes)]
             is_static = lab.provider == "static"
+            if is_static:
+                lab_choice.require_root(lab, is_own=self.context.owns_lab)
             usual = DOCUMENTED if is_static else ""  # machines that exist have the ports that they have
             self.context.use(
                 lab,

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from sage_lab import Lab, Topology
 from sage_lab.faults import compare, snapshot
@@ -258,6 +259,20 @@ def test_the_dashboard_is_closed_to_the_network_and_reached_through_ssh(
     robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
     output = inside(machines, "env", "-u", "SAGE_CONFIG", f"SAGE_LAB={name}", *robot, timeout=300)
     assert "1 test, 1 passed, 0 failed" in output
+
+
+def test_a_suite_refuses_machines_without_root_before_it_starts_ray(machines, inventory, name, tmp_path):
+    listed = yaml.safe_load(inventory.read_text())
+    listed["machines"][1]["become"] = "none"
+    inventory.write_text(yaml.safe_dump(listed))
+    suite = Path(__file__).with_name("static_dashboard.robot")
+    robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
+    settings = [f"SAGE_LAB={name}", "SAGE_LAB_PROVIDER=static", f"SAGE_LAB_INVENTORY={inventory}"]
+    output = inside(machines, "env", "-u", "SAGE_CONFIG", *settings, *robot, status=1)
+    assert "Suite setup failed:\nInfraError: worker-1: suites need root" in output
+    assert "write 'become: sudo'" in output
+    assert "teardown failed" not in output
+    assert not (machines.directory.parent / name).exists()
 
 
 def test_a_tunnel_works_again_after_the_head_lost_power(machines: Lab, inventory: Path, name: str) -> None:
