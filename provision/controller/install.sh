@@ -134,7 +134,6 @@ if [[ "$extra" == fresh || " ${missing[*]} " == *" $python-venv "* ]]; then
     exit $((${#advice[@]} > 0))
 fi
 
-trap print_advice EXIT   # also if pip fails
 versions=(--constraint constraints.txt)
 [[ -z "${NEWEST:-}" ]] || versions=(--upgrade --upgrade-strategy eager)
 wanted="$(cat pyproject.toml constraints.txt - <<<"${versions[*]}" | sha256sum | cut -d ' ' -f 1) ${extra:-run}"
@@ -150,7 +149,13 @@ if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*
         "$python" -m venv "${clear[@]}" .venv
     fi
     .venv/bin/python -m pip install --quiet --disable-pip-version-check "${versions[@]}" -e ".${extra:+[$extra]}" \
-        2> >(grep -v '^WARNING: Location' >&2)
+        2> >(grep -v '^WARNING: Location' >&2) || {
+        status=$?
+        echo "pip could not install the project into .venv." >&2
+        echo "  -> see its errors above; if it reached no package index, set HTTPS_PROXY or PIP_INDEX_URL. Then run this again" >&2
+        print_advice
+        exit "$status"
+    }
     # Robot Framework reads no configuration file: this makes plain `robot` write to results/.
     grep -q ROBOT_OPTIONS .venv/bin/activate ||
         echo 'export ROBOT_OPTIONS="${ROBOT_OPTIONS:---outputdir results}"' >>.venv/bin/activate
@@ -166,7 +171,6 @@ if [[ "$have" != "$wanted" && ("$have" != "${wanted% *} dev"* || "$extra" == *,*
     fi
     echo "$wanted" >.venv/installed
 fi
-trap - EXIT
 print_advice
 if [[ -n "$no_vagrant" ]]; then
     echo "Vagrant with its libvirt plugin cannot be installed from this distribution's packages." >&2

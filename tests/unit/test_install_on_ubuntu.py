@@ -124,6 +124,7 @@ def test_missing_packages_are_named_even_if_pip_fails(ubuntu):
     ubuntu.add("python3", script=f'[ "$2" != pip ] || exit 7\n{python}')
     done = ubuntu.run("vm")
     assert done.returncode == 7
+    assert "PIP_INDEX_URL" in done.stderr
     assert "qemu-utils" in packages_in(done.stderr)
 
 

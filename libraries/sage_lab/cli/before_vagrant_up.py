@@ -12,7 +12,7 @@ from sage_lab.errors import LabError
 from sage_lab.machine import user_namespace
 from sage_lab.providers.registry import Choice
 from sage_lab.providers.vagrant import libvirt, settings
-from sage_lab.providers.vagrant.acceleration import KVM, is_kvm_closed_to_qemu
+from sage_lab.providers.vagrant.acceleration import KVM, OPEN_KVM, is_kvm_closed_to_qemu
 from sage_lab.vagrant_project import VagrantProject
 
 
@@ -28,7 +28,7 @@ def prepare(project: VagrantProject) -> None:
     if is_kvm_closed_to_qemu():
         _report(
             f"warning: only root may open {KVM}, which can slow libvirt down by a minute for each machine; "
-            f"to open it for QEMU: sudo chgrp kvm {KVM} && sudo chmod 660 {KVM}"
+            f"to open it for QEMU: {OPEN_KVM}"
         )
     libvirt.start_pool()
     settings.save(project, topology, _report)

@@ -186,7 +186,8 @@ def libvirtd() -> Finding:
         return _vm("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start)
     # Where polkit decides, the socket is open to everybody.
     good, found = prints(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
-    return _vm("libvirtd", good, f"{LIBVIRT_SOCKET} answers" if good else found, _JOIN_GROUP)
+    fix = _JOIN_GROUP if shutil.which("virsh", path=commands.PATH) else "apt-get install libvirt-clients"
+    return _vm("libvirtd", good, f"{LIBVIRT_SOCKET} answers" if good else found, fix)
 
 
 def _disk(workers: int) -> Finding:

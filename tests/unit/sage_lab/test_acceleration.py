@@ -101,3 +101,9 @@ def test_kvm_that_cannot_be_tried_is_reported_with_the_fix(qemu, tmp_path, monke
     assert vm.kvm().fix == "apt-get install qemu-system-x86"
     monkeypatch.setattr(acceleration, "KVM", tmp_path / "gone")
     assert "modprobe kvm" in vm.kvm().fix
+
+
+def test_a_device_that_only_root_may_open_is_reported_with_the_command(virsh, monkeypatch):
+    virsh("echo 'error: Permission denied' >&2; exit 1")
+    monkeypatch.setattr(acceleration, "is_kvm_closed_to_qemu", lambda: True)
+    assert "sudo chmod 660 /dev/kvm" in vm.kvm().fix

@@ -1,6 +1,7 @@
 """`sage-lab doctor` reports its findings, and its exit status says whether a lab can run."""
 
 import json
+import socket
 
 import pytest
 from click.testing import CliRunner
@@ -57,3 +58,11 @@ def test_a_runner_that_demands_kvm_fails_on_each_missing_requirement(monkeypatch
     result = CliRunner().invoke(main, ["doctor"])
     assert result.exit_code == (1 if broken else 0)
     assert result.stdout.endswith(f"{'cannot' if broken else 'can'} run a VM lab\n")
+
+
+def test_a_missing_virsh_is_not_blamed_on_the_users_groups(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(vm, "LIBVIRT_SOCKET", "socket")
+    monkeypatch.setattr("sage_lab.machine.commands.PATH", str(tmp_path))
+    with socket.create_server("socket", family=socket.AF_UNIX):
+        assert vm.libvirtd().fix == "apt-get install libvirt-clients"

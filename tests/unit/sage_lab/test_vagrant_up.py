@@ -100,6 +100,16 @@ def test_a_machine_has_no_more_cpus_than_its_host(project, monkeypatch, driver, 
     assert project.settings()["cpus"] == cpus
 
 
+def test_demanded_kvm_is_checked_before_the_box_is_built(project, tmp_path, monkeypatch):
+    monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
+    monkeypatch.setattr(acceleration, "try_kvm", lambda: acceleration.Attempt(False, "no /dev/kvm"))
+    monkeypatch.setattr(box, "provide", lambda _: pytest.fail("the box was built"))
+    with pytest.raises(LabError, match="KVM does not work"):
+        before_vagrant_up.prepare(project)
+    with pytest.raises(LabError, match="KVM does not work"):
+        VagrantProvider("t-kvm", tmp_path, Topology.of(1)).prepare(print)
+
+
 def test_machines_keep_their_settings_and_a_spare_that_exists_starts_with_them(up, monkeypatch):
     before = up.settings()
     create(up, "new-worker")

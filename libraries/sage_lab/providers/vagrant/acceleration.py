@@ -20,6 +20,7 @@ from sage_lab.waiting import Deadline, wait_while
 BOOT_DEADLINE = 60.0
 """Seconds for a guest that neither prints nor fails; long enough for KVM nested in software emulation."""
 KVM = Path("/dev/kvm")
+OPEN_KVM = f"sudo chgrp kvm {KVM} && sudo chmod 660 {KVM}"
 QEMU = "qemu-system-x86_64"
 NAMES = {"kvm": "KVM", "qemu": "software emulation"}
 """libvirt's drivers, and what a report calls them."""
@@ -91,7 +92,9 @@ def try_kvm() -> Attempt:
             return Attempt(
                 False,
                 f"this user may not open {KVM}, and libvirt started no KVM guest: {error.what.splitlines()[-1]}",
-                f"check that libvirtd runs, that this user may use it, and that the group kvm may open {KVM}",
+                OPEN_KVM
+                if is_kvm_closed_to_qemu()
+                else f"check that libvirtd runs, that this user may use it, and that the group kvm may open {KVM}",
             )
     return Attempt(
         good,

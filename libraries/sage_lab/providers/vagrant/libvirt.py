@@ -265,5 +265,5 @@ def _failed(done: Completed) -> HostCommandError:
     return HostCommandError(
         f"{' '.join(done.argv)} ended with {done.returncode}: {done.stderr.strip()[-2000:]}",
         where="this machine",
-        fix="check that libvirtd is running: sage-lab doctor",
+        fix="check that libvirtd is running and that this user may use it: sage-lab doctor",
     )

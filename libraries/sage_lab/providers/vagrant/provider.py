@@ -78,6 +78,8 @@ class VagrantProvider(Provider):
     def prepare(self, report: Report) -> None:
         """See that libvirt answers, and build the box unless it is there; a user namespace has too few ids for that."""
         libvirt.start_pool()
+        if os.environ.get("SAGE_ACCELERATION"):
+            requested_acceleration(report)  # refuse now, not after minutes of building
         box.provide(report)
 
     def join(self) -> None:

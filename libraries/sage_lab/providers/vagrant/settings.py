@@ -54,9 +54,9 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
     _refuse_renumbering(saved, existing, nodes)
     name = saved.get("name") or _name(project, is_new=not existing)
     libvirt.refuse_orphans([libvirt.name_of(name, node.name) for node in nodes if node.name not in existing])
+    driver = _driver(saved, report)
     # All machines of a lab need the same Ray, so one that is added gets the box of the others.
     chosen = box.Box(saved["box"], saved["box_url"]) if saved else box.provide(report)
-    driver = _driver(saved, report)
     if not project.key_path.exists():
         files.make_key(project.key_path, name)
     consoles = Path(os.environ.get("SAGE_CONSOLE") or project.settings_path.with_name("console")).absolute()
