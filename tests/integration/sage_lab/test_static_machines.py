@@ -265,8 +265,9 @@ def test_a_suite_refuses_machines_without_root_before_it_starts_ray(machines, in
     listed = yaml.safe_load(inventory.read_text())
     listed["machines"][1]["become"] = "none"
     inventory.write_text(yaml.safe_dump(listed))
-    suite = Path(__file__).with_name("static_dashboard.robot")
-    robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
+    suite = Path(__file__).parents[3] / "robot" / "lifecycle.robot"
+    robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1"]
+    robot += ["--test", "Dashboard Answers", str(suite)]
     settings = [f"SAGE_LAB={name}", "SAGE_LAB_PROVIDER=static", f"SAGE_LAB_INVENTORY={inventory}"]
     output = inside(machines, "env", "-u", "SAGE_CONFIG", *settings, *robot, status=1)
     assert "Suite setup failed:\nInfraError: worker-1: suites need root" in output
