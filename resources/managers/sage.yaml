@@ -6,7 +6,7 @@ files:
       User {{ ssh.user }}
       IdentityFile "{{ ssh.key_path }}"
       UserKnownHostsFile "{{ ssh.known_hosts }}"
-  config.yaml: |
+  config.yaml: |   # since Ray 2.61 a token is the default, and SAGE gives none to the workers
     head:
       host: {{ head.host }}
       head_port: {{ head.head_port }}
@@ -14,11 +14,11 @@ files:
       dashboard_host: {{ head.dashboard_host }}
       temp_dir: {{ head.temp_dir }}
       log_dir: /tmp/sage_head_logs
-      ray_command: {{ remote.ray_command or "ray" }}
+      ray_command: env RAY_AUTH_MODE=disabled {{ remote.ray_command or "ray" }}
     worker: {bind_host: localhost, temp_dir: {{ worker.temp_dir | tojson }}, log_dir: /tmp/sage_worker_logs}
     workers_ssh_hosts: "{{ workers | join(',') }}"
     ssh: {user: {{ ssh.user }}, key_path: ~/key}
-    remote: {ray_command: {{ remote.ray_command or "ray" }}, conda_env: {{ remote.conda_env or "sage" }}}
+    remote: {ray_command: env RAY_AUTH_MODE=disabled {{ remote.ray_command or "ray" }}, conda_env: {{ remote.conda_env or "sage" }}}
   sage: |
     set -euo pipefail
     cli="${SAGE_SOURCE:?name a checkout of SAGE}/packages/sage-kernel/src/sage/cli"
