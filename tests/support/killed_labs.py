@@ -51,6 +51,7 @@ def kill_when(process: subprocess.Popen[bytes], moment: Callable[[], bool]) -> N
     try:
         while process.poll() is None and not moment():
             assert time.monotonic() < until, "the moment to kill never came"
+            time.sleep(0.001)  # on a single CPU, a busy loop would take half of the process's time
     finally:
         process.kill()
         process.wait()
