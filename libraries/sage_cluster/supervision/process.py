@@ -52,9 +52,16 @@ class SupervisorProcess:
         One that ``is_service`` waits for that process to end instead, and outlives a stop of the cluster.
         """
         config_manager = ConfigManager(self._config_path)
-        config_manager.load()  # before the lock, whose holder counts as supervising
+        config_manager.load()  # a missing or broken file fails now, not after the wait
         while is_service and not wait_until(lambda: not self.is_running(), START_SECONDS, every=HOLDER_SECONDS):
             log.warning("%s: another process supervises; this service waits for its end", self._config_path)
+        # These read the configuration, so they come before the lock, whose holder must survive a broken file.
+        context = shared_context(config_manager, supervises=True)
+        try:
+            team = Team(context, is_service=is_service)
+            supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
+        except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
+            return
         ending = {signal.SIGTERM, signal.SIGINT}
         with ExitStack() as held:
             # The lock's holder may be sent a signal at once: it waits until there is a handler for it.
@@ -71,12 +78,6 @@ class SupervisorProcess:
             except OSError as error:
                 raise cannot_open("supervisor", self._lock.path, error) from error
             self._states.path.unlink(missing_ok=True)  # the view of one that was killed
-            context = shared_context(config_manager, supervises=True)
-            try:
-                team = Team(context, is_service=is_service)
-                supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
-            except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
-                return
             for number in ending:
                 signal.signal(number, lambda *_: supervisor.stop())
             signal.signal(GIVE_WAY, lambda *_: supervisor.give_way())

@@ -163,3 +163,22 @@ def test_a_configuration_that_is_broken_for_long_is_reported_once(config_path: P
     finally:
         assert supervision.end() is True
     assert events(config_path).count("configuration refused") == 1
+
+
+def test_it_survives_a_configuration_that_breaks_as_it_takes_the_lock(config_path):
+    program = """
+import sys
+from pathlib import Path
+from sage_cluster.supervision.process import SupervisorProcess
+path = Path(sys.argv[1])
+supervision = SupervisorProcess(path)
+held = supervision._lock.held
+supervision._lock.held = lambda operation: path.write_text("head: {head_port: 99999}") and held(operation)
+supervision.run()
+"""
+    with subprocess.Popen([sys.executable, "-c", program, str(config_path)]) as child:
+        try:
+            wait_for(lambda: child.poll() is not None or "configuration refused" in events(config_path), seconds=60)
+            assert child.poll() is None
+        finally:
+            child.kill()
