@@ -55,18 +55,18 @@ class SupervisorProcess:
         config_manager.load()  # a missing or broken file fails now, not after the wait
         while is_service and not wait_until(lambda: not self.is_running(), START_SECONDS, every=HOLDER_SECONDS):
             log.warning("%s: another process supervises; this service waits for its end", self._config_path)
-        # These read the configuration, so they come before the lock, whose holder must survive a broken file.
-        context = shared_context(config_manager, supervises=True)
-        try:
-            team = Team(context, is_service=is_service)
-            supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
-        except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
-            return
         ending = {signal.SIGTERM, signal.SIGINT}
         with ExitStack() as held:
             # The lock's holder may be sent a signal at once: it waits until there is a handler for it.
             signal.pthread_sigmask(signal.SIG_BLOCK, ending)
             held.callback(signal.pthread_sigmask, signal.SIG_UNBLOCK, ending)
+            # These read the configuration, so they come before the lock, whose holder must survive a broken file.
+            context = shared_context(config_manager, supervises=True)
+            try:
+                team = Team(context, is_service=is_service)
+                supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
+            except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
+                return
             try:
                 held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else "supervise"))
             except NotFreeError as error:
