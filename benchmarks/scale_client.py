@@ -19,7 +19,6 @@ from benchmarks.errors import BenchmarkError
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import SupervisorView
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.supervision.supervisor import Supervisor
 
@@ -151,7 +150,7 @@ def _supervise(config: ConfigManager) -> dict[str, Any]:
         time.sleep(STEADY_SECONDS)  # the length of the observation, not a wait for something
         took["watch_cores"] = (time.process_time() - peak.cpu - cpu) / (time.monotonic() - observed)
         took["false_alarms"] = states.unlike("running")
-        nodes, target = RayNodes(operator.pool), workers[-1]
+        nodes, target = operator.nodes, workers[-1]
         nodes.probe(target)  # logs in, which is no part of the detection
         failed = time.monotonic()
         nodes.kill_raylet(target)

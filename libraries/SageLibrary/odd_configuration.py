@@ -8,7 +8,7 @@ import secrets
 from robot.api import logger
 
 from sage_cluster import ConfigManager
-from sage_cluster.operations.membership import Membership
+from sage_cluster.coordination.membership import Membership
 from sage_results.report.baseline import DIRECTORIES
 from SageLibrary.waiting import patient
 

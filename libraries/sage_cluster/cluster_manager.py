@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
@@ -15,21 +14,22 @@ from sage_cluster.cluster_report import ClusterReport
 from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import MOVE, coordinator_of, shared_context
-from sage_cluster.coordination.former_heads import FormerHeads
 from sage_cluster.coordination.intent import FORMER_HEAD, PAUSED, SERVICE
 from sage_cluster.errors import ConfigError, NodeError, SageError, SshError
 from sage_cluster.head_manager import HeadManager
 from sage_cluster.head_move import HeadMove
 from sage_cluster.model import ClusterStatus, NodeResult, OperationResult
-from sage_cluster.nodes.plan import Plans
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, worker_nodes
 from sage_cluster.on_node.ports import with_port
-from sage_cluster.operations.operations import REPAIR
-from sage_cluster.operations.progress import Report, log_progress
+from sage_cluster.operation import Kind, Operation, kind_of
+from sage_cluster.operations.operations import Work, result_of
 from sage_cluster.options import check_options
-from sage_cluster.overlapped_start import OverlappedStart
+from sage_cluster.progress import Report, log_progress
 from sage_cluster.state.holder import now
+from sage_cluster.steps.former_heads import FormerHeads
+from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.start import ClusterStart
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import WorkManager, declaration
 from sage_cluster.worker_manager import WorkerManager
@@ -55,14 +55,14 @@ class ClusterManager:
         report: Report = log_progress,
         context: ClusterContext | None = None,
     ) -> None:
-        self._context = context or shared_context(config_manager, report)
+        self._context = context or ClusterContext.of(config_manager, report)
         self.config = self._context.config
         self.operations = self._context.operations
         self.supervision = SupervisorProcess(self.config.path)
         self.head = HeadManager(context=self._context)
         self.workers = WorkerManager(context=self._context)
         self._plans = Plans(self._context)
-        self._coordinator = coordinator_of(self._context)
+        self._coordinator = self._context.coordinator
 
     @cached_property
     def deployment(self) -> DeploymentManager:
@@ -81,7 +81,7 @@ class ClusterManager:
         declaration(self.config)  # a wrong Serve config is reported before anything starts
         if dry_run:
             return self._planned("start cluster", self._plans.start)
-        return self._operate("start cluster", wait, self._start)
+        return self._operate(Operation(Kind.CLUSTER, "start cluster"), wait, self._start)
 
     @formerly_positional("force", "wait")
     def stop_cluster(self, *, force: bool = False, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
@@ -94,9 +94,9 @@ class ClusterManager:
         if dry_run:
             return self._planned("stop cluster", self._plans.stop)
         holder = self.operations.current()
-        if holder is not None and holder["operation"].startswith(REPAIR):  # one that hangs would not give way
+        if holder is not None and kind_of(holder) is Kind.REPAIR:  # one that hangs would not give way
             _tried("end the supervisor", self.supervision.end)
-        return self._operate("stop cluster", wait, lambda: self._stop(force))
+        return self._operate(Operation(Kind.CLUSTER, "stop cluster"), wait, lambda: self._stop(force))
 
     @formerly_positional("wait")
     def restart_cluster(
@@ -134,7 +134,7 @@ class ClusterManager:
             self._context.membership.want(wanted)  # what does not start again is left to the supervisor
             return self._start() if stopped[-1].success else [*stopped, self._supervise()]
 
-        return self._operate("restart cluster", wait, restart)
+        return self._operate(Operation(Kind.CLUSTER, "restart cluster"), wait, restart)
 
     def reconcile_cluster(self, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
         """Make the cluster match its configuration: start what does not run, drain what it does not name.
@@ -152,7 +152,7 @@ class ClusterManager:
             started[0] = _with_warnings(started[0], warnings)
             return [*started, self.workers.drain_unknown()] if _on_any(started[0]) else started
 
-        return self._operate("reconcile cluster", wait, reconcile)
+        return self._operate(Operation(Kind.CLUSTER, "reconcile cluster"), wait, reconcile)
 
     def status_cluster(self) -> ClusterStatus:
         """Query every node at once, and Ray on the head; takes no lock and changes nothing."""
@@ -189,7 +189,7 @@ class ClusterManager:
             head, *others = self._start()
             return [ended, _with_warnings(head, warnings), *others]
 
-        return self._operate(f"{MOVE} to {target.host}", wait, move)
+        return self._operate(Operation(Kind.MOVE, f"move head to {target.host}"), wait, move)
 
     def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
         """Set the supervisor up as a systemd service, on this machine or ``on_head``; again to upgrade it.
@@ -210,7 +210,7 @@ class ClusterManager:
                 return [*LocalService(self._context).install()]
             return [*_head_service(self._context).install(), self._end_supervisor()]  # which would keep the lease
 
-        return self.operations.run("install supervisor", install, wait=wait)
+        return self.operations.run(Operation(Kind.INSTALL, "install supervisor"), install, wait=wait)
 
     def uninstall_supervisor(self, *, wait: float = 0.0) -> OperationResult:
         """Remove the service from this machine and from the head, and revoke the head's key. The cluster runs on."""
@@ -224,7 +224,7 @@ class ClusterManager:
             was_only_here = local and not any(key.startswith((SERVICE, FORMER_HEAD)) for key in intent.entries)
             return local if was_only_here else [*local, *_head_service(self._context).uninstall()]
 
-        return self.operations.run("uninstall supervisor", uninstall, wait=wait)
+        return self.operations.run(Operation(Kind.UNINSTALL, "uninstall supervisor"), uninstall, wait=wait)
 
     @formerly_positional("wait")
     def deploy_cluster(self, *, wait: float = 0.0) -> OperationResult:
@@ -296,18 +296,11 @@ class ClusterManager:
         """Close the connections to the nodes. The cluster runs on."""
         self._context.close()
 
-    def _planned(self, operation: str, plan: Callable[[], tuple[NodeResult, ...]]) -> OperationResult:
+    def _planned(self, operation: str, plan: Work) -> OperationResult:
         """Read-only: takes no lock and writes no journal."""
-        began = time.monotonic()
-        nodes: tuple[NodeResult, ...] = ()
-        error = ""
-        try:
-            nodes = plan()
-        except (NodeError, SshError) as problem:
-            error = str(problem)
-        return OperationResult(operation, nodes, time.monotonic() - began, error, dry_run=True)
+        return result_of(operation, plan, dry_run=True)
 
-    def _operate(self, operation: str, wait: float, work: Callable[[], list[OperationResult]]) -> OperationResult:
+    def _operate(self, operation: Operation | str, wait: float, work: Work) -> OperationResult:
         self.config.load()  # a wrong configuration is reported at once, not after the wait
         return self.operations.run(operation, work, wait=wait)
 
@@ -323,7 +316,7 @@ class ClusterManager:
                 return [deployed]
             return [*deployed.failed, self.workers.add_worker(",".join(ready))]
 
-        return self.operations.run(f"add worker {address}", work, wait=wait)
+        return self.operations.run(Operation(Kind.SCALE, f"add worker {address}"), work, wait=wait)
 
     def _is_former_head(self, host: str) -> bool:
         """Whether it was replaced and has not returned."""
@@ -381,17 +374,15 @@ class ClusterManager:
             if self._wants_supervisor():
                 supervisors.append(self.supervision.begin())
 
-        head, workers = OverlappedStart(self._context, set(self.workers.list_workers())).run(
-            before_workers=begin_supervisor
-        )
+        start = ClusterStart(self._context, set(self.workers.list_workers()), StartRequest())
+        head, workers = start.run(before_workers=begin_supervisor)
         error = "the workers were not started, because the head did not start"
         parts = [
-            _with_warnings(head, self._start_warnings()),
+            _with_warnings(head.result, self._start_warnings()),
             workers or OperationResult("start workers", error=error),
         ]
-        if _on_any(head):
-            is_new = not head.nodes[0].details.get("already_running")
-            parts += [WorkManager(self._context).apply(removes_all=reconciles or is_new), self._update_service()]
+        if head.runs:
+            parts += [WorkManager(self._context).apply(removes_all=reconciles or head.is_new), self._update_service()]
         if supervisors:
             parts.append(_tried("supervise", lambda: self.supervision.await_running(supervisors[0])))
         return parts

@@ -8,22 +8,20 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, WORK, Intent
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, controller_of, has_ended, this_author
 from sage_cluster.coordination.lease import describe as describe_holder
 from sage_cluster.coordination.witnesses import entries_in, latest_lease
 from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.fingerprint import changed_settings
 from sage_cluster.nodes.status import probe_all, statuses_of, unknown_nodes
 from sage_cluster.on_node.intent import ALL, merged
 from sage_cluster.on_node.protocol import LeaseState
+from sage_cluster.operation import Kind, kind_of
 from sage_cluster.ssh.text import printable
 from sage_cluster.state.holder import describe, is_here
 from sage_cluster.supervision.incidents import JOURNAL_EVENTS, last_incidents
-from sage_cluster.supervision.leadership import SERVICE_OPERATION
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import declaration, digest_of
 
@@ -38,10 +36,10 @@ class ClusterReport:
         self._context = context
         self._supervision = supervision
         self._config = context.config.load()
-        self._answers = probe_all(RayNodes(context.pool), self._config)
+        self._answers = probe_all(context.nodes, self._config)
         self._probes = [(node, probe) for node, probe in self._answers if not isinstance(probe, SageError)]
         self._records = [probe["record"] for _, probe in self._probes if "record" in probe]
-        self._intent = Intent(merged(coordinator_of(context).intent.entries, entries_in(self._records)))
+        self._intent = Intent(merged(context.coordinator.intent.entries, entries_in(self._records)))
         self._controller = controller_of(context.config.path)
         self._leader = self._lease(SUPERVISOR)
 
@@ -82,7 +80,7 @@ class ClusterReport:
         if self._leader is None:
             return None
         holder, age = self._leader["holder"], round(self._leader["age"], 1)
-        is_service = holder["operation"] == SERVICE_OPERATION
+        is_service = kind_of(holder) is Kind.SERVICE
         return SupervisedBy(holder["user"], holder["host"], holder["pid"], is_service, age, self._leader["is_live"])
 
     def _views(self) -> dict[str, SupervisorView]:

@@ -50,8 +50,7 @@ class CallableJournal:
 def _into_context(args: list[Any], kwargs: dict[str, Any]) -> None:
     warn("passing pool, operations or report to a manager", "context=, or the parts of one ClusterManager", depth=3)
     config_manager = args[0] if args else kwargs.get("config_manager")
-    report = {"report": kwargs.pop("report")} if "report" in kwargs else {}
-    shared = {name: given for name in ("pool", "operations") if (given := kwargs.pop(name, None))}
+    options = {name: given for name in ("pool", "report") if (given := kwargs.pop(name, None))}
     # By name, since the context imports this module.
-    context = resolve_name("sage_cluster.context:ClusterContext").of(config_manager, **report)
-    kwargs["context"] = replace(context, **shared)
+    context = resolve_name("sage_cluster.context:ClusterContext").of(config_manager, **options)
+    kwargs["context"] = replace(context, operations=kwargs.pop("operations", None) or context.operations)

@@ -1,33 +1,49 @@
-"""What the managers of one cluster share."""
+"""The context that the managers of one cluster share."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Self
 
 from sage_cluster.config_manager import ConfigManager
+from sage_cluster.coordination.coordinator import Coordinator, SharedMembership
+from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.membership import Membership
 from sage_cluster.operations.operations import Operations
-from sage_cluster.operations.progress import Report, log_progress
+from sage_cluster.progress import Report, log_progress
 from sage_cluster.ssh.pool import SshPool
 
 
 @dataclass(frozen=True)
 class ClusterContext:
-    """A cluster's configuration, connections, lock and journal, the wanted nodes, and the callback for progress."""
+    """A cluster's configuration, connections, lock, lease and journal, and the callback for progress."""
 
     config: ConfigManager
     pool: SshPool
     operations: Operations
-    membership: Membership
     report: Report
 
     @classmethod
-    def of(cls, config_manager: ConfigManager | None = None, report: Report = log_progress) -> Self:
-        """The context of a configuration, without one of the default configuration file."""
+    def of(
+        cls, config_manager: ConfigManager | None = None, report: Report = log_progress, pool: SshPool | None = None
+    ) -> Self:
+        """The context of a configuration, by default of the default file."""
         config = config_manager or ConfigManager()
-        return cls(config, new_pool(config), Operations(config.path, report), Membership(config.path), report)
+        coordinator = Coordinator(config, report, pool)
+        return cls(config, coordinator.pool, Operations(config.path, report, coordinator), report)
+
+    @property
+    def coordinator(self) -> Coordinator:
+        return self.operations.coordination
+
+    @property
+    def nodes(self) -> RayNodes:
+        return RayNodes(self.pool, self.coordinator)
+
+    @cached_property
+    def membership(self) -> SharedMembership:
+        return SharedMembership(self.config.path, self.coordinator)
 
     @property
     def journal(self) -> Journal:
@@ -35,13 +51,8 @@ class ClusterContext:
 
     def with_own_connections(self) -> Self:
         """The same cluster with connections of its own."""
-        return replace(self, pool=new_pool(self.config))
+        return replace(self, pool=SshPool(lambda: self.config.load().ssh))
 
     def close(self) -> None:
         """Close the connections to the nodes. The cluster runs on."""
         self.pool.close()
-
-
-def new_pool(config: ConfigManager) -> SshPool:
-    """Connections that follow the SSH settings of a configuration."""
-    return SshPool(lambda: config.load().ssh)

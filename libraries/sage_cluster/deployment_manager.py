@@ -13,7 +13,6 @@ from sage_cluster.config.schema import Worker
 from sage_cluster.config.workers import make_worker
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.deployment.package import Package, make_package, node_configuration
 from sage_cluster.deployment.platform import NodePlatform, check_versions
 from sage_cluster.deployment.requirements import read_requirements
@@ -23,11 +22,12 @@ from sage_cluster.deployment.wheel import Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import DeploymentError, NodeError, SageError
 from sage_cluster.model import NodeResult, OperationResult
-from sage_cluster.nodes.parallel import on_all
 from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
 from sage_cluster.on_node.protocol import Deployed
+from sage_cluster.operation import Kind, Operation
 from sage_cluster.options import check_options
 from sage_cluster.ssh.pool import fan_out
+from sage_cluster.steps.parallel import on_all
 
 CONFIG = "config.yaml"
 CONTROLLER = "controller"
@@ -47,7 +47,7 @@ class DeploymentManager:
     """
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
-        self._context = context or shared_context(config_manager)
+        self._context = context or ClusterContext.of(config_manager)
         self.config = self._context.config
         self._nodes = DeploymentNodes(self._context.pool)
 
@@ -128,7 +128,7 @@ class DeploymentManager:
             again = f"to try again, name only {', '.join(failed)}: the others would roll back one more release"
             return [OperationResult("roll back", results, error=again if 0 < len(failed) < len(results) else "")]
 
-        return self._context.operations.run("roll back", work, wait=wait)
+        return self._context.operations.run(Operation(Kind.DEPLOY, "roll back"), work, wait=wait)
 
     def close(self) -> None:
         self._context.close()
@@ -136,7 +136,7 @@ class DeploymentManager:
     def _deploy(
         self, nodes: Sequence[RayNode], project: str | Path | None, dry_run: bool, wait: float
     ) -> OperationResult:
-        operation = "plan deployment" if dry_run else "deploy"
+        operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy")
         return self._context.operations.run(
             operation, lambda: self._deploy_all(nodes, project, dry_run), wait=wait, dry_run=dry_run
         )

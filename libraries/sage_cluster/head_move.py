@@ -6,13 +6,12 @@ from contextlib import suppress
 
 from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import head_node, peers_of, worker_nodes
-from sage_cluster.nodes.worker_steps import WorkerSteps
 from sage_cluster.on_node.intent import FINISHED
+from sage_cluster.steps.worker_steps import WorkerSteps
 
 SEE_STATUS = "see 'sage-cluster status', then try again"
 
@@ -27,8 +26,8 @@ class HeadMove:
     def __init__(self, context: ClusterContext, target: Worker) -> None:
         self._context = context
         self._target = target
-        self._coordinator = coordinator_of(context)
-        self._nodes = RayNodes(context.pool, self._coordinator)
+        self._coordinator = context.coordinator
+        self._nodes = context.nodes
         self._config = context.config.load()
         self._old = head_node(self._config)
         self._settings: dict[str, object] = {"host": target.host, **({"user": target.user} if target.user else {})}
@@ -50,7 +49,7 @@ class HeadMove:
         try:
             raylet = self._nodes.probe(new)["raylet"]
             self._nodes.plan_start(
-                new, session=raylet["session"] if raylet else "", fence=True, peers=peers_of(self._config)
+                new, StartRequest(session=raylet["session"] if raylet else "", fence=True, peers=peers_of(self._config))
             )
         except (NodeError, SshError) as error:
             raise NodeError(f"{error}\nthe head was not moved") from error

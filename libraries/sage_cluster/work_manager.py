@@ -13,11 +13,9 @@ import yaml
 from sage_cluster.config.work import check_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import WORK
 from sage_cluster.errors import ConfigError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.on_node.protocol import WorkSpec
 from sage_cluster.on_node.work import FILE, apply_work
@@ -49,8 +47,8 @@ class WorkManager:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._coordinator = coordinator_of(context)
-        self._nodes = RayNodes(context.pool)
+        self._coordinator = context.coordinator
+        self._nodes = context.nodes
 
     def apply(self, *, removes_all: bool) -> OperationResult:
         """Make what the configuration declares the cluster's work, and wait until it runs: a result for each part.

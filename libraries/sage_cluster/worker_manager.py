@@ -4,25 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from sage_cli.deprecation import former_arguments, formerly_positional
+from sage_cli.deprecation import former_arguments, formerly_positional, warn
 from sage_cluster import compat
 from sage_cluster.config.schema import parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import shared_context
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
-from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.held_starts import HeldStarts
-from sage_cluster.nodes.parallel import on_all
-from sage_cluster.nodes.plan import Plans
-from sage_cluster.nodes.rolling_restart import WAITING, RollingRestart
 from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
 from sage_cluster.nodes.status import query_all
-from sage_cluster.nodes.worker_steps import WorkerSteps
+from sage_cluster.operation import Kind, Operation
 from sage_cluster.options import check_options
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
+from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.rolling_restart import WAITING, RollingRestart
+from sage_cluster.steps.worker_steps import WorkerSteps
 
 
 @former_arguments(compat.part_arguments)
@@ -30,11 +28,11 @@ class WorkerManager:
     """Manages the workers of the configuration. Managers that share a ``context`` are parts of one."""
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
-        self._context = context or shared_context(config_manager)
+        self._context = context or ClusterContext.of(config_manager)
         self._config = self._context.config
         self._membership = self._context.membership
         self._operate = self._context.operations.run
-        self._nodes = RayNodes(self._context.pool)
+        self._nodes = self._context.nodes
         self._steps = WorkerSteps(self._context)
 
     def list_workers(self) -> list[str]:
@@ -54,9 +52,10 @@ class WorkerManager:
         check_options(names=names, wait=wait, fence=fence)
         return self._operate_on(names, "start workers", lambda nodes: self._start(nodes, fence), wait)
 
-    def start_held(self, *, names: Sequence[str], held: HeldStarts) -> OperationResult:
-        """As `start_workers`, within an operation whose start of the head has let some of them prepare."""
-        return self._operate_on(names, "start workers", lambda nodes: self._start(nodes, False, held), 0.0)
+    def start_held(self, *, names: Sequence[str], held: object) -> OperationResult:  # noqa: ARG002 - only saved time
+        """Deprecated: use `start_workers`."""
+        warn("start_held", "start_workers")
+        return self.start_workers(names=names)
 
     @formerly_positional("names", "wait")
     def stop_workers(
@@ -246,11 +245,11 @@ class WorkerManager:
     ) -> OperationResult:
         """Work on the named workers, or all, as they are when it begins: others may come or go until then."""
         self._chosen(names)  # a wrong name is reported at once, not after the wait
-        return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
+        return self._operate(Operation(Kind.NODES, operation), lambda: work(self._chosen(names)), wait=wait)
 
-    def _start(self, nodes: Sequence[RayNode], fence: bool, held: HeldStarts | None = None) -> tuple[NodeResult, ...]:
+    def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
         """A worker that does not start now is still wanted: it may only be cut off for a while."""
-        results = self._steps.start(nodes, fence=fence, held=held)
+        results = self._steps.start(nodes, fence=fence)
         self._membership.want(node.name for node in nodes)
         return results
 
@@ -288,5 +287,5 @@ class WorkerManager:
         return [known[name] for name in names]
 
 
-def _doing(action: str, nodes: Sequence[RayNode]) -> str:
-    return f"{action} worker{'s' if len(nodes) > 1 else ''} {', '.join(node.name for node in nodes)}"
+def _doing(action: str, nodes: Sequence[RayNode]) -> Operation:
+    return Operation(Kind.SCALE, f"{action} worker{'s' if len(nodes) > 1 else ''} {', '.join(n.name for n in nodes)}")

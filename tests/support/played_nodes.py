@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from sage_cluster.errors import ConnectTimeoutError, NodeError, RayStartError
-from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.agent import RayNodes, StartRequest
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.supervision.process import SupervisorProcess
 
@@ -31,7 +31,8 @@ class Nodes:
         self.supervisor: list[str] = []
         self.meanwhile: Callable[[], object] = lambda: None
 
-    def start(self, node: RayNode, *, fence: bool, recover: bool = False, **_: Any) -> dict[str, Any]:
+    def start(self, node: RayNode, request: StartRequest, *_: Any, **__: Any) -> dict[str, Any]:
+        fence, recover = request.fence, request.recover
         if node.name in self.will_not_start:
             raise NodeError("no room", where=node.name)
         self.did.append(f"{'recover' if recover else 'fence' if fence else 'start'} {node.name}")
@@ -64,8 +65,8 @@ class Nodes:
         seen = {"health": "ok", "ports": [], "load": 0.0, "free_bytes": 0, "gcs_running": runs, "nodes": self.rows()}
         return {**seen, "processes": [{}] * runs, "raylet": self.raylet(node.name) if runs else None}
 
-    def plan_start(self, node: RayNode, *, fence: bool = False, **_: Any) -> dict[str, Any]:
-        command = ["ray", "start"] if fence or node.name not in self.running else []
+    def plan_start(self, node: RayNode, request: StartRequest) -> dict[str, Any]:
+        command = ["ray", "start"] if request.fence or node.name not in self.running else []
         if command and node.name in self.will_not_start:
             raise NodeError("no room", where=node.name)
         return {"address": "192.0.2.1", "ends": [], "command": command, "versions": {}}

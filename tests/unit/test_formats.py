@@ -8,10 +8,10 @@ import pytest
 
 from sage_cli.formats import FORMAT_VERSION
 from sage_cluster import ConfigManager
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import NewerFormatError
 from sage_cluster.on_node.deploy import store
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.membership import Membership
 from sage_lab import Lab, LabError, Topology, sweep
 from sage_lab.faults import FaultKind, record
 from sage_lab.ledger import Ledger

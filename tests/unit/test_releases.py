@@ -14,7 +14,7 @@ import pytest
 from robot.api import ExecutionResult
 
 from sage_cluster import ClusterManager, ConfigManager
-from sage_cluster.operations.membership import Membership
+from sage_cluster.coordination.membership import Membership
 from sage_lab import Lab, Topology
 from sage_lab.faults import events, record
 from sage_lab.ledger import UNDOERS, Ledger

@@ -296,7 +296,7 @@ class ConfigurationKeywords(Component):
         path = self._file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         parts = ("waiting for 'another operation'", "the cluster is busy")
         operations = Operations(path)
-        with operations.exclusive("another operation"):
+        with operations.exclusive("another operation", dry_run=True):
             should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts)
             there = {**(operations.current() or {}), "host": "another-machine"}
             with ThreadPoolExecutor() as threads:  # another thread of this program is another caller

@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 from sage_cluster import ClusterStatus, OperationResult
-from sage_cluster.operations.membership import Membership
+from sage_cluster.coordination.membership import Membership
 from SageLibrary.managers.choice import last_events
 from SageLibrary.observers.operation_check import (
     wrong_beside_configuration,

@@ -24,7 +24,7 @@ from robot.api import SkipExecution
 
 from sage_cluster import ClusterManager, ConfigManager, NodeResult, NodeState, OperationResult
 from sage_cluster.config.workers import parse_workers
-from sage_cluster.operations.progress import Report
+from sage_cluster.progress import Report
 from sage_lab.errors import YamlFileError
 from sage_lab.waiting import Deadline, wait_while
 from sage_lab.yaml_file import read_yaml

@@ -12,7 +12,7 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.operations.journal import JournalEvent
 from sage_cluster.operations.operations import Operations
-from sage_cluster.operations.progress import Report
+from sage_cluster.progress import Report
 from SageLibrary.managers.by_command import ManagersByCommand, ManagersError
 
 OWN = "sage_cluster"

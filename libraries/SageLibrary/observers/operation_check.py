@@ -11,7 +11,7 @@ from typing import Any
 import psutil
 
 from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, OperationResult
-from sage_cluster.operations.membership import Membership
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import lock_of
 from sage_lab.waiting import Deadline, wait_while

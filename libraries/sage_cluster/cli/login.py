@@ -82,18 +82,17 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
 
 def _ray_environ(call: Call, name: str) -> dict[str, str]:
     """The variables for Ray's programs on a node. They name the token's file, not the token itself."""
-    from contextlib import suppress
+    from contextlib import closing, suppress
 
+    from sage_cluster.context import ClusterContext
     from sage_cluster.errors import SageError
-    from sage_cluster.nodes.agent import RayNodes
     from sage_cluster.on_node.authentication import WITHOUT_TOKEN
-    from sage_cluster.ssh.pool import SshPool
 
     node = call.node(name)
     if not node.auth_token_path:
         return dict(WITHOUT_TOKEN)  # since Ray 2.61 they would ask for one
-    with suppress(SageError), SshPool(lambda: call.config.load().ssh) as pool:  # ssh itself reports that
-        nodes = RayNodes(pool)
+    with suppress(SageError), closing(ClusterContext.of(call.config)) as context:  # ssh itself reports that
+        nodes = context.nodes
         if raylet := nodes.probe(node)["raylet"]:
             return {**nodes.client_environ(node), "RAY_ADDRESS": raylet["gcs_address"]}
     return {}

@@ -13,24 +13,21 @@ from pathlib import Path
 
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.context import ClusterContext, new_pool
 from sage_cluster.coordination.intent import MOVED, PAUSED, Intent, IntentCache
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, Lease, describe, this_author
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.coordination.witnesses import latest_lease
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.on_node.intent import ALL, NODE, RUN, STOPPED
 from sage_cluster.on_node.protocol import LeaseHolder
-from sage_cluster.operations.coordination import Coordination
-from sage_cluster.operations.membership import Membership
-from sage_cluster.operations.operations import REPAIR, Operations
-from sage_cluster.operations.progress import Report, log_progress
+from sage_cluster.operation import Kind, Operation, kind_of
+from sage_cluster.progress import Report
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.watchdog import within
 from sage_cluster.waiting import Deadline
 
-MOVE = "move head"
-AFTER_A_MOVE = (MOVE, REPAIR, "uninstall")
+AFTER_A_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 """The operations that a configuration with a replaced head still allows. A repair finds no node wanted."""
 RETRY_SECONDS = 0.5
 SLOW_SECONDS = 1.5
@@ -39,31 +36,11 @@ TRIES_AFTER_A_TIE = 4
 log = logging.getLogger(__name__)
 
 
-def shared_context(
-    config_manager: ConfigManager | None = None, report: Report = log_progress, *, supervises: bool = False
-) -> ClusterContext:
-    """The context of a configuration, coordinated with the cluster's other controllers.
-
-    One that ``supervises`` reaches the witnesses by further connections, as its own are taken by the watches.
-    """
-    config = config_manager or ConfigManager()
-    pool = new_pool(config)
-    coordinator = Coordinator(config, new_pool(config) if supervises else pool, report)
-    operations = Operations(config.path, report, coordinator)
-    return ClusterContext(config, pool, operations, SharedMembership(config.path, coordinator), report)
-
-
-def coordinator_of(context: ClusterContext) -> Coordinator:
-    """The context's coordinator. For a context without one, one that holds no lease."""
-    found = context.operations.coordination
-    return found if isinstance(found, Coordinator) else Coordinator(context.config, context.pool, context.report)
-
-
-class Coordinator(Coordination):
+class Coordinator:
     """The coordination of one controller by the witnesses. One operation at a time uses it."""
 
-    def __init__(self, config: ConfigManager, pool: SshPool, report: Report) -> None:
-        self.pool = pool
+    def __init__(self, config: ConfigManager, report: Report, pool: SshPool | None = None) -> None:
+        self.pool = pool or SshPool(lambda: config.load().ssh)
         self.give_way: Callable[[], None] = lambda: None
         """Called when a repair has to end for another controller."""
         self._config = config
@@ -92,15 +69,16 @@ class Coordinator(Coordination):
         records = self._lease.records if self._lease else {}
         return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
 
-    def new_lease(self, name: str, operation: str, config: Config | None = None) -> Lease:
+    def new_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
         config = config or self._config.load()
         # An operator's requests share a connection with starts, which a request that gives up would break.
-        is_supervisor = name == SUPERVISOR or operation.startswith(REPAIR)
+        is_supervisor = name == SUPERVISOR or operation.kind is Kind.REPAIR
         timeout = config.cluster.answer_timeout if is_supervisor else config.cluster.start_timeout
-        return Lease(name, operation, config, self._config.path, RayNodes(self.pool), self._cache, timeout)
+        return Lease(name, operation, config, self._config.path, RayNodes(self.pool, self), self._cache, timeout)
 
     @contextmanager
-    def hold(self, operation: str, wait: float) -> Iterator[None]:
+    def hold(self, operation: Operation, wait: float) -> Iterator[None]:
+        """Exclude other controllers, waiting up to ``wait`` seconds. Raises ClusterBusyError."""
         try:
             self._begin(operation, wait)
             yield
@@ -111,9 +89,10 @@ class Coordinator(Coordination):
         """Go on with the running operation under the lease of this configuration's head. Raises ClusterBusyError."""
         if lease := self._lease:
             self._end()
-            self._begin(lease.holder["operation"], 2 * config.cluster.lease_timeout, config, lease.clock + 1)
+            self._begin(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
 
     def confirm(self) -> None:
+        """Raise NodeError if the running operation has lost the cluster to another controller."""
         if self._lease and self._lost:
             raise NodeError(
                 f"this operation was aborted, because {self._lost}",
@@ -166,17 +145,17 @@ class Coordinator(Coordination):
 
     @property
     def _repairs(self) -> bool:
-        return self._lease is not None and self._lease.holder["operation"].startswith(REPAIR)
+        return self._lease is not None and self._lease.operation.kind is Kind.REPAIR
 
-    def _begin(self, operation: str, wait: float, config: Config | None = None, earliest: int = 0) -> None:
+    def _begin(self, operation: Operation, wait: float, config: Config | None = None, earliest: int = 0) -> None:
         self._lease, self._lost = (lease := self.new_lease(OPERATION, operation, config)), ""
         lease.clock = earliest
         with within(SLOW_SECONDS, lambda: self._report("cluster", "taking the lease")):
             self._take(lease, wait)
-        if not operation.startswith(AFTER_A_MOVE):
+        if operation.kind not in AFTER_A_MOVE:
             self.check_head()
         if self._repairs and (reason := self._why_not_repair(lease)):
-            raise ClusterBusyError(f"cannot {operation}: {reason}", where="cluster", fix="it will be retried")
+            raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
         self._ended = threading.Event()
         threading.Thread(target=self._keep, args=(lease, self._ended), name="lease", daemon=True).start()
 
@@ -192,7 +171,7 @@ class Coordinator(Coordination):
         while rival := lease.take(waits=not self._repairs):
             is_tie = any(record["outcome"] == "released" for record in lease.records.values())
             ties += is_tie
-            if rival["id"] != awaited and rival["operation"].startswith(REPAIR) and not self._repairs:
+            if rival["id"] != awaited and kind_of(rival) is Kind.REPAIR and not self._repairs:
                 deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # it gives way
             if deadline.passed() and not (is_tie and ties <= TRIES_AFTER_A_TIE):
                 raise _busy(lease, rival)

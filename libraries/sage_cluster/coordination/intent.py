@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.on_node.intent import ALL, NEVER, NODE, RUN, STOPPED, entry_of, merged, parsed
-from sage_cluster.operations.membership import Membership
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import identity

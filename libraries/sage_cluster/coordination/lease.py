@@ -20,7 +20,8 @@ from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.intent import packed
 from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
-from sage_cluster.state.holder import now, start_of
+from sage_cluster.operation import Operation
+from sage_cluster.state.holder import myself, start_of
 
 OPERATION = "operation"
 SUPERVISOR = "supervisor"
@@ -70,7 +71,7 @@ class Lease:
     def __init__(
         self,
         name: str,
-        operation: str,
+        operation: Operation,
         config: Config,
         config_path: Path,
         nodes: RayNodes,
@@ -78,16 +79,13 @@ class Lease:
         timeout: float,
     ) -> None:
         self.config = config
+        self.operation = operation
         self.holder: LeaseHolder = {
             "id": secrets.token_hex(8),
             "controller": controller_of(config_path),
             "machine": this_machine(),
-            "operation": operation,
             "user": this_user(),
-            "host": socket.gethostname(),
-            "pid": os.getpid(),
-            "start": start_of(os.getpid()),
-            "since": now(),
+            **myself(operation),
         }
         self.clock = 0
         """Above the clock of every earlier holder and entry, once the lease is taken. Unless set, from wall time."""

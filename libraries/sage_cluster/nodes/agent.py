@@ -10,8 +10,9 @@ import json
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.answers import (
@@ -36,7 +37,6 @@ from sage_cluster.on_node.record import exchange
 from sage_cluster.on_node.start import plan_start, start, start_head
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
-from sage_cluster.operations.coordination import Coordination
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.text import printable
 from sage_cluster.state.auth_token import read, read_or_make
@@ -56,60 +56,57 @@ KEPT_SECONDS = 3.0
 """A node that is probed again and again starts one Python for it, which ends when nobody has asked for so long."""
 
 
+class Versions(Protocol):
+    """The source of the versions by which a node orders starts and stops."""
+
+    def version_to_start(self, node: str) -> list[int]:
+        """The version of a start that begins now; empty outside an operation."""
+
+    def version_to_stop(self, node: str) -> list[int]:
+        """The version of the decision to stop a node; empty if the node is to run again."""
+
+
+@dataclass(frozen=True)
+class StartRequest:
+    """The options of a start; see `protocol.StartSpec`. ``head_address`` is for a head that does not run yet."""
+
+    fence: bool = False
+    recover: bool = False
+    session: str = ""
+    peers: Sequence[str] = ()
+    head_address: str = ""
+    head_raylet: protocol.ReachedRaylet | None = None
+    head_versions: protocol.Versions | None = None
+    alive: Sequence[protocol.RayRow] = ()
+
+
 class RayNodes:
     """Runs the node-side commands over SSH. Every method raises SshError, or NodeError with the node's message."""
 
-    def __init__(self, pool: SshPool, coordination: Coordination | None = None) -> None:
+    def __init__(self, pool: SshPool, versions: Versions) -> None:
         self._pool = pool
-        self._coordination = coordination or Coordination()
+        self._versions = versions
 
     def start(
-        self,
-        node: RayNode,
-        *,
-        session: str,
-        fence: bool,
-        timeout: float,
-        head_raylet: protocol.ReachedRaylet | None = None,
-        head_versions: protocol.Versions | None = None,
-        counts_on: Mapping[str, str] | None = None,
-        held: PromptedCall[protocol.Started] | None = None,
+        self, node: RayNode, request: StartRequest, timeout: float, held: PromptedCall[protocol.Started] | None = None
     ) -> protocol.Started:
-        """Start Ray there within ``timeout`` seconds, unless it runs already; see `protocol.StartSpec`.
-
-        A start that is ``held`` there is released for it, unless that has ended.
-        """
-        spec = self._start_spec(node, session, fence, timeout, head_raylet, head_versions, counts_on)
+        """Start Ray within ``timeout`` seconds, unless it runs already. A start that is ``held`` there is used."""
+        spec = self._start_spec(node, request, timeout)
         if held and _is_sent(held, f"{json.dumps({**spec, 'env': {}})}\n{_auth_token(node)}\n"):
             return held.answer(timeout + 3 * node.spec["answer_timeout"])
         return self._call_with_env(node, start, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
 
     def hold_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.Started]:
         """Let a worker prepare its start, which takes up to ``timeout`` seconds, as does the wait for its release."""
-        spec = self._start_spec(node, "", False, timeout)
+        spec = self._start_spec(node, StartRequest(), timeout)
         held = PromptedCall(self._pool, node, held_start, spec, 2 * timeout + 6 * node.spec["answer_timeout"])
         held.send(f"{json.dumps(spec['env'])}\n")
         return held
 
-    def plan_start(
-        self,
-        node: RayNode,
-        *,
-        session: str = "",
-        fence: bool = False,
-        peers: Sequence[str] = (),
-        head_address: str = "",
-        head_raylet: protocol.ReachedRaylet | None = None,
-        head_versions: protocol.Versions | None = None,
-        counts_on: Mapping[str, str] | None = None,
-    ) -> protocol.StartPlan:
-        """What `start` or `start_head` would do there now; nothing is changed, and no token is made.
-
-        ``head_address`` is where the head is going to be, if it does not run.
-        """
+    def plan_start(self, node: RayNode, request: StartRequest) -> protocol.StartPlan:
+        """Plan a start. Nothing is changed, and no token is made."""
         timeout = node.spec["answer_timeout"]
-        spec = self._start_spec(node, session, fence, timeout, head_raylet, head_versions, counts_on)
-        spec |= {"peers": list(peers), "head_host": head_address or spec["head_host"]}
+        spec = self._start_spec(node, request, timeout)
         token = (read(Path(node.auth_token_path)) or NONE_YET) if node.auth_token_path else ""
         return self._call_with_env(node, plan_start, spec, 3 * timeout, token)
 
@@ -117,21 +114,13 @@ class RayNodes:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
 
     def start_head(
-        self,
-        node: RayNode,
-        *,
-        fence: bool,
-        timeout: float,
-        recover: bool,
-        peers: Sequence[str] = (),
-        on_stage: Callable[[str], None] | None = None,
+        self, node: RayNode, request: StartRequest, timeout: float, on_stage: Callable[[str], None] | None = None
     ) -> protocol.HeadStarted:
         """As `start`, for the head, and query Ray and the dashboard; all within ``timeout`` seconds.
 
         ``on_stage`` is called with each stage that the start announces.
         """
-        spec = self._start_spec(node, "", fence, timeout)
-        spec |= {"recover": recover, "peers": list(peers)}
+        spec = self._start_spec(node, request, timeout)
         on_output = None
         if on_stage:
             spec["stage_frame"] = frame = f"{ANSWER}{new_nonce()}"
@@ -141,11 +130,7 @@ class RayNodes:
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.Stopped:
         """Stop Ray there: SIGKILL after ``grace`` seconds. NodeError when a process survives."""
-        spec: protocol.StopSpec = {
-            **node.spec,
-            "grace": grace,
-            "version": self._coordination.version_to_stop(node.name),
-        }
+        spec: protocol.StopSpec = {**node.spec, "grace": grace, "version": self._versions.version_to_stop(node.name)}
         answer = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
         if answer["remaining"]:
             raise NodeError(
@@ -273,33 +258,24 @@ class RayNodes:
         argv = command_line(node.spec["pythons"], watch, spec, "")
         return WatchStream(self._pool.connection(node.target).stream(argv, ANSWER), nonce, node.name)
 
-    def _start_spec(
-        self,
-        node: RayNode,
-        session: str,
-        fence: bool,
-        timeout: float,
-        head_raylet: protocol.ReachedRaylet | None = None,
-        head_versions: protocol.Versions | None = None,
-        counts_on: Mapping[str, str] | None = None,
-    ) -> protocol.StartSpec:
+    def _start_spec(self, node: RayNode, request: StartRequest, timeout: float) -> protocol.StartSpec:
         return {
             **node.spec,
-            "session": session,
-            "fence": fence,
-            "recover": False,
+            "session": request.session,
+            "fence": request.fence,
+            "recover": request.recover,
             "timeout": timeout,
             "ssh_address": self._pool.connection(node.target).peer_address,
-            "head_host": head_raylet["address"] if head_raylet else node.spec["head_host"],
-            "head_versions": head_versions or {},
-            "peers": [],
-            "head_raylet": head_raylet,
-            "counts_on": dict(counts_on or {}),
+            "head_host": request.head_address or node.spec["head_host"],
+            "head_versions": request.head_versions or {},
+            "peers": list(request.peers),
+            "head_raylet": request.head_raylet,
+            "counts_on": {row["node_id"]: row["node_ip"] for row in request.alive if row["node_name"] == node.name},
             "token_authentication": node.auth_token_path is not None,
             "token_fallback": node.auth_fallback,
             "fingerprint": fingerprint(node),
             "stage_frame": "",
-            "version": self._coordination.version_to_start(node.name),
+            "version": self._versions.version_to_start(node.name),
         }
 
     def _call_with_env(

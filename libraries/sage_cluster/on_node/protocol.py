@@ -199,18 +199,25 @@ class WorkState(TypedDict):
     work: Many[WorkRow]
 
 
-class LeaseHolder(TypedDict):
-    """Who holds a lease. ``controller`` stands for a configuration file on a ``machine``, ``id`` for one holding."""
+class Holder(TypedDict):
+    """The process that holds a lock or a lease. ``start``: clock ticks since its machine was booted."""
+
+    operation: str
+    kind: NotRequired[str]
+    pid: int
+    start: int
+    host: str
+    since: str
+    format_version: NotRequired[int]
+
+
+class LeaseHolder(Holder):
+    """A lease's holder. ``controller`` stands for a configuration file on a ``machine``, ``id`` for one holding."""
 
     id: str
     controller: str
     machine: str
-    operation: str
     user: str
-    host: str
-    pid: int
-    start: int
-    since: str
 
 
 class LeaseRequest(TypedDict):

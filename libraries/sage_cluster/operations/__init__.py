@@ -1,1 +1,1 @@
-"""One operation at a time: the lock, the journal, the wanted nodes, progress."""
+"""The lock that admits one operation at a time, and the journal."""

@@ -7,23 +7,41 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import replace
 from pathlib import Path
 
+from sage_cluster.config_manager import ConfigManager
+from sage_cluster.coordination.coordinator import Coordinator
 from sage_cluster.errors import ClusterBusyError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult
-from sage_cluster.operations.coordination import Coordination
+from sage_cluster.on_node.protocol import Holder
+from sage_cluster.operation import Kind, Operation, kind_of
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.progress import Report, log_progress
-from sage_cluster.state.holder import Holder, describe, is_here, send_signal
+from sage_cluster.progress import Report, log_progress
+from sage_cluster.state.holder import describe, is_here, send_signal
 from sage_cluster.state.lock import Lock, NotFreeError, cannot_open
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.waiting import Deadline
 
-REPAIR = "repair "
-"""How the supervisor's own operations begin. They give way to an operator's, at this signal and within this time."""
 GIVE_WAY = signal.SIGUSR1
 GIVE_WAY_SECONDS = 20.0
+"""A repair yields to an operator at this signal, and within this time."""
+Work = Callable[[], Iterable[NodeResult | OperationResult]]
+
+
+def result_of(label: str, work: Work, *, dry_run: bool = False) -> OperationResult:
+    """Do the work and combine its results. A NodeError, SshError or DeploymentError becomes the result's error."""
+    began = time.monotonic()
+    nodes: list[NodeResult] = []
+    errors: list[str] = []
+    try:
+        for part in work():
+            nodes += part.nodes if isinstance(part, OperationResult) else [part]
+            errors += [part.error] if isinstance(part, OperationResult) and part.error else []
+    except (NodeError, SshError, DeploymentError) as error:
+        errors.append(str(error))
+    return OperationResult(label, tuple(nodes), time.monotonic() - began, "\n".join(errors), dry_run)
 
 
 class Operations:
@@ -35,29 +53,33 @@ class Operations:
     """
 
     def __init__(
-        self, config_path: Path, report: Report = log_progress, coordination: Coordination | None = None
+        self, config_path: Path, report: Report = log_progress, coordination: Coordinator | None = None
     ) -> None:
-        self.coordination = coordination or Coordination()
+        self.coordination = coordination or Coordinator(ConfigManager(config_path), report)
         self._lock = Lock(StatePaths.beside(config_path).operation_lock, believes_other_hosts=True)
         self.journal = Journal(config_path)
         self._report = report
         self._owners: set[int] = set()
 
     @contextmanager
-    def exclusive(self, operation: str, wait: float = 0.0, *, dry_run: bool = False) -> Iterator[bool]:
+    def exclusive(self, operation: Operation | str, wait: float = 0.0, *, dry_run: bool = False) -> Iterator[bool]:
         """Hold the cluster for an operation; yields False when it is part of another one.
 
         Within it the same thread may begin operations that are part of it. Another caller's operation is waited for
         up to ``wait`` seconds; a repair by the supervisor gives way. Raises ClusterBusyError, which names the
         operation, its process and its start.
         An operation that was interrupted, because its process was killed, is written to the journal first.
+        A ``dry_run`` changes no node, so it takes no lease.
         """
         thread = threading.get_ident()
         if thread in self._owners:
             yield False
             return
-        deadline, coordination = Deadline(wait), Coordination() if dry_run else self.coordination
-        with self._held(operation, wait) as interrupted, coordination.hold(operation, deadline.left()):
+        deadline, operation = Deadline(wait), Operation.of(operation)
+        with (
+            self._held(operation, wait) as interrupted,
+            nullcontext() if dry_run else self.coordination.hold(operation, deadline.left()),
+        ):
             began = time.monotonic()
             self._owners.add(thread)
             try:
@@ -65,37 +87,21 @@ class Operations:
                     reason = f"an operation of process {interrupted['pid']} did not end"
                     last, since = interrupted["operation"], interrupted["since"]
                     self.journal.record("interrupted", operation=last, since=since, reason=reason)
-                self.journal.record("begin", operation=operation)
+                self.journal.record("begin", operation=operation.label)
                 yield True
             finally:
                 self._owners.discard(thread)
                 # Before the lock is free, so that the journal has the operations in their order.
-                self.journal.record("end", operation=operation, seconds=round(time.monotonic() - began, 3))
+                self.journal.record("end", operation=operation.label, seconds=round(time.monotonic() - began, 3))
 
     def run(
-        self,
-        operation: str,
-        work: Callable[[], Iterable[NodeResult | OperationResult]],
-        *,
-        wait: float = 0.0,
-        dry_run: bool = False,
+        self, operation: Operation | str, work: Work, *, wait: float = 0.0, dry_run: bool = False
     ) -> OperationResult:
-        """Do the work as one operation, and write its result to the journal; ``wait`` as in `exclusive`.
-
-        A problem of the whole (NodeError, SshError, DeploymentError) becomes the result's error; what the work gives
-        is put together. Raises ClusterBusyError, ConfigError.
-        """
+        """Do the work as one operation, and journal its result. Raises ClusterBusyError, ConfigError."""
         began = time.monotonic()
-        nodes: list[NodeResult] = []
-        errors: list[str] = []
         with self.exclusive(operation, wait, dry_run=dry_run) as is_whole:
-            try:
-                for part in work():
-                    nodes += part.nodes if isinstance(part, OperationResult) else [part]
-                    errors += [part.error] if isinstance(part, OperationResult) and part.error else []
-            except (NodeError, SshError, DeploymentError) as error:
-                errors.append(str(error))
-            result = OperationResult(operation, tuple(nodes), time.monotonic() - began, "\n".join(errors), dry_run)
+            result = result_of(Operation.of(operation).label, work, dry_run=dry_run)
+            result = replace(result, elapsed=time.monotonic() - began)
             if is_whole:
                 self.journal.record("result", **result.to_dict())
         return result
@@ -119,7 +125,7 @@ class Operations:
         return self._lock.left_behind()
 
     @contextmanager
-    def _held(self, operation: str, wait: float) -> Iterator[Holder | None]:
+    def _held(self, operation: Operation, wait: float) -> Iterator[Holder | None]:
         with ExitStack() as holding:
             try:
                 self._lock.path.parent.mkdir(parents=True, exist_ok=True)
@@ -131,16 +137,16 @@ class Operations:
                     self._report("cluster", f"waiting for {describe(waited_for)}")
                 interrupted = holding.enter_context(self._lock.held(operation, wait))
                 if waited_for:
-                    self._report("cluster", f"{operation} begins")
+                    self._report("cluster", f"{operation.label} begins")
             except NotFreeError as error:
-                raise self._busy(operation, error.holder) from error
+                raise self._busy(operation.label, error.holder) from error
             except OSError as error:
                 raise cannot_open("cluster", self._lock.path, error) from error
             yield interrupted
 
     def _gives_way(self, holder: Holder | None) -> bool:
         """Whether it is a supervisor's repair, which is asked to let this operation go first."""
-        if not holder or not holder["operation"].startswith(REPAIR) or holder["pid"] == os.getpid():
+        if not holder or kind_of(holder) is not Kind.REPAIR or holder["pid"] == os.getpid():
             return False
         if "format_version" not in holder:  # the signal would kill the supervisor of the first release
             return is_here(holder)

@@ -10,29 +10,21 @@ import socket
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import NotRequired, TypedDict, cast
+from typing import cast
 
 from sage_cli.formats import FORMAT_VERSION, KEY
 from sage_cluster.on_node.processes import ProcessHandle, owner, read_process
+from sage_cluster.on_node.protocol import Holder
+from sage_cluster.operation import Operation
 
 MAX_PID = 1 << 22
 
 
-class Holder(TypedDict):
-    """A process and what it does. ``start``: clock ticks since its machine was booted."""
-
-    operation: str
-    pid: int
-    start: int
-    host: str
-    since: str
-    format_version: NotRequired[int]
-
-
-def myself(operation: str) -> Holder:
+def myself(operation: Operation) -> Holder:
     pid = os.getpid()
     return {
-        "operation": operation,
+        "operation": operation.label,
+        "kind": operation.kind,
         "pid": pid,
         "start": start_of(pid),
         "host": socket.gethostname(),
@@ -47,7 +39,7 @@ def parse_holder(text: str) -> Holder | None:
         fields = json.loads(text)
     except (ValueError, RecursionError):
         return None
-    if not isinstance(fields, dict) or not fields.keys() >= Holder.__annotations__.keys() - {KEY}:
+    if not isinstance(fields, dict) or not fields.keys() >= Holder.__annotations__.keys() - {KEY, "kind"}:
         return None
     numbers = all(type(fields[name]) is int for name in ("pid", "start")) and 0 < fields["pid"] <= MAX_PID
     texts = all(isinstance(fields[name], str) for name in ("operation", "host", "since"))
@@ -84,6 +76,11 @@ def _holds(pid: int, lock: os.stat_result) -> bool:
 def describe(holder: Holder) -> str:
     """Its operation, process, host and start, for a message."""
     return f"'{holder['operation']}' by process {holder['pid']} on {holder['host']} since {holder['since']}"
+
+
+def is_of_earlier_release(holder: Holder) -> bool:
+    """Whether an earlier release wrote this holder. Release 0.2.0 has today's format, but no kinds."""
+    return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
 
 
 def is_here(holder: Holder) -> bool:

@@ -16,7 +16,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from sage_cluster.errors import SageError
-from sage_cluster.state.holder import Holder, holder_by_pid, is_alive, is_here, myself, parse_holder
+from sage_cluster.on_node.protocol import Holder
+from sage_cluster.operation import Operation
+from sage_cluster.state.holder import holder_by_pid, is_alive, is_here, myself, parse_holder
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 FILE_MODE = 0o600
@@ -54,12 +56,12 @@ class Lock:
         """The open file and whom it names, while this object holds the lock."""
 
     @contextmanager
-    def held(self, operation: str, wait: float = 0.0) -> Iterator[Holder | None]:
+    def held(self, operation: Operation | str, wait: float = 0.0) -> Iterator[Holder | None]:
         """Hold the lock, after up to ``wait`` seconds; yields a holder that died. Raises NotFreeError, OSError."""
         descriptor = self._acquire(wait)
         try:
             left_behind = _holder_in(descriptor)
-            holder = myself(operation)
+            holder = myself(Operation.of(operation))
             self._write(descriptor, json.dumps(holder).encode())
             self._held = descriptor, holder
             try:

@@ -7,12 +7,10 @@ import threading
 from collections.abc import Callable
 
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
-from sage_cluster.coordination.former_heads import FormerHeads
 from sage_cluster.coordination.intent import WORK
 from sage_cluster.errors import ClusterBusyError, SageError
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import head_node
+from sage_cluster.steps.former_heads import FormerHeads
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.work_manager import WorkManager
@@ -29,7 +27,7 @@ class Chores:
         self._repairer = repairer
         self._leadership = leadership
         self._may_repair = may_repair
-        self._coordinator = coordinator_of(self._context)
+        self._coordinator = self._context.coordinator
         self._head = self._restored_on = ""
         self._head_changed = threading.Event()
         self._ended = threading.Event()
@@ -98,5 +96,5 @@ class Chores:
     def _complete_stop(self) -> None:
         config = self._context.config.load()
         if self._coordinator.intent.is_stopped(config.head.host):
-            RayNodes(self._context.pool, self._coordinator).stop(head_node(config), grace=config.cluster.stop_timeout)
+            self._context.nodes.stop(head_node(config), grace=config.cluster.stop_timeout)
             self._context.journal.record("stop completed", node=config.head.host)

@@ -10,15 +10,14 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import PAUSED
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, describe, has_ended
 from sage_cluster.coordination.witnesses import latest_lease
 from sage_cluster.errors import SageError
 from sage_cluster.model import SupervisorView
+from sage_cluster.operation import Operation
 from sage_cluster.waiting import Deadline
 
-SERVICE_OPERATION = "supervise as a service"
 SOON_SECONDS = 1.0
 """Between renewals while repairs wait for something that the witnesses will report."""
 SHOWN_NODES = 50
@@ -29,14 +28,14 @@ log = logging.getLogger(__name__)
 class Leadership:
     """Keeps or seeks the lease in a thread. Each round also brings what other controllers have decided."""
 
-    def __init__(self, context: ClusterContext, operation: str) -> None:
+    def __init__(self, context: ClusterContext, operation: Operation) -> None:
         self.is_leader = False
         self.is_paused = False
         self.other_operator_is_active = False
         self.head_missed_stop = False
         self._context = context
         self._operation = operation
-        self._coordinator = coordinator_of(context)
+        self._coordinator = context.coordinator
         self._lease = self._coordinator.new_lease(SUPERVISOR, operation)
         self._note = ""
         self._standing = ""

@@ -12,19 +12,18 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, BinaryIO, cast
 
-from sage_cli.formats import FORMAT_VERSION
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.coordinator import shared_context
+from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigNotFoundError, SageError
+from sage_cluster.on_node.protocol import Holder
+from sage_cluster.operation import SUPERVISE, SUPERVISE_AS_SERVICE, Kind, kind_of
 from sage_cluster.operations.operations import GIVE_WAY
 from sage_cluster.ssh import key_file
-from sage_cluster.state.holder import Holder, is_alive, is_here, send_signal
+from sage_cluster.state.holder import is_alive, is_here, is_of_earlier_release, send_signal
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.lock import FILE_MODE, Lock, NotFreeError, cannot_open
 from sage_cluster.state.paths import StatePaths
-from sage_cluster.supervision.leadership import SERVICE_OPERATION
 from sage_cluster.supervision.supervisor import States, Supervisor
-from sage_cluster.supervision.team import Team
 from sage_cluster.waiting import wait_until
 
 START_SECONDS = 60.0
@@ -61,14 +60,13 @@ class SupervisorProcess:
             signal.pthread_sigmask(signal.SIG_BLOCK, ending)
             held.callback(signal.pthread_sigmask, signal.SIG_UNBLOCK, ending)
             # These read the configuration, so they come before the lock, whose holder must survive a broken file.
-            context = shared_context(config_manager, supervises=True)
+            context = ClusterContext.of(config_manager)
             try:
-                team = Team(context, is_service=is_service)
-                supervisor = Supervisor(context, self._states.publish, self._lock.reassert, team)
+                supervisor = Supervisor(context, self._states.publish, self._lock.reassert, is_service=is_service)
             except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
                 return
             try:
-                held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else "supervise"))
+                held.enter_context(self._lock.held(SUPERVISE_AS_SERVICE if is_service else SUPERVISE))
             except NotFreeError as error:
                 raise SageError(
                     f"process {self.pid()} supervises this cluster already",
@@ -93,12 +91,12 @@ class SupervisorProcess:
     def is_service(self) -> bool:
         """Whether the supervisor that runs here is systemd's, which would start it again."""
         holder = self._lock.current()
-        return holder is not None and holder["operation"] == SERVICE_OPERATION
+        return holder is not None and kind_of(holder) is Kind.SERVICE
 
     def is_outdated(self) -> bool:
         """Whether a supervisor that an earlier release started runs on this machine."""
         holder = self._lock.current()
-        return holder is not None and holder.get("format_version", 0) < FORMAT_VERSION and self.is_running()
+        return holder is not None and is_of_earlier_release(holder) and self.is_running()
 
     def end_outdated(self) -> None:
         """End a supervisor of an earlier release, for `begin` to replace it; one that cannot be ended is a warning."""

@@ -6,15 +6,15 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ClusterBusyError, SageError
-from sage_cluster.head_manager import HeadManager
 from sage_cluster.model import OperationResult
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.operations.operations import REPAIR
-from sage_cluster.overlapped_start import OverlappedStart
+from sage_cluster.operation import Kind, Operation
+from sage_cluster.steps.start import ClusterStart
 from sage_cluster.supervision.health import Repair
 from sage_cluster.worker_manager import WorkerManager
 
@@ -39,8 +39,7 @@ class Repairer:
         self.interruptions = 0
         """How often `interrupt` was called. Work that fails while this changes was ended on purpose."""
         self._operation = ExitStack()
-        self._overlapped: OverlappedStart | None = None
-        self._head = HeadManager(context=context)
+        self._cluster_start: ClusterStart | None = None
         self._workers = WorkerManager(context=context)
 
     def repair(self, due: dict[str, Repair]) -> Outcome:
@@ -69,7 +68,7 @@ class Repairer:
     def _one_operation(self, names: str) -> Iterator[None]:
         with self._guard:
             if self._running == 0:
-                self._operation.enter_context(self._operations.exclusive(f"{REPAIR}{names}"))
+                self._operation.enter_context(self._operations.exclusive(Operation(Kind.REPAIR, f"repair {names}")))
                 self._operation.callback(self.context.close)  # with the head's it has made one to each node
             self._running += 1
         try:
@@ -83,8 +82,8 @@ class Repairer:
     def interrupt(self) -> None:
         """End running repairs early by closing their connections. What a node has started it completes."""
         self.interruptions += 1
-        if self._overlapped:
-            self._overlapped.interrupt()
+        if self._cluster_start:
+            self._cluster_start.interrupt()
         self.context.close()
 
     def _start(self, due: dict[str, Repair], interruptions: int) -> dict[str, str]:
@@ -95,8 +94,10 @@ class Repairer:
         began = time.monotonic()
         results: list[OperationResult] = []
         if head in due:
-            started, joined = self._start_head(fence=due[head] is Repair.FENCE)
-            results = [started, *([self._fence_late(joined)] if joined else [])]
+            request = StartRequest(fence=due[head] is Repair.FENCE, recover=True)
+            self._cluster_start = ClusterStart(self.context, self._membership.wanted(), request)
+            started, joined = self._cluster_start.run()
+            results = [started.result, *([joined] if joined else [])]
         else:
             for fence in (False, True):
                 names = [name for name, how in due.items() if (how is Repair.FENCE) is fence]
@@ -105,28 +106,6 @@ class Repairer:
         # An interruption breaks the connections on purpose, which must not raise an alert.
         failure = "repair failed" if self.interruptions == interruptions else "repair interrupted"
         return self._record(due, results, time.monotonic() - began, failure)
-
-    def _start_head(self, *, fence: bool) -> tuple[OperationResult, OperationResult | None]:
-        """The results of the head and, if it runs, of the wanted workers. Kept ones get the time of its whole start."""
-        wanted = self._membership.wanted()
-        workers = [name for name in self._workers.list_workers() if name in wanted]
-        if not self.context.config.load().recovery.keep_workers:
-            self._overlapped = OverlappedStart(self.context, set(workers))
-            return self._overlapped.run(fence=fence)
-        head = self._head.start(fence=fence, recover=True)
-        return head, self._workers.start_workers(names=workers) if any(node.success for node in head.nodes) else None
-
-    def _fence_late(self, result: OperationResult) -> OperationResult:
-        """Start those workers of a result again whose raylets have not found the new head by themselves.
-
-        Only if Ray says so: while the head does not answer, they may have joined, and work.
-        """
-        late = [n.name for n in result.failed if n.details.get("already_running") and n.details["head_answered"]]
-        if not late:
-            return result
-        fenced = self._workers.start_workers(names=late, fence=True)
-        in_time = tuple(node for node in result.nodes if node.name not in late)
-        return replace(result, nodes=(*in_time, *fenced.nodes), error=result.error or fenced.error)
 
     def _record(
         self, due: dict[str, Repair], results: list[OperationResult], seconds: float, failure: str

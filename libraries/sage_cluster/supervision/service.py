@@ -18,7 +18,6 @@ import yaml
 
 from sage_cluster.config.workers import short_name
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import FORMER_HEAD, SERVICE
 from sage_cluster.deployment.own_package import own_package
 from sage_cluster.deployment.package import without_controllers_paths
@@ -26,8 +25,6 @@ from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.deployment.session import DeploymentNodes
 from sage_cluster.errors import NodeError, SageError
 from sage_cluster.model import NodeResult, NodeState
-from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.parallel import on_all
 from sage_cluster.nodes.spec import RayNode, head_at, head_node, worker_nodes
 from sage_cluster.on_node import supervisor_home as home
 from sage_cluster.on_node import systemd
@@ -35,6 +32,7 @@ from sage_cluster.on_node.authorized_keys import authorize
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.protocol import KeySpec, Service, ServiceSpec
 from sage_cluster.state.auth_token import read_or_make
+from sage_cluster.steps.parallel import on_all
 from sage_cluster.supervision.process import START_SECONDS, SupervisorProcess
 from sage_cluster.waiting import wait_until
 from sage_cluster.work_manager import declaration
@@ -90,8 +88,8 @@ class HeadService:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._coordinator = coordinator_of(context)
-        self._nodes = RayNodes(context.pool)
+        self._coordinator = context.coordinator
+        self._nodes = context.nodes
 
     def install(self) -> list[NodeResult]:
         """Install or upgrade it. A first installation that fails leaves no key behind."""

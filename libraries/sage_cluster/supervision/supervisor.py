@@ -14,11 +14,10 @@ from functools import partial
 
 from sage_cluster.config.schema import Config, RecoveryConfig
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.membership import Start
 from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
-from sage_cluster.operations.membership import Start
 from sage_cluster.operations.operations import GIVE_WAY_SECONDS
 from sage_cluster.state.writing import is_gone
 from sage_cluster.supervision.health import (
@@ -33,7 +32,7 @@ from sage_cluster.supervision.health import (
     rays_view,
 )
 from sage_cluster.supervision.repair import Outcome, Repairer
-from sage_cluster.supervision.team import Alone
+from sage_cluster.supervision.team import Team
 from sage_cluster.supervision.watcher import NodeWatcher
 from sage_cluster.waiting import Deadline
 
@@ -64,14 +63,15 @@ class Supervisor:
         context: ClusterContext,
         publish: Publish,
         keeps_lock: Callable[[], bool] = lambda: True,
-        team: Alone | None = None,
+        *,
+        is_service: bool = False,
     ) -> None:
         """``keeps_lock``: whether the lock still excludes other supervisors; if not, this one ends."""
-        self._context = context
+        self._context = context.with_own_connections()  # watches must not hold up requests to the witnesses
         self._keeps_lock = keeps_lock
-        self._team = team or Alone()
+        self._team = Team(context, is_service=is_service)
         self._journal = context.journal
-        self._nodes = RayNodes(context.pool)
+        self._nodes = self._context.nodes
         self._repairer = Repairer(context.with_own_connections())
         self._publish = publish
         self._signals = NodeSignals()

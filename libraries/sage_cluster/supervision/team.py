@@ -6,57 +6,26 @@ from collections.abc import Mapping
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import MOVED
 from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.intent import ALL
+from sage_cluster.operation import SUPERVISE, SUPERVISE_AS_SERVICE
 from sage_cluster.supervision.alerts import Alerts
 from sage_cluster.supervision.chores import Chores
 from sage_cluster.supervision.event_command import EventCommand
-from sage_cluster.supervision.leadership import SERVICE_OPERATION, Leadership
+from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.metrics import Metrics
 from sage_cluster.supervision.repair import Repairer
 
 
-class Alone:
-    """What a supervisor asks of its team, answered for one that has none."""
-
-    is_service = False
-
-    def start(self, repairer: Repairer) -> None:
-        """The supervisor begins."""
-
-    def stop(self) -> None:
-        """The supervisor ends."""
-
-    def show(self, states: Mapping[str, SupervisorView]) -> None:
-        """The supervisor's view has changed."""
-
-    def follow(self, settings: RecoveryConfig) -> str:  # noqa: ARG002
-        """Apply the settings, about once a second while no operator is active. Returns a reason to end, if any."""
-        return ""
-
-    def head_is(self, node_id: str) -> None:
-        """As `Chores.head_is`."""
-
-    def repair_was_deferred(self) -> None:
-        """Another controller may be at work."""
-
-    def may_repair(self) -> bool:
-        return True
-
-    def other_operator_is_active(self) -> bool:
-        return False
-
-
-class Team(Alone):
-    """That of a supervisor process. One that ``is_service`` outlives a stop, and waits for the next start."""
+class Team:
+    """A supervisor's link to other controllers. One that ``is_service`` outlives a stop of the cluster."""
 
     def __init__(self, context: ClusterContext, *, is_service: bool) -> None:
         self.is_service = is_service
         self._context = context
-        self._coordinator = coordinator_of(context)
-        self._leadership = Leadership(context, SERVICE_OPERATION if is_service else "supervise")
+        self._coordinator = context.coordinator
+        self._leadership = Leadership(context, SUPERVISE_AS_SERVICE if is_service else SUPERVISE)
         self._metrics = Metrics(context, self._leadership)
         self._command = EventCommand(context)
         self._alerts = Alerts(context, self._leadership, [self._metrics, self._command])
@@ -80,6 +49,7 @@ class Team(Alone):
         self._leadership.show(states)
 
     def follow(self, settings: RecoveryConfig) -> str:
+        """Apply the settings. Returns a reason to end, if any."""
         self._metrics.serve(settings.metrics_host, settings.metrics_port)
         self._is_enabled = settings.enabled or not self.is_service
         if self.is_service or self._leadership.head_missed_stop or self._context.membership.wanted():

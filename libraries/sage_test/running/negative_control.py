@@ -14,8 +14,8 @@ from SageLibrary.listeners.idle_at_when import IDLE, IdleAtWhen
 IDLE_OPERATIONS = Defect(
     name="operations do nothing and say that they worked",
     file="operations/operations.py",
-    find="for part in work():",
-    put=f"for part in () if __import__('os').environ.get('{IDLE}') else work():",
+    find=".label, work, ",
+    put=f".label, tuple if __import__('os').environ.get('{IDLE}') else work, ",
     harm="Nothing that is asked for happens.",
     caught_by="",
 )

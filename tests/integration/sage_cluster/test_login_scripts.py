@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from sage_cluster import ClusterManager
+from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.session import DeploymentNodes
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.ssh.connection import READY_SECONDS
 from sage_cluster.ssh.pool import SshPool
@@ -52,7 +52,7 @@ def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
     config = cluster_manager.config.load()
     node = next(node for node in worker_nodes(config) if node.name == worker)
     with SshPool(lambda: config.ssh) as pool:
-        stream = RayNodes(pool).watch(node)
+        stream = ClusterContext.of(pool=pool).nodes.watch(node)
         assert "heartbeat" in next(stream.messages())
         for _ in range(2):
             stream.send("ping\n")

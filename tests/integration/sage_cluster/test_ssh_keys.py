@@ -15,9 +15,9 @@ import yaml
 from cryptography.hazmat.primitives import serialization
 
 from sage_cluster.config.schema import SshConfig
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import AuthenticationError
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.membership import Membership
 from sage_cluster.ssh.connection import Target
 from sage_cluster.ssh.key_file import open_with, opened
 from sage_cluster.ssh.pool import SshPool

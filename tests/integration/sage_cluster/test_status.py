@@ -128,7 +128,7 @@ def other_operation(cluster_manager: ClusterManager) -> Iterator[subprocess.Pope
         import signal
         from pathlib import Path
         from sage_cluster.operations.operations import Operations
-        with Operations(Path({str(cluster_manager.config.path)!r})).exclusive("polish cluster"):
+        with Operations(Path({str(cluster_manager.config.path)!r})).exclusive("polish cluster", dry_run=True):
             print("holding", flush=True)
             signal.pause()
     """

@@ -8,7 +8,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
-from sage_cluster.operations.membership import Membership
+from sage_cluster.coordination.membership import Membership
 from SageLibrary.odd_configuration import DOCUMENTED, make_odd, odd_values
 
 

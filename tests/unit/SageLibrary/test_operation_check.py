@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, NodeStatus, OperationResult
-from sage_cluster.operations.membership import Membership
+from sage_cluster.coordination.membership import Membership
 from SageLibrary.observers import operation_check
 from SageLibrary.observers.operation_check import (
     SEEN_AS,

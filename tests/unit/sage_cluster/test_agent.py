@@ -9,13 +9,14 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 
 from sage_cluster.config.schema import Config, parse_workers
 from sage_cluster.errors import NodeError, RayStartError
-from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.agent import RayNodes, StartRequest
 from sage_cluster.nodes.program import ANSWER, command_line
 from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
 from sage_cluster.on_node import logs, protocol, ray_view
@@ -101,7 +102,7 @@ class LocalPool:
 
 
 def nodes_over(pool: LocalPool) -> RayNodes:
-    return RayNodes(cast("SshPool", pool))
+    return RayNodes(cast("SshPool", pool), SimpleNamespace(version_to_start=lambda _: [], version_to_stop=lambda _: []))
 
 
 def answering(value: object) -> LocalPool:
@@ -307,7 +308,7 @@ def test_a_process_that_survives_a_stop_is_an_error() -> None:
 def test_a_start_sends_the_node_where_ssh_reached_it_and_waits_longer_than_the_node() -> None:
     raylet = {"node_id": "abc", "session": "s", "address": "10.9.8.7", "gcs_address": "10.0.0.1:6379", "ports": [7]}
     pool = answering({**raylet, "already_running": False, "cleared": [], "raylet_pid": 1, "command": []})
-    nodes_over(pool).start(NODE, session="s", fence=False, timeout=30.0)
+    nodes_over(pool).start(NODE, StartRequest(session="s"), timeout=30.0)
     sent = json.loads(pool.calls[0]["argv"][TOLD])
     assert (sent["session"], sent["timeout"], sent["ssh_address"]) == ("s", 30.0, "10.9.8.7")
     assert pool.calls[0]["argv"][5] == "start"
@@ -388,8 +389,8 @@ def test_all_nodes_get_the_token_by_standard_input_alone(tmp_path: Path) -> None
     )
     pool = LocalPool()
     for begin in (
-        lambda: nodes_over(pool).start_head(head, fence=False, timeout=5, recover=False),
-        lambda: nodes_over(pool).start(worker, session="", fence=False, timeout=5),
+        lambda: nodes_over(pool).start_head(head, StartRequest(), 5),
+        lambda: nodes_over(pool).start(worker, StartRequest(), timeout=5),
     ):
         with pytest.raises(NodeError, match="/none/ray") as caught:  # so it had read the token by then
             begin()

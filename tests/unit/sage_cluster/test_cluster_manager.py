@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -12,10 +11,10 @@ import pytest
 
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import ConfigError, ConnectTimeoutError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.operations.membership import Membership
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.supervision.health import Repair
@@ -141,7 +140,8 @@ def test_a_rolling_restart_first_asks_each_worker_for_the_raylet_that_ray_counts
 ) -> None:
     """Under a changed temp_dir the former one is still at work: to be drained and then refused would be too late."""
 
-    def plan(_: RayNodes, node: RayNode, *, counts_on: Sequence[str] = (), **__: Any) -> None:
+    def plan(_: RayNodes, node: RayNode, request) -> None:
+        counts_on = [row["node_id"] for row in request.alive if row["node_name"] == node.name]
         raise NodeError(f"{', '.join(counts_on)} works here", where=node.name)
 
     nodes.running = {"head", "a", "b"}

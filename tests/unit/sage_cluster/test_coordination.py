@@ -9,17 +9,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster import ClusterManager, ConfigManager, WorkerManager
+from sage_cluster.context import ClusterContext
 from sage_cluster.coordination import lease as lease_module
-from sage_cluster.coordination.coordinator import coordinator_of, shared_context
-from sage_cluster.coordination.former_heads import FormerHeads
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.coordination.witnesses import witnesses_of
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.fingerprint import fingerprint
 from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.on_node import cluster_files, intent, record, stop_mark
-from sage_cluster.operations.membership import Membership
+from sage_cluster.operation import SUPERVISE, Kind, Operation, kind_of
+from sage_cluster.operations.operations import Operations
+from sage_cluster.ssh.pool import SshPool
+from sage_cluster.steps.former_heads import FormerHeads
 from sage_cluster.supervision.health import Repair
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
@@ -36,18 +39,18 @@ def nodes(monkeypatch, witnesses):
     played, fingerprints = play_nodes(monkeypatch), {}
     played.away = witnesses.away
 
-    def start(agent, node, **options):
+    def start(agent, node, *given, **options):
         played.probe(node)
         try:
-            stop_mark.check({**witnesses.spec(node), "version": agent._coordination.version_to_start(node.name)})
+            stop_mark.check({**witnesses.spec(node), "version": agent._versions.version_to_start(node.name)})
         except stop_mark.StoppedMeanwhileError as error:
             raise NodeError(str(error), where=node.name) from error
         fingerprints.setdefault(node.name, fingerprint(node))
-        return played.start(node, **options)
+        return played.start(node, *given, **options)
 
     def stop(agent, node, *, grace):
         played.probe(node)
-        stop_mark.mark({**witnesses.spec(node), "version": agent._coordination.version_to_stop(node.name)})
+        stop_mark.mark({**witnesses.spec(node), "version": agent._versions.version_to_stop(node.name)})
         fingerprints.pop(node.name, None)
         return played.stop(node, grace=grace)
 
@@ -84,7 +87,7 @@ def bob(tmp_path, nodes):
 
 
 def repair(manager, *names):
-    return Repairer(shared_context(manager.config)).repair(dict.fromkeys(names, Repair.START))
+    return Repairer(ClusterContext.of(manager.config)).repair(dict.fromkeys(names, Repair.START))
 
 
 def wanted(manager):
@@ -92,7 +95,7 @@ def wanted(manager):
 
 
 def leadership(manager):
-    made = Leadership(shared_context(manager.config), "supervise")
+    made = Leadership(ClusterContext.of(manager.config), SUPERVISE)
     made.refresh()
     return made
 
@@ -139,7 +142,7 @@ def test_a_head_that_alone_answers_is_not_repaired_at_once(alice, nodes):
     alice.config.set("cluster.lease_timeout", 0.3)
     nodes.running.clear()
     nodes.away |= {"a", "b"}
-    repairer = Repairer(shared_context(alice.config))
+    repairer = Repairer(ClusterContext.of(alice.config))
     assert repairer.repair({"head": Repair.START}).deferred
     wait_for(lambda: repairer.repair({"head": Repair.START}).deferred, False)
     assert nodes.running == {"head", "c"}
@@ -166,7 +169,7 @@ def test_an_operation_that_slept_through_its_lease_undoes_nothing(alice, bob, no
         later(monkeypatch, 21)
         assert bob.stop_cluster().success
         assert "stopped this node after this start was decided" in alice.start_cluster().message
-        coordinator_of(alice._context).decide({"anything": "x"}, at_once=True)
+        alice._context.coordinator.decide({"anything": "x"}, at_once=True)
         assert "another controller took the cluster over" in alice.start_cluster().message
     assert nodes.running == wanted(alice) == set()
 
@@ -179,9 +182,9 @@ def test_a_lease_ends_with_a_reboot_of_the_witnesses(alice, bob, monkeypatch):
 
 def test_a_repair_gives_way_to_another_controllers_operator(alice, bob, nodes):
     alice.config.set("cluster.lease_timeout", 2)
-    context = shared_context(alice.config)
-    operation = context.operations.exclusive("repair a")
-    coordinator_of(context).give_way = lambda: operation.__exit__(None, None, None)
+    context = ClusterContext.of(alice.config)
+    operation = context.operations.exclusive(Operation(Kind.REPAIR, "repair a"))
+    context.coordinator.give_way = lambda: operation.__exit__(None, None, None)
     operation.__enter__()
     assert bob.stop_cluster().success
     assert nodes.running == set()
@@ -316,7 +319,7 @@ def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_i
     alice, bob, nodes, monkeypatch
 ):
     alice.config.set("cluster.lease_timeout", 0.4)
-    coordinator = coordinator_of(alice._context)
+    coordinator = alice._context.coordinator
     with alice.operations.exclusive("deploy"):
         nodes.away |= ALL
         wait_for(lambda: coordinator.answering, set())
@@ -339,3 +342,21 @@ def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses)
 def test_two_workers_on_one_machine_are_two_witnesses(bob):
     bob.config.set("workers_ssh_hosts", "a,second=a,b")
     assert [node.name for node in witnesses_of(bob.config.load())] == ["head", "a", "second"]
+
+
+@pytest.mark.parametrize("argument", ["pool", "operations", "report"])
+def test_a_manager_with_deprecated_arguments_coordinates(alice, bob, nodes, argument):
+    given = {"pool": SshPool(lambda: bob.config.load().ssh), "operations": Operations(bob.config.path), "report": print}
+    with pytest.deprecated_call():
+        workers = WorkerManager(bob.config, **{argument: given[argument]})
+    assert workers.stop_workers().success
+    repair(alice, "a")
+    assert nodes.running == {"head"}
+
+
+def test_the_label_does_not_decide_the_kind_except_for_earlier_releases(alice):
+    assert alice.pause_cluster().success
+    with alice.operations.exclusive("repair the roof"):
+        assert kind_of(alice.operations.current()) is Kind.OTHER
+    assert kind_of({"operation": "repair a"}) is Kind.REPAIR
+    assert kind_of({"operation": "supervise as a service"}) is Kind.SERVICE

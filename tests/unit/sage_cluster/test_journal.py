@@ -25,6 +25,7 @@ EVENTS = 60
 
 @pytest.fixture
 def config(tmp_path: Path) -> Path:
+    (tmp_path / "config.yaml").write_text("head: {host: head}")
     return tmp_path / "config.yaml"
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.plan import Plans
-from sage_cluster.operations.membership import Membership
+from sage_cluster.steps.plan import Plans
 from tests.support.cluster_command import unreachable_cluster
 
 CONFIG = "head: {host: h}\nworkers_ssh_hosts: a,b\nmonitor: {refresh_interval: 5}\n"

@@ -14,10 +14,10 @@ from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import DefectError, NodeError, RayStartError, SageError, SshError
-from sage_cluster.nodes import parallel
-from sage_cluster.nodes.parallel import on_all, start_with_retry
 from sage_cluster.nodes.spec import RayNode, worker_nodes
 from sage_cluster.ssh.pool import fan_out
+from sage_cluster.steps import parallel
+from sage_cluster.steps.parallel import on_all, start_with_retry
 
 CONFIG = Config.model_validate({"head": {"host": "head"}, "workers_ssh_hosts": "w0,w1,w2,w3,w4,w5"})
 NODES = worker_nodes(CONFIG)

@@ -19,6 +19,7 @@ import pytest
 
 from sage_cluster.errors import ClusterBusyError, NodeError
 from sage_cluster.model import NodeResult, OperationResult
+from sage_cluster.operation import Operation
 from sage_cluster.operations import journal
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state import lock as lock_module
@@ -26,13 +27,16 @@ from sage_cluster.state.holder import myself
 
 HOLD = (
     "import sys; from pathlib import Path; from sage_cluster.operations.operations import Operations\n"
-    "with Operations(Path(sys.argv[1])).exclusive(sys.argv[2]):\n"
+    "from sage_cluster.operation import Operation, kind_of\n"
+    "operation = Operation(kind_of({'operation': sys.argv[2]}), sys.argv[2])\n"
+    "with Operations(Path(sys.argv[1])).exclusive(operation, dry_run=True):\n"
     "    print('held', flush=True); sys.stdin.read()\n"
 )
 
 
 @pytest.fixture
 def config(tmp_path: Path) -> Path:
+    (tmp_path / "config.yaml").write_text("head: {host: head}")
     return tmp_path / "config.yaml"
 
 
@@ -102,7 +106,7 @@ def test_one_that_is_just_beginning_is_named(config: Path) -> None:
     lock = config.with_name(f".{config.name}.operation")
     with lock.open("w+") as beginning:
         fcntl.flock(beginning, fcntl.LOCK_EX)
-        holder = myself("start cluster")
+        holder = myself(Operation.of("start cluster"))
 
         def report() -> None:
             beginning.write(json.dumps(holder))
@@ -213,8 +217,8 @@ def test_parts_of_an_operation_may_begin_within_it(config: Path) -> None:
 def test_two_clusters_do_not_block_each_other(tmp_path: Path) -> None:
     with (
         another_process(tmp_path / "one.yaml"),
-        Operations(tmp_path / "two.yaml").exclusive("start"),
-        Operations(tmp_path / "other/one.yaml").exclusive("start"),
+        Operations(tmp_path / "two.yaml").exclusive("start", dry_run=True),
+        Operations(tmp_path / "other/one.yaml").exclusive("start", dry_run=True),
     ):
         pass
 
@@ -296,7 +300,7 @@ def test_a_torn_operation_is_reported_until_the_next_one_begins_and_then_by_the_
 def test_a_process_that_got_the_pid_of_a_torn_operation_is_not_taken_for_it(config: Path) -> None:
     operations = Operations(config)
     lock = config.with_name(".config.yaml.operation")
-    holder = {**myself("start cluster"), "start": 1}
+    holder = {**myself(Operation.of("start cluster")), "start": 1}
     lock.write_text(json.dumps(holder))
     assert operations.current() is None
     assert operations.interrupted() == holder

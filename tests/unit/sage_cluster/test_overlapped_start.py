@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import messages_to
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.start import BEGUN, REGISTERED
-from sage_cluster.operations.membership import Membership
 from tests.support.played_nodes import play_nodes
 from tests.support.waiting import wait_for
 
@@ -28,9 +28,9 @@ def nodes(monkeypatch):
     played = play_nodes(monkeypatch)
     played.failures, played.prepared = [], []
 
-    def start_head(_, node, *, on_stage, **options):
+    def start_head(_, node, request, _timeout, on_stage):
         on_stage(BEGUN)
-        answer = played.start(node, **options)
+        answer = played.start(node, request)
         on_stage(REGISTERED)
         if "a" not in played.running and played.did.count("start head") == 1:
             wait_for(lambda: played.running, {"head", "a", "b"})

@@ -10,9 +10,9 @@ import pytest
 
 from sage_cluster import ClusterManager, ConfigManager, NodeResult
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.plan import Plans
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.nodes.worker_steps import WorkerSteps
+from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.worker_manager import WorkerManager
 
 OTHER_RAY = "b: Ray 2.61.0 would run here, but the head has Ray 2.60.1"
@@ -53,8 +53,8 @@ def test_a_planned_restart_compares_workers_with_the_ray_that_will_run(
     """The one that runs may be older: an upgrade has replaced its files."""
     asked: dict[str, dict[str, Any]] = {}
 
-    def plan_start(_: RayNodes, node: RayNode, **options: Any) -> dict[str, Any]:
-        asked[node.name] = options
+    def plan_start(_: RayNodes, node: RayNode, request) -> dict[str, Any]:
+        asked[node.name] = vars(request)
         return {"address": "192.0.2.1", "ends": ["raylet 1"], "command": ["ray"], "versions": {"ray": "2.61.0"}}
 
     monkeypatch.setattr(RayNodes, "plan_start", plan_start)

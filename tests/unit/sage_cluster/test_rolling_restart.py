@@ -11,9 +11,9 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.rolling_restart import RollingRestart
 from sage_cluster.nodes.spec import RayNode, worker_nodes
-from sage_cluster.nodes.worker_steps import WorkerSteps
+from sage_cluster.steps.rolling_restart import RollingRestart
+from sage_cluster.steps.worker_steps import WorkerSteps
 
 NAMES = ["a", "b", "c"]
 

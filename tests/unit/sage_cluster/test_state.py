@@ -25,8 +25,9 @@ from click.testing import CliRunner
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.cli.main import main
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import ClusterBusyError, SageError
-from sage_cluster.operations.membership import Membership
+from sage_cluster.operation import Operation
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state import lock as lock_module
 from sage_cluster.state.holder import is_alive, myself, parse_holder, send_signal, start_of
@@ -59,7 +60,7 @@ def full_disk(*_: Any) -> int:
 
 
 def holder_of(process: subprocess.Popen[bytes]) -> dict[str, Any]:
-    return {**myself("supervise"), "pid": process.pid, "start": start_of(process.pid)}
+    return {**myself(Operation.of("supervise")), "pid": process.pid, "start": start_of(process.pid)}
 
 
 def test_every_file_beside_the_configuration_is_for_its_owner_alone(config: Path) -> None:
@@ -118,7 +119,7 @@ def test_configurations_side_by_side_share_no_file(tmp_path: Path) -> None:
 
 
 def test_a_holder_is_distinguished_from_another_process_with_its_number() -> None:
-    holder = myself("work")
+    holder = myself(Operation.of("work"))
     assert parse_holder(json.dumps(holder)) == holder
     assert is_alive(holder)
     assert not is_alive({**holder, "start": holder["start"] - 1})
@@ -126,7 +127,17 @@ def test_a_holder_is_distinguished_from_another_process_with_its_number() -> Non
 
 
 @pytest.mark.parametrize(
-    "text", ["", "-12", "null", "{", '{"pid": 1}', "[" * 100_000, json.dumps({**myself("x"), "pid": -1}), "\x00" * 40]
+    "text",
+    [
+        "",
+        "-12",
+        "null",
+        "{",
+        '{"pid": 1}',
+        "[" * 100_000,
+        json.dumps({**myself(Operation.of("x")), "pid": -1}),
+        "\x00" * 40,
+    ],
 )
 def test_what_names_no_holder_names_none(tmp_path: Path, text: str) -> None:
     lock = Lock(tmp_path / "lock")
@@ -143,7 +154,7 @@ def test_a_process_that_has_ended_is_no_holder_though_nobody_took_note(stranger:
     holder = holder_of(stranger)
     stranger.kill()
     os.waitid(os.P_PID, stranger.pid, os.WEXITED | os.WNOWAIT)
-    assert not is_alive(parse_holder(json.dumps(holder)) or myself("nothing"))
+    assert not is_alive(parse_holder(json.dumps(holder)) or myself(Operation.of("nothing")))
 
 
 def test_a_lock_removed_while_it_is_waited_for_is_no_second_lock(tmp_path: Path) -> None:
@@ -185,7 +196,7 @@ def test_a_lock_names_its_holder_on_a_full_disk_too(tmp_path: Path, monkeypatch:
 
 def test_an_operation_of_another_machine_counts_as_running(config: Path) -> None:
     path = StatePaths.beside(config).operation_lock
-    holder = {**myself("start cluster"), "host": "elsewhere", "pid": 1}
+    holder = {**myself(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     path.write_text(json.dumps(holder))
     operations = Operations(config)
     assert (operations.current(), operations.interrupted()) == (holder, None)
@@ -343,7 +354,7 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
     Membership(config).want(["127.0.0.1"])
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
-        path.write_text(json.dumps({**myself("supervise"), "host": "elsewhere"}))
+        path.write_text(json.dumps({**myself(Operation.of("supervise")), "host": "elsewhere"}))
         manager = ClusterManager(ConfigManager(config))
         stopped = manager.stop_cluster()
     assert "the supervisor is process" in stopped.message
@@ -353,7 +364,7 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
 
 
 def test_the_status_names_an_operation_of_another_machine(config: Path) -> None:
-    holder = {**myself("start cluster"), "host": "elsewhere", "pid": 1}
+    holder = {**myself(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     StatePaths.beside(config).operation_lock.write_text(json.dumps(holder))
     (warning,) = ClusterManager(ConfigManager(config)).status_cluster().warnings
     assert warning.startswith("'start cluster' by process 1 on elsewhere since ")
@@ -362,7 +373,7 @@ def test_the_status_names_an_operation_of_another_machine(config: Path) -> None:
 def work_for_ever(config: Path) -> None:
     manager, membership, operations = ConfigManager(config), Membership(config), Operations(config)
     for number in itertools.count():
-        with operations.exclusive("start cluster", wait=5):
+        with operations.exclusive("start cluster", wait=5, dry_run=True):
             membership.want(["127.0.0.1", f"w{number}"])
             manager.set("monitor.refresh_interval", number % 100 + 1)
             membership.unwant([f"w{number}"])

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import SageError
-from sage_cluster.operations.membership import Membership
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision import process

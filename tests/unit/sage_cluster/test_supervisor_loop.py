@@ -16,12 +16,12 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
+from sage_cluster.operation import Kind, Operation
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.membership import Membership
-from sage_cluster.operations.operations import REPAIR
 from sage_cluster.ssh.connection import Target
 from sage_cluster.supervision import supervisor as supervisor_module
 from sage_cluster.supervision.health import Repair
@@ -80,8 +80,10 @@ class Watcher(threading.Thread):
 class Repairer:
     """In the place of the one that works on nodes."""
 
-    def __init__(self, _: ClusterContext) -> None:
-        pass
+    interruptions = 0
+
+    def __init__(self, context: ClusterContext) -> None:
+        self.context = context
 
     def repair(self, due: dict[str, Any]) -> Outcome:
         raise KeyError("nobody thought of this")
@@ -99,7 +101,7 @@ class LongRepairer(Repairer):
 
     def repair(self, due: dict[str, Any]) -> Outcome:
         self.interrupted.clear()
-        with self.context.operations.exclusive(f"{REPAIR}{', '.join(due)}"):
+        with self.context.operations.exclusive(Operation(Kind.REPAIR, f"repair {', '.join(due)}")):
             self.interrupted.wait(60)
         return Outcome(deferred=True)
 

@@ -8,15 +8,16 @@ from typing import Any
 
 import pytest
 
-from sage_cluster import ConfigManager, HeadManager
+from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigError, ConnectTimeoutError, NodeError
 from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.nodes.worker_steps import WorkerSteps
 from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool
+from sage_cluster.steps.head import HeadStart
+from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.supervision.health import Repair
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.worker_manager import WorkerManager
@@ -70,12 +71,12 @@ def test_those_that_outlived_the_head_are_not_ended_while_it_does_not_answer(
 ) -> None:
     fenced: list[bool] = []
 
-    def start(*_: Any, fence: bool, **__: Any) -> dict[str, Any]:
-        fenced.append(fence)
+    def start(_nodes, _node, request, *_) -> dict[str, Any]:
+        fenced.append(request.fence)
         return {**RAYLET, "already_running": True}
 
     started = OperationResult("start head", (NodeResult("head", True, "running"),))
-    monkeypatch.setattr(HeadManager, "start", lambda *_, **__: started)
+    monkeypatch.setattr("sage_cluster.steps.start.start_head", lambda *_: HeadStart(started, runs=True, is_new=True))
     monkeypatch.setattr(RayNodes, "start", start)
     context.config.set("recovery.keep_workers", True)
     context.membership.want(["head", "a", "b"])

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import NodeResult, NodeState
-from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.parallel import on_all
-from sage_cluster.nodes.rolling_restart import left_alone
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, head_node, peers_of, worker_nodes
-from sage_cluster.nodes.worker_steps import WorkerSteps, counted_on, head_to_join
 from sage_cluster.on_node.protocol import StartPlan
+from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.rolling_restart import left_alone
+from sage_cluster.steps.worker_steps import WorkerSteps
 
 CHECKING = "checking"
 NEW_SESSION = "a new one"
@@ -29,29 +28,26 @@ class Plans:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._nodes = RayNodes(context.pool)
+        self._nodes = context.nodes
         self._steps = WorkerSteps(context)
 
     def start(self, *, restart: bool = False) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         head, workers = head_node(config), worker_nodes(config)
-        peers = peers_of(config)
-        first = self._starts([head], lambda node: self._nodes.plan_start(node, fence=restart, peers=peers))[0]
-        if not first.success:
-            error = f"it would {'be stopped and ' if restart else ''}not be started, because the head would not start"
+        plans: dict[str, StartPlan] = {}
+        (first,) = self._starts([head], StartRequest(fence=restart, peers=peers_of(config)), plans)
+        if (plan := plans.get(head.name)) is None:
+            error = "it would not be started, because the head would not start"
             return (first, *(NodeResult(node.name, False, CHECKING, error=f"{node.name}: {error}") for node in workers))
-        if not first.details["steps"]:
+        if not plan["command"]:
             return (first, *self.join(workers))
         # What runs of the present session would be ended with it; anything else is another cluster's.
         raylet = self._nodes.probe(head, versions=False)["raylet"] if restart else None
-        plan = partial(
-            self._nodes.plan_start,
-            session=raylet["session"] if raylet else NEW_SESSION,
-            fence=restart,
-            head_address=str(first.details["address"]),
-            head_versions=first.details["versions"],
+        session = raylet["session"] if raylet else NEW_SESSION
+        request = StartRequest(
+            restart, session=session, head_address=plan["address"], head_versions=plan.get("versions")
         )
-        return (first, *self._starts(workers, plan))
+        return (first, *self._starts(workers, request, plans))
 
     def reconcile(self) -> tuple[NodeResult, ...]:
         """A start of everything, and the end of what the configuration does not name."""
@@ -60,16 +56,7 @@ class Plans:
 
     def join(self, workers: Sequence[RayNode], *, restart: bool = False) -> tuple[NodeResult, ...]:
         """A start or a restart of workers, which join the head that runs."""
-        head = head_node(self._context.config.load())
-        view, raylet = self._steps.running_head(versions=head.spec["version_check"])
-        plan = partial(
-            self._nodes.plan_start,
-            session=raylet["session"],
-            fence=restart,
-            head_raylet=head_to_join(head, view, raylet),
-            head_versions=view.get("versions"),
-        )
-        return self._starts(workers, lambda node: plan(node, counts_on=counted_on(view, node)))
+        return self._starts(workers, self._steps.join_request(fence=restart), {})
 
     def add(self, workers: Sequence[RayNode], configured: Collection[str]) -> tuple[NodeResult, ...]:
         """An addition of workers, after the configured project; those not ``configured``, by name, will be."""
@@ -106,8 +93,11 @@ class Plans:
 
         return self._all(workers, plan)
 
-    def _starts(self, nodes: Sequence[RayNode], plan: Callable[[RayNode], StartPlan]) -> tuple[NodeResult, ...]:
-        return self._all(nodes, lambda node: _started(plan(node)))
+    def _starts(
+        self, nodes: Sequence[RayNode], request: StartRequest, plans: dict[str, StartPlan]
+    ) -> tuple[NodeResult, ...]:
+        """Plan the start of these nodes, and add their answers to ``plans``."""
+        return self._all(nodes, lambda n: _started(plans.setdefault(n.name, self._nodes.plan_start(n, request))))
 
     def _all(self, nodes: Sequence[RayNode], plan: Callable[[RayNode], Mapping[str, object]]) -> tuple[NodeResult, ...]:
         return on_all(self._context, nodes, plan, doing=CHECKING, done="checked")

@@ -8,13 +8,13 @@ from dataclasses import replace
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult, NodeState, NodeStatus
-from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.held_starts import HeldStarts
-from sage_cluster.nodes.parallel import on_all, start_with_retry
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.nodes.status import RayRows, UnknownNode, node_status, probe_or_error, query_all, unknown_nodes
 from sage_cluster.on_node.protocol import Probe, RayletIdentity, RayRow, ReachedRaylet, RunningRaylet, Started
 from sage_cluster.on_node.ray_arguments import a_worker_port
+from sage_cluster.steps.held_starts import HeldStarts
+from sage_cluster.steps.parallel import on_all, start_with_retry
 from sage_cluster.waiting import wait_until
 
 
@@ -23,22 +23,21 @@ class WorkerSteps:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._nodes = RayNodes(context.pool, context.operations.coordination)
+        self._nodes = context.nodes
 
     def start(
-        self, nodes: Sequence[RayNode], *, fence: bool = False, held: HeldStarts | None = None
+        self, nodes: Sequence[RayNode], *, fence: bool = False, fence_late: bool = False, held: HeldStarts | None = None
     ) -> tuple[NodeResult, ...]:
         """Start the workers that do not run in the head's session, and wait until Ray calls them ALIVE.
 
-        With ``fence`` a raylet that runs is ended first: Ray has given it up. Raises NodeError without a head.
+        ``fence`` ends their raylets first; ``fence_late`` only those that run but have not found the head.
+        Raises NodeError without a head.
         """
         if not nodes:
             return ()
         config = self._context.config.load()
-        head = head_node(config)
-        view, head_raylet = self.running_head(versions=config.cluster.version_check)
+        head, request = head_node(config), self.join_request(fence=fence)
         self._nodes.fetch_token(head)
-        reached_head = head_to_join(head, view, head_raylet)
         begun: list[str] = []
         started: dict[str, Started] = {}
 
@@ -47,16 +46,7 @@ class WorkerSteps:
             started[node.name] = start_with_retry(
                 self._context,
                 node,
-                lambda seconds: self._nodes.start(
-                    node,
-                    session=head_raylet["session"],
-                    fence=fence,
-                    timeout=seconds,
-                    head_raylet=reached_head,
-                    head_versions=view.get("versions"),
-                    counts_on=counted_on(view, node),
-                    held=held.take(node) if held else None,
-                ),
+                lambda seconds: self._nodes.start(node, request, seconds, held.take(node) if held else None),
             )
             return started[node.name]
 
@@ -69,7 +59,7 @@ class WorkerSteps:
         joined = [reached(node, started[node.name]) for node in nodes if node.name in started]
         timeout = config.cluster.answer_timeout
         try:
-            seen = self._nodes.ray_view(head, address=head_raylet["address"], joined=joined, timeout=timeout)
+            seen = self._nodes.ray_view(head, address=request.head_address, joined=joined, timeout=timeout)
         except (NodeError, SshError) as error:
             problem = f"the head does not say whether it joined: {error}"
             return tuple(_not_joined(result, problem, head_answered=False) for result in results)
@@ -77,7 +67,25 @@ class WorkerSteps:
         cut_off = [n for n in nodes if (s := started.get(n.name)) and s["node_id"] in seen["blocked"]]
         self.stop([node for node in cut_off if not started[node.name]["already_running"]], force=True)
         by_id = {row["node_id"]: row for row in seen["nodes"]}
-        return tuple(_joined(result, by_id, seen["blocked"]) for result in results)
+        by_name = {r.name: _joined(r, started.get(r.name), by_id, seen["blocked"]) for r in results}
+        late = {name for name, answer in started.items() if answer["already_running"] and not by_name[name].success}
+        if fence_late:
+            by_name |= {r.name: r for r in self.start([node for node in nodes if node.name in late], fence=True)}
+        return tuple(by_name.values())
+
+    def join_request(self, *, fence: bool) -> StartRequest:
+        """The request by which workers join the running head. Raises NodeError when none runs."""
+        head = head_node(self._context.config.load())
+        view, raylet = self.running_head(versions=head.spec["version_check"])
+        return StartRequest(
+            fence=fence,
+            session=raylet["session"],
+            head_address=raylet["address"],
+            # Workers of a Ray before 2.55 take over the head's directory.
+            head_raylet={**reached(head, raylet), "temp_dir": view.get("temp_dir", "")},
+            head_versions=view.get("versions"),
+            alive=[row for row in view.get("nodes", []) if row["state"] == "ALIVE"],
+        )
 
     def running_head(self, *, versions: bool = False) -> tuple[Probe, RunningRaylet]:
         """The head's view of itself, and its raylet. Raises NodeError when none runs."""
@@ -166,30 +174,21 @@ class WorkerSteps:
         return {"drained": True}
 
 
-def counted_on(head: Probe, node: RayNode) -> dict[str, str]:
-    """The raylets that Ray, as the head sees it, calls ALIVE by this node's name: the address of each by its id."""
-    rows = head.get("nodes", [])
-    return {row["node_id"]: row["node_ip"] for row in rows if row["node_name"] == node.name and row["state"] == "ALIVE"}
-
-
 def reached(node: RayNode, raylet: RayletIdentity) -> ReachedRaylet:
     """Where others reach a node's raylet and workers."""
     port = a_worker_port(node.spec["ray_args"])
     return {"node_id": raylet["node_id"], "address": raylet["address"], "ports": raylet["ports"], "worker_port": port}
 
 
-def head_to_join(head: RayNode, view: Probe, raylet: RayletIdentity) -> ReachedRaylet:
-    """As `reached`, with the directory that the workers of a Ray before 2.55 take over."""
-    return {**reached(head, raylet), "temp_dir": view.get("temp_dir", "")}
-
-
-def _joined(result: NodeResult, rows: Mapping[str, RayRow], blocked: Mapping[str, str]) -> NodeResult:
+def _joined(
+    result: NodeResult, answer: Started | None, rows: Mapping[str, RayRow], blocked: Mapping[str, str]
+) -> NodeResult:
     """The result of a start, failed after all when the head does not reach the node or Ray does not call it ALIVE."""
-    if not result.success:
+    if answer is None:
         return result
-    if problem := blocked.get(result.details["node_id"]):
+    if problem := blocked.get(answer["node_id"]):
         return _not_joined(result, problem)
-    row = rows.get(result.details["node_id"])
+    row = rows.get(answer["node_id"])
     if row and row["state"] == "ALIVE":
         return result
     reported = f"{row['state']}: {row['state_message']}" if row else "nothing"

@@ -9,10 +9,10 @@ from functools import partial
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.parallel import on_all
 from sage_cluster.nodes.spec import RayNode, head_node
-from sage_cluster.nodes.worker_steps import WorkerSteps
 from sage_cluster.on_node.protocol import RayRow
+from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.worker_steps import WorkerSteps
 
 WAITING = "waiting"
 """The phase of a worker that was not touched."""

@@ -8,7 +8,6 @@ from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.prompted import PromptedCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.protocol import Started
@@ -42,6 +41,6 @@ class HeldStarts:
     def _hold(self, node: RayNode) -> None:
         with suppress(SageError):
             timeout = self._context.config.load().cluster.start_timeout
-            self._held[node.name] = node, RayNodes(self._context.pool).hold_start(node, timeout)
+            self._held[node.name] = node, self._context.nodes.hold_start(node, timeout)
         if self._is_closed:
             self._context.close()

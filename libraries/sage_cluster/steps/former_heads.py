@@ -6,10 +6,8 @@ from contextlib import suppress
 
 from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.coordinator import coordinator_of
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode, head_at
 from sage_cluster.on_node.intent import ALL, STOPPED, packed
 
@@ -19,8 +17,8 @@ class FormerHeads:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._coordinator = coordinator_of(context)
-        self._nodes = RayNodes(context.pool)
+        self._coordinator = context.coordinator
+        self._nodes = context.nodes
 
     def pending(self) -> list[RayNode]:
         """Those that have not been stopped yet."""

@@ -38,7 +38,7 @@ def on_all(
         began = time.monotonic()
         context.report(node.name, doing)
         try:
-            context.operations.coordination.confirm()
+            context.coordinator.confirm()
             details = dict(work(node))
         except Exception as error:  # noqa: BLE001 - one node's defect must not hide what became of the others
             context.report(node.name, f"{doing} failed")

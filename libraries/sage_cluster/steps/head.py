@@ -1,0 +1,77 @@
+"""The start of the head."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from sage_cluster.config.exposure import open_ports_warning
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import NodeError, RayStartError
+from sage_cluster.model import OperationResult
+from sage_cluster.nodes.agent import StartRequest
+from sage_cluster.nodes.spec import RayNode, head_node, peers_of
+from sage_cluster.on_node.protocol import Dashboard, HeadStarted
+from sage_cluster.steps.parallel import on_all, start_with_retry
+
+OnStage = Callable[[str], None] | None
+
+
+@dataclass(frozen=True)
+class HeadStart:
+    """The outcome of a start. A head whose dashboard does not answer ``runs``, but its ``result`` has an error."""
+
+    result: OperationResult
+    runs: bool
+    is_new: bool
+
+
+def start_head(context: ClusterContext, request: StartRequest, on_stage: OnStage = None) -> HeadStart:
+    """Start the head unless it runs. ``on_stage`` is called, in another thread, with each stage that it announces."""
+    config = context.config.load()
+    request = replace(request, recover=request.recover and config.recovery.keep_workers, peers=peers_of(config))
+    is_new, problem = False, ""
+
+    def start(head: RayNode) -> dict[str, object]:
+        nonlocal is_new, problem
+        context.nodes.fetch_token(head)
+        answer = _start_ray(context, head, request, on_stage)
+        is_new = not answer["already_running"]
+        if answer["node_id"] not in {row["node_id"] for row in answer["nodes"] if row["state"] == "ALIVE"}:
+            raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)
+        details = {key: value for key, value in answer.items() if key not in {"nodes", "dashboard"}}
+        if answer.get("has_token") is False:
+            details["warnings"] = [*answer.get("warnings", ()), open_ports_warning(config, context.config.path)]
+        if answer["dashboard"]:
+            try:
+                details["dashboard"] = checked_dashboard(head, answer["dashboard"])["url"]
+            except NodeError as error:
+                details["problem"] = problem = str(error)
+        context.membership.want([head.name])
+        return details
+
+    (result,) = on_all(context, [head_node(config)], start, doing="starting", done="running")
+    return HeadStart(OperationResult("start head", (result,), error=problem), result.success, is_new)
+
+
+def _start_ray(context: ClusterContext, head: RayNode, request: StartRequest, on_stage: OnStage) -> HeadStarted:
+    try:
+        return start_with_retry(context, head, partial(context.nodes.start_head, head, request, on_stage=on_stage))
+    except RayStartError as error:
+        if not request.recover:
+            raise
+        # The tables of the dead GCS may be what breaks this one: better a head without its workers than none.
+        context.journal.record("storage given up", node=head.name, error=str(error))
+        return _start_ray(context, head, replace(request, recover=False), None)
+
+
+def checked_dashboard(head: RayNode, dashboard: Dashboard) -> Dashboard:
+    """The dashboard's answer. Raises NodeError when it is a problem."""
+    if "problem" in dashboard:
+        raise NodeError(
+            f"the dashboard at {dashboard['url']} does not answer: {dashboard['problem']}",
+            where=head.name,
+            fix="check dashboard.log: sage-cluster logs head --log dashboard.log",
+        )
+    return dashboard
