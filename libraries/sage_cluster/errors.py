@@ -6,22 +6,11 @@ import traceback
 from pathlib import Path
 from typing import Self
 
+from sage_cli.errors import ExplainedError
 
-class SageError(Exception):
-    """A cluster operation failed.
 
-    ``what`` happened, ``where`` (host, file, key), and the ``fix``: what can be done next.
-    """
-
-    def __init__(self, what: str, *, where: str = "", fix: str = "") -> None:
-        self.what = what
-        self.where = where
-        self.fix = fix
-        super().__init__(what)
-
-    def __str__(self) -> str:
-        text = f"{self.where}: {self.what}" if self.where else self.what
-        return f"{text}\n  -> {self.fix}" if self.fix else text
+class SageError(ExplainedError):
+    """A cluster operation failed."""
 
 
 class ConfigError(SageError, ValueError):

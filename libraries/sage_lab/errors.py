@@ -4,22 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from sage_cli.errors import ExplainedError
 
-class LabError(Exception):
-    """A lab operation failed.
 
-    ``what`` happened, ``where``, and the ``fix`` to try.
-    """
-
-    def __init__(self, what: str, *, where: str = "", fix: str = "") -> None:
-        self.what = what
-        self.where = where
-        self.fix = fix
-        super().__init__(what)
-
-    def __str__(self) -> str:
-        text = f"{self.where}: {self.what}" if self.where else self.what
-        return f"{text}\n  -> {self.fix}" if self.fix else text
+class LabError(ExplainedError):
+    """A lab operation failed."""
 
 
 class LabNotUpError(LabError):
