@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
@@ -41,7 +41,7 @@ def needs_quotes(text: str) -> bool:
     return bool(_SUSPECT.search(text))
 
 
-def find_typo(text: str, loader: type[yaml.SafeLoader]) -> Typo | None:
+def find_typo(text: str, loader: Callable[[str], yaml.SafeLoader]) -> Typo | None:
     """The first look-alike character outside of quotes and comments, else the first value that a comma cuts short.
 
     Syntax errors are left to the parser. ``loader`` scans the text, with the caller's limits.
@@ -50,7 +50,7 @@ def find_typo(text: str, loader: type[yaml.SafeLoader]) -> Typo | None:
         return None
     tokens: list[yaml.Token] = []
     with suppress(yaml.YAMLError):
-        tokens.extend(yaml.scan(text, loader))
+        tokens.extend(iter(loader(text).get_token, None))
     index = min(_lookalikes(text, tokens), default=None)
     if index is None:
         return _cut_value(tokens)

@@ -13,8 +13,9 @@ import yaml
 
 from sage_cli import sizes
 from sage_cli.scalars import as_number, as_text
+from sage_cli.yaml_reader import MAX_BYTES
 from sage_lab.errors import InventoryError, YamlFileError
-from sage_lab.yaml_file import MAX_BYTES, AsTyped, read_yaml
+from sage_lab.yaml_file import AsTyped, read_yaml
 
 Choice = TypeVar("Choice", bound=str)
 

@@ -142,7 +142,7 @@ def test_a_command_that_is_not_there_skips_the_test(tmp_path: Path, observer: Ob
         ("about: x\ncommands: {start: a}\n", "commands has no stop"),
         ("about: x\ncommands: {begin: a}\n", r"commands\.begin.*: Input should be 'start', 'stop'"),
         ("about: x\ncommand: {}\n", "commands: Field required; command: Extra inputs"),
-        ("about: [\n", r"mine\.yaml, line 2: is not YAML"),
+        ("about: [\n", r"mine\.yaml, line 2: is not valid YAML"),
     ],
 )
 def test_a_wrong_file_is_named_with_the_place(tmp_path: Path, text: str, expected: str) -> None:

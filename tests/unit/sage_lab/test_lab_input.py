@@ -13,13 +13,13 @@ from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from sage_cli.yaml_reader import MAX_BYTES
 from sage_lab.cli.main import main
 from sage_lab.errors import LabError, LabNameError
 from sage_lab.inventory import Inventory
 from sage_lab.lab import Lab
 from sage_lab.state import directory_of, sweep
 from sage_lab.topology import Topology
-from sage_lab.yaml_file import MAX_BYTES
 from tests.support.hostile_yaml import UNREADABLE, documents
 
 READERS = pytest.mark.parametrize("read", [Topology.load, Inventory.load], ids=["topology", "inventory"])
@@ -45,12 +45,12 @@ def test_a_value_that_cannot_be_read_is_reported_with_its_line(tmp_path: Path, r
 @pytest.mark.parametrize(
     ("content", "expected"),
     [
-        (b"\xff\xfe\x00", "line 1: is not UTF-8 text"),
-        (b"a: 1\nb: \xff\n", "line 2: is not UTF-8 text"),
+        (b"\xff\xfe\x00", "line 1: has the byte 0xff, expected UTF-8"),
+        (b"a: 1\nb: \xff\n", "line 2: has the byte 0xff, expected UTF-8"),
         (b"#" * (MAX_BYTES + 1), f"is larger than {MAX_BYTES} bytes"),
         (
             b"a0: &a0 [x]\n" + b"".join(b"a%d: &a%d [*a%d, *a%d]\n" % (i, i, i - 1, i - 1) for i in range(1, 18)),
-            "values",
+            "more than 20000 nodes",
         ),
         (b"", "line 1: has no keys and values"),
     ],
@@ -68,7 +68,7 @@ def test_a_file_that_is_none_is_reported(tmp_path: Path, read: Read, content: by
 def test_what_is_no_file_is_reported_at_once(tmp_path: Path, read: Read) -> None:
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path, tmp_path / "pipe", Path("/dev/zero")):
-        with pytest.raises(LabError, match="not a regular file") as caught:
+        with pytest.raises(LabError, match="is a directory" if path.is_dir() else "not a regular file") as caught:
             read(path)
         assert str(path) in str(caught.value)
 

@@ -55,7 +55,7 @@ def test_the_shipped_default_is_the_default() -> None:
         ("ray: 2.49", ["ray is 2.49", "such as 2.49.2"]),
         ("ray: newest", ["ray is 'newest'"]),
         ("- workers", ["line 1", "has no keys and values"]),
-        ("workers: [", ["is not YAML"]),
+        ("workers: [", ["is not valid YAML"]),
     ],
 )
 def test_a_wrong_file_is_refused_by_name(tmp_path: Path, text: str, expected: list[str]) -> None:

@@ -1,0 +1,187 @@
+"""Reads hand-written YAML safely: plain data only, within limits of size and depth, and every error with its line."""
+
+from __future__ import annotations
+
+import os
+import stat
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import yaml
+from yaml.constructor import SafeConstructor
+from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+
+from sage_cli.errors import ExplainedError
+from sage_cli.scalars import MAX_CHARACTERS
+from sage_cli.yaml_typos import find_typo
+
+MAX_BYTES = 1 << 20
+CORRECT_THE_LINE = "correct the file at that line"
+_PLAIN_TAGS = {"!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map", "!!merge", "!!timestamp"}
+
+
+class YamlError(ExplainedError, ValueError):
+    """A configuration, topology, inventory or Serve config is not plain YAML."""
+
+    def __init__(self, what: str, line: int = 0, *, where: str = "", fix: str = CORRECT_THE_LINE) -> None:
+        super().__init__(what, where=where, fix=fix)
+        self.line = line
+
+
+@dataclass(frozen=True)
+class YamlReader:
+    """A reader for one kind of file. Invalid content raises ``error``; ``location`` formats its file and line."""
+
+    error: type[ExplainedError] = YamlError
+    constructor: type[SafeConstructor] = SafeConstructor
+    max_depth: int = 50
+    max_nodes: int = 100_000
+    location: str = "{}:{}"
+
+    def read(self, path: Path) -> tuple[Node | None, Any]:
+        """Read and `parse` a file. Raises OSError if the file cannot be read."""
+        return self.parse(str(path), self.read_text(path))
+
+    def read_text(self, path: Path) -> str:
+        """Return a file's text, up to 1 MiB of UTF-8. Raises OSError if the file cannot be read."""
+        try:
+            return _read_text(path)
+        except YamlError as error:
+            raise self._located(str(path), error) from error
+
+    def parse(self, where: str, text: str) -> tuple[Node | None, Any]:
+        """Return the node graph, with ``<<`` keys merged, and the data. Both are None for an empty text."""
+        try:
+            return self._parse(text)
+        except YamlError as error:
+            raise self._located(where, error) from error
+
+    def compose(self, text: str) -> Node | None:
+        """Return the node graph as written, for a text that `parse` accepts."""
+        root: Node | None = _Loader(self, text).get_single_node()
+        return None if isinstance(root, ScalarNode) and root.value == "" and root.style is None else root
+
+    def _parse(self, text: str) -> tuple[Node | None, Any]:
+        if typo := find_typo(text, partial(_Loader, self)):
+            raise YamlError(typo.what, typo.line, fix=typo.fix)
+        try:
+            if (root := self.compose(text)) is None:
+                return None, None
+            nodes, levels = _check(root, {})
+            if nodes > self.max_nodes:
+                raise YamlError(f"has more than {self.max_nodes} nodes once its aliases are expanded", 1)
+            if levels > self.max_depth:
+                raise YamlError(f"has more than {self.max_depth} levels once its aliases are expanded", 1)
+            return root, self.constructor().construct_document(root)
+        except yaml.MarkedYAMLError as error:
+            mark = error.problem_mark or error.context_mark
+            problem = " ".join(filter(None, (error.context, error.problem)))
+            raise YamlError(f"is not valid YAML: {problem}", mark.line + 1 if mark else 1) from error
+        except yaml.reader.ReaderError as error:
+            line = text.count("\n", 0, int(error.position)) + 1
+            raise YamlError(f"has a character that YAML forbids: {error.reason}", line) from error
+
+    def _located(self, where: str, error: YamlError) -> ExplainedError:
+        where = self.location.format(where, error.line) if error.line else where
+        return self.error(error.what, where=where, fix=error.fix)
+
+
+def short_tag(node: Node) -> str:
+    """Return a node's tag as it is written in a file, such as ``!!seq``."""
+    return str(node.tag).replace("tag:yaml.org,2002:", "!!")
+
+
+def _read_text(path: Path) -> str:
+    if path.is_dir():
+        raise YamlError("is a directory, expected a YAML file", fix="name a file instead")
+    # Without O_NONBLOCK, opening a pipe would wait for its writer.
+    with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+        if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+            raise YamlError("is not a regular file, expected a YAML file", fix="name a file instead")
+        raw = file.read(MAX_BYTES + 1)
+    if len(raw) > MAX_BYTES:
+        raise YamlError(f"is larger than {MAX_BYTES} bytes", fix="check that the path names the right file")
+    try:
+        return raw.decode("utf-8")
+    except UnicodeDecodeError as error:
+        byte, line = raw[error.start], raw.count(b"\n", 0, error.start) + 1
+        raise YamlError(f"has the byte {byte:#04x}, expected UTF-8 text", line, fix="save the file as UTF-8") from error
+
+
+class _Loader(yaml.SafeLoader):
+    """PyYAML's safe loader, with the limits of a reader."""
+
+    def __init__(self, reader: YamlReader, text: str) -> None:
+        super().__init__(text)
+        self._reader = reader
+        self._depth = self._nodes = 0
+
+    def compose_node(self, parent: Node | None, index: Node | int | None) -> Node:
+        self._depth += 1
+        self._nodes += 1
+        self._check_limit(self._depth, self._reader.max_depth, "levels")
+        self._check_limit(self._nodes, self._reader.max_nodes, "nodes")
+        node = super().compose_node(parent, index)
+        self._depth -= 1
+        return node
+
+    def fetch_flow_collection_start(self, TokenClass: Any) -> None:  # noqa: ANN401, N803 - PyYAML's signature
+        """Limit the depth in the scanner too, because its lookahead takes quadratic time."""
+        self._check_limit(self.flow_level, self._reader.max_depth, "levels")
+        super().fetch_flow_collection_start(TokenClass)
+
+    def _check_limit(self, count: int, limit: int, unit: str) -> None:
+        if count > limit:
+            raise yaml.MarkedYAMLError(problem=f"more than {limit} {unit}", problem_mark=self.get_mark())
+
+
+def _check(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
+    """Reject all but plain data, and return the number of nodes and of levels with aliases expanded.
+
+    ``sizes`` caches the results, so that an alias bomb costs nothing. The ancestors of ``node`` have None there.
+    """
+    if size := sizes.get(node):
+        return size
+    if node in sizes:
+        raise YamlError("has an alias inside the value that it stands for", node.start_mark.line + 1)
+    if short_tag(node) not in _PLAIN_TAGS:
+        raise YamlError(f"has the tag {short_tag(node)}; expected plain values only", node.start_mark.line + 1)
+    sizes[node] = None
+    children: list[Node] = []
+    if isinstance(node, MappingNode):
+        _check_keys(node)
+        children = [key for key, _ in node.value if short_tag(key) != "!!merge"] + [value for _, value in node.value]
+    elif isinstance(node, SequenceNode):
+        children = node.value
+    elif short_tag(node) != "!!str":
+        _check_scalar(node)
+    below = [_check(child, sizes) for child in children]
+    sizes[node] = size = 1 + sum(nodes for nodes, _ in below), 1 + max((levels for _, levels in below), default=0)
+    return size
+
+
+def _check_keys(node: MappingNode) -> None:
+    lines: dict[tuple[str, str], int] = {}
+    for key, _ in node.value:
+        line = key.start_mark.line + 1
+        if not isinstance(key, ScalarNode):
+            raise YamlError(f"has a {short_tag(key)} as a key; expected a plain value as a key", line)
+        if first := lines.get((key.tag, key.value)):
+            raise YamlError(f"has the key '{key.value}' twice, first in line {first}; expected it once", line)
+        lines[key.tag, key.value] = line
+
+
+def _check_scalar(node: Node) -> None:
+    """Reject a value that does not fit its tag (`!!bool maybe`), on which PyYAML fails in many ways."""
+    if len(node.value) <= MAX_CHARACTERS:
+        with suppress(ValueError, LookupError, AttributeError, OverflowError, yaml.YAMLError):
+            SafeConstructor().construct_object(node)
+            return
+    raise YamlError(
+        f"has {node.value[:MAX_CHARACTERS]!r}, which cannot be read as {short_tag(node)}; "
+        "expected a value of that kind, or quotes around a text",
+        node.start_mark.line + 1,
+    )
