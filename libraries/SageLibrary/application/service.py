@@ -9,9 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-import yaml
-
 from sage_cli.data import project_root
+from sage_cli.yaml_reader import YamlReader
 from SageLibrary.application.files import locate
 from SageLibrary.application.sources import Sources, find_directory, read_environment, resolve_requirements, split_list
 
@@ -74,9 +73,9 @@ def is_service_name(text: str) -> bool:
 
 def _read_config(file: Path) -> dict[str, Any]:
     try:
-        config = yaml.safe_load(file.read_bytes())
-    except (OSError, yaml.YAMLError) as error:
-        raise ValueError(f"{file} cannot be read: {' '.join(str(error).split())}") from error
+        _, config = YamlReader().read(file)
+    except OSError as error:
+        raise ValueError(f"{file} cannot be read: {error.strerror}") from error
     applications = config.get("applications") if isinstance(config, dict) else None
     if not isinstance(applications, list) or not applications or not all(map(_has_import_path, applications)):
         raise ValueError(f"{file} is not a Serve config: it needs a list 'applications', each with an 'import_path'")

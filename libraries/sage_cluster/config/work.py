@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import Section
+from sage_cluster.errors import ConfigError
 
 EXPECTED_SERVE = "a Serve config: a mapping with a list 'applications', each with an 'import_path'"
 
@@ -20,6 +23,20 @@ def check_serve_config(config: object) -> object:
     if not isinstance(applications, list) or not all(isinstance(a, dict) and "import_path" in a for a in applications):
         raise ValueError(EXPECTED_SERVE)
     return config
+
+
+def read_serve_config(config_path: Path, name: str) -> object:
+    """Read the Serve config ``name``, a path relative to the configuration file. Raises ConfigError."""
+    path = config_path.resolve().parent / Path(name).expanduser()
+    fix = "let work.serve name a file such as 'serve build' writes"
+    try:
+        _, content = YamlReader(ConfigError).read(path)
+    except OSError as error:
+        raise ConfigError(f"the Serve config cannot be read: {error.strerror}", where=str(path), fix=fix) from error
+    try:
+        return check_serve_config(content if isinstance(content, dict) else {})
+    except ValueError as error:
+        raise ConfigError(f"expected {error}", where=str(path), fix=fix) from error
 
 
 class DeclaredJob(Section):
