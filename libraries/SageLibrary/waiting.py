@@ -8,11 +8,11 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping
 from datetime import timedelta
-from typing import TypeVar
 
 from robot.api import logger
 
-Seen = TypeVar("Seen")
+from sage_cli.waiting import Deadline, Value, poll
+
 POLL_SECONDS = 0.2
 _slowdown = 1.0
 
@@ -43,8 +43,8 @@ def as_text(value: object) -> str:
 
 
 def wait_until(
-    what: str, observe: Callable[[], Seen], good: Callable[[Seen], bool], within: timedelta, should: str
-) -> Seen:
+    what: str, observe: Callable[[], Value], good: Callable[[Value], bool], within: timedelta, should: str
+) -> Value:
     """Observe until it is good, log each change, and return the good observation.
 
     AssertionError when ``within``, stretched, has passed: what was awaited, for how long, and every state seen with
@@ -52,21 +52,19 @@ def wait_until(
     """
     seconds = stretched(within).total_seconds()
     began = time.monotonic()
-    seen: list[tuple[float, Seen]] = []
-    while True:
-        now = observe()
-        at = time.monotonic() - began
-        if not seen or seen[-1][1] != now:
-            seen.append((at, now))
-            logger.info(f"{what}: {as_text(now)} (after {at:.1f} s)")
-        if good(now):
-            return now
-        if at >= seconds:
-            history = ", then ".join(f"'{as_text(state)}' from {when:.1f} s on" for when, state in seen)
-            raise AssertionError(
-                f"{what} was '{as_text(now)}', should be '{should}' within {seconds:g} s; seen: {history}"
-            )
-        time.sleep(min(POLL_SECONDS, max(0.0, seconds - at)))
+    seen: list[tuple[float, Value]] = []
+
+    def record() -> Value:
+        value, at = observe(), time.monotonic() - began
+        if not seen or seen[-1][1] != value:
+            seen.append((at, value))
+            logger.info(f"{what}: {as_text(value)} (after {at:.1f} s)")
+        return value
+
+    if good(last := poll(record, Deadline(seconds), good, every=POLL_SECONDS)):
+        return last
+    history = ", then ".join(f"'{as_text(state)}' from {when:.1f} s on" for when, state in seen)
+    raise AssertionError(f"{what} was '{as_text(last)}', should be '{should}' within {seconds:g} s; seen: {history}")
 
 
 def becomes(what: str, observe: Callable[[], object], should: object, within: timedelta) -> None:
@@ -77,14 +75,9 @@ def becomes(what: str, observe: Callable[[], object], should: object, within: ti
 def stays(what: str, observe: Callable[[], object], should: object, lasting: timedelta) -> None:
     """Observe again and again for as long as this, and at least once. AssertionError at the first that is different."""
     began = time.monotonic()
-    while True:
-        seen = observe()
-        at = time.monotonic() - began
-        if seen != should:
-            raise AssertionError(
-                f"{what} was '{as_text(seen)}' after {at:.1f} s, "
-                f"should be '{as_text(should)}' for {lasting.total_seconds():g} s"
-            )
-        if at >= lasting.total_seconds():
-            return
-        time.sleep(min(POLL_SECONDS, lasting.total_seconds() - at))
+    seen = poll(observe, Deadline(lasting.total_seconds()), lambda value: value != should, every=POLL_SECONDS)
+    if seen != should:
+        raise AssertionError(
+            f"{what} was '{as_text(seen)}' after {time.monotonic() - began:.1f} s, "
+            f"should be '{as_text(should)}' for {lasting.total_seconds():g} s"
+        )

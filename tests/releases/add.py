@@ -15,7 +15,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from sage_lab.waiting import Deadline, wait_while
+from sage_cli.waiting import Deadline, wait_while
 from tests.releases import HERE, PLACEHOLDER
 from tests.releases.checkout import PROJECT, Checkout
 

@@ -8,7 +8,7 @@ from datetime import timedelta
 from robot.api import logger
 from robot.api.deco import keyword
 
-from sage_lab.waiting import Deadline
+from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.node_name import require_nodes
 from SageLibrary.arguments.spare import skip_without

@@ -22,11 +22,11 @@ from jinja2 import Environment, StrictUndefined, TemplateError
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from robot.api import SkipExecution
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterManager, ConfigManager, NodeResult, NodeState, OperationResult
 from sage_cluster.config.workers import parse_workers
 from sage_cluster.progress import Report
 from sage_lab.errors import YamlFileError
-from sage_lab.waiting import Deadline, wait_while
 from sage_lab.yaml_file import read_yaml
 from SageLibrary.waiting import POLL_SECONDS, patient
 

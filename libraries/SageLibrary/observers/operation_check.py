@@ -10,11 +10,11 @@ from typing import Any
 
 import psutil
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, OperationResult
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import lock_of
-from sage_lab.waiting import Deadline, wait_while
 from SageLibrary.observers.process_table import Looks, RayOnNode
 from SageLibrary.waiting import POLL_SECONDS
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab import Lab, LabError
 from sage_lab.faults import Leak, Origin, Residue, active, compare, heal_all, snapshot
-from sage_lab.waiting import Deadline, wait_while
 
 SETTLE_SECONDS = 3.0  # a login that is just ending is not residue
 POLL_SECONDS = 0.2

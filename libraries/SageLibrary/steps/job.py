@@ -11,6 +11,7 @@ from pathlib import Path, PurePosixPath
 
 from robot.api import logger
 
+from sage_cli.waiting import Deadline
 from sage_results.recording import recording
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from sage_results.report.log import links
@@ -131,8 +132,8 @@ class SubmittedJob:
     def _await_work(self, driver: Driver, row: Row) -> Target | None:
         """The row's target by name, as soon as each fault would meet work there; None when the job ends first."""
         lab = self._context.lab
-        deadline = time.monotonic() + 3 * self.baseline.seconds + patient(PATIENCE_SECONDS)
-        while time.monotonic() < deadline:
+        deadline = Deadline(3 * self.baseline.seconds + patient(PATIENCE_SECONDS))
+        while not deadline.passed():
             try:
                 target = row.target.resolved(lab.nodes)
             except NoSuchNodeError:  # an actor that has not started yet

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 
+from sage_cli.waiting import Deadline, poll
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.context import Context
@@ -33,7 +34,7 @@ class Moments:
         The operation is let end afterwards. InconclusiveError when the moment does not come.
         """
         written = self._written(when.log)
-        began = time.monotonic()
+        began, deadline = time.monotonic(), Deadline(patient(LONGEST_SECONDS))
 
         def has_come() -> bool:
             nonlocal written
@@ -47,10 +48,8 @@ class Moments:
         if operation:
             self._operations.begin(*shlex.split(operation))
         try:
-            while not has_come():
-                if time.monotonic() - began > patient(LONGEST_SECONDS):
-                    raise InconclusiveError(f"'{when}' did not come within {patient(LONGEST_SECONDS):.0f} s")
-                time.sleep(POLL_SECONDS)
+            if not poll(has_come, deadline, every=POLL_SECONDS):
+                raise InconclusiveError(f"'{when}' did not come within {patient(LONGEST_SECONDS):.0f} s")
             yield time.monotonic() - began
             if operation:
                 self._operations.await_end(END)

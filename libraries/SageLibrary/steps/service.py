@@ -8,7 +8,9 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 
+from sage_cli.waiting import Deadline, poll
 from sage_results.recording.events import Event, of_text
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.access_log import without_successful_requests
@@ -117,12 +119,9 @@ class ServedApplication:
 
     def _await_first_answer(self) -> None:
         """Proxies learn of routes a moment after the application runs."""
-        address, deadline = self._proxy_outside_of([]), time.monotonic() + patient(FIRST_ANSWER_SECONDS)
-        while True:
-            end, details = self._probe.send(address, self._service.port)
-            if end == history.End.ANSWERED or time.monotonic() > deadline:
-                break
-            time.sleep(patient(POLL_SECONDS / 4))
+        send = partial(self._probe.send, self._proxy_outside_of([]), self._service.port)
+        deadline, pause = Deadline(patient(FIRST_ANSWER_SECONDS)), patient(POLL_SECONDS / 4)
+        end, details = poll(send, deadline, lambda reply: reply[0] == history.End.ANSWERED, every=pause)
         problem = ""
         if end != history.End.ANSWERED:
             problem = f"{details['error']} {details['said']}, should be status {self._probe.status}"
@@ -136,14 +135,14 @@ class ServedApplication:
 
     def _await_replicas(self, seconds: float) -> bool:
         """Whether all replicas run in time, by Serve's status and by the nodes: Serve notices a loss only later."""
-        deadline = time.monotonic() + seconds
+        deadline = Deadline(seconds)
         while self._driver:
             processes = sum(len(replicas_on(node)) for node in members(self._context))
             self._progress = self._driver.watch()
             status = self._status
             if self._progress.is_running and status.is_complete and processes >= status.replicas:
                 return True
-            if not self._progress.is_running or status.has_failed or time.monotonic() > deadline:
+            if not self._progress.is_running or status.has_failed or deadline.passed():
                 break
             self._driver.watch(patient(2 * POLL_SECONDS), len(self._progress.output))
         return False

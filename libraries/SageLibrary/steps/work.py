@@ -11,10 +11,10 @@ from typing import Protocol
 
 from robot.api import SkipExecution, logger
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import NodeState
 from sage_lab.errors import NodeStateError
 from sage_lab.faults.events import FILE
-from sage_lab.waiting import Deadline, wait_while
 from sage_results.recording.events import Event
 from sage_results.report.log import links, work_table
 from SageLibrary.arguments.faults import ROLLING_RESTART

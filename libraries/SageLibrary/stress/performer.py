@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterManager, OperationResult, SageError
 from sage_lab import Lab, LabError
-from sage_lab.waiting import Deadline, wait_while
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import INTERVAL, differences, observe
 from SageLibrary.waiting import POLL_SECONDS, patient

@@ -9,10 +9,10 @@ import click
 
 from sage_cli import json_option, print_json, print_table, wants_json
 from sage_cli.command import Group
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.cli import options as complete
 from sage_lab.cli.options import name_option
 from sage_lab.errors import LabNotUpError
-from sage_lab.waiting import Deadline, wait_while
 
 if TYPE_CHECKING:
     from sage_lab.faults import Kind

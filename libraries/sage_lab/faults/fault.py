@@ -10,6 +10,7 @@ from enum import StrEnum
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.compat import FormerFault
 from sage_lab.errors import LabError, NodeStateError
 from sage_lab.faults import events, record
@@ -19,7 +20,6 @@ from sage_lab.faults.kinds import Kind, Means
 from sage_lab.faults.lease import end_lease, start_lease
 from sage_lab.faults.record import Record
 from sage_lab.lab import Lab
-from sage_lab.waiting import Deadline, wait_while
 
 Result = TypeVar("Result")
 EFFECT_DEADLINE = 15.0

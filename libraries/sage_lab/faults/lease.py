@@ -12,13 +12,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.faults import record
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.on_node import processes
 from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import commands
 from sage_lab.machine.namespaces import on_host
-from sage_lab.waiting import Deadline, wait_while
 
 LEDGER_KIND = "fault-watcher"
 LOG = "watcher.log"

@@ -9,11 +9,11 @@ import os
 import sys
 import time
 
+from sage_cli.waiting import Deadline
 from sage_lab.faults import record
 from sage_lab.faults.inject import find
 from sage_lab.faults.lease import GO
 from sage_lab.lab import Lab
-from sage_lab.waiting import Deadline
 
 
 def main(lab: str, fault: str, seconds: float) -> None:

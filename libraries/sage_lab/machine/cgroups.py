@@ -8,10 +8,11 @@ import os
 import signal
 from pathlib import Path
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabNameError, SweepError
 from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import lock, user_namespace
-from sage_lab.waiting import Deadline, once_free, wait_while
+from sage_lab.waiting import once_free
 
 ROOT = "sage-lab"
 ONE_PROCESS = 1024

@@ -10,10 +10,10 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import SweepError
 from sage_lab.ledger import undoes
 from sage_lab.machine import commands, lock
-from sage_lab.waiting import Deadline, wait_while
 
 _DEADLINE = 10.0
 _START = 'echo $$ >"$0" && exec "$@"'

@@ -8,8 +8,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabBusyError
-from sage_lab.waiting import Deadline, wait_while
 
 _FIRST_DESCRIPTOR = 200  # runc uses the low numbers itself
 

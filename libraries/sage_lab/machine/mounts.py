@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from sage_cli.waiting import Deadline
 from sage_lab.ledger import undoes
 from sage_lab.machine import kernel
-from sage_lab.waiting import Deadline, once_free
+from sage_lab.waiting import once_free
 
 _UNMOUNT_DEADLINE = 5.0
 

@@ -10,9 +10,9 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError
 from sage_lab.machine import detached, kernel, lock
-from sage_lab.waiting import Deadline, wait_while
 
 HOLDER = Path("/run/sage-lab.holder")
 """Only in such a mount namespace: a link to the file of the process that holds it."""

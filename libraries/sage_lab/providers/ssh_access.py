@@ -18,12 +18,12 @@ from typing import TypeVar
 import paramiko
 from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
 
+from sage_cli.waiting import Deadline
 from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeStateError, UnsupportedError
 from sage_lab.machine import commands
 from sage_lab.model import LOOPBACK, Become, Completed
 from sage_lab.providers.known_hosts import host_name, keys_of
 from sage_lab.providers.ssh_tunnel import as_socket
-from sage_lab.waiting import Deadline
 
 Opened = TypeVar("Opened")
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import NodeNotReadyError
 from sage_lab.model import LabNode
-from sage_lab.waiting import Deadline, wait_while
 
 Inside = Callable[[Callable[[], Any]], Any]
 """Does work where the nodes can be reached, and returns its result."""

@@ -54,6 +54,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> None:
     now = [0.0]
     passing = SimpleNamespace(monotonic=lambda: now[0], sleep=lambda seconds: now.append(now.pop() + seconds))
     monkeypatch.setattr(waiting, "time", passing)
+    monkeypatch.setattr("sage_cli.waiting.time", passing)
 
 
 @pytest.mark.usefixtures("clock")

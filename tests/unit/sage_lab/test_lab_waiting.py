@@ -7,7 +7,8 @@ import time
 
 import pytest
 
-from sage_lab.waiting import Deadline, once_free, wait_while
+from sage_cli.waiting import Deadline, wait_while
+from sage_lab.waiting import once_free
 
 
 def test_what_is_over_already_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:

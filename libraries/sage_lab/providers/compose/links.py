@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError
 from sage_lab.machine import commands
-from sage_lab.waiting import Deadline, wait_while
 
 _LINKS = ("control0", "cluster0")
 _DEADLINE = 5.0

@@ -12,13 +12,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError, LabNameError
 from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import commands, kernel, lock
 from sage_lab.machine.mounts import unmount
 from sage_lab.machine.namespaces import NETWORKS, on_network
 from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER, LabNode
-from sage_lab.waiting import Deadline, wait_while
 
 LINKS = {"control": CONTROL_NETWORK, "cluster": CLUSTER_NETWORK}
 OURS = Path("/run/sage-lab.netns")

@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from sage_cli.waiting import Deadline
 from sage_lab.errors import HostCommandError
 from sage_lab.machine import cgroups, commands
 from sage_lab.model import Completed, State
 from sage_lab.providers.container import seccomp
 from sage_lab.providers.namespaced import STATES, User
 from sage_lab.topology import Topology
-from sage_lab.waiting import Deadline
 
 PAUSE_SECONDS = 10.0
 INIT = "install -d -m 755 /run/sshd && install -d -m 1777 /run/lock && /usr/sbin/sshd && exec sleep infinity"

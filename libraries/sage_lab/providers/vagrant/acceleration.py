@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError
 from sage_lab.machine import commands
 from sage_lab.progress import Report
 from sage_lab.providers.vagrant import boot_sector, libvirt
-from sage_lab.waiting import Deadline, wait_while
 
 BOOT_DEADLINE = 60.0
 """Seconds for a guest that neither prints nor fails; long enough for KVM nested in software emulation."""
