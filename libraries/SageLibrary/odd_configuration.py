@@ -10,7 +10,7 @@ from robot.api import logger
 from sage_cluster import ConfigManager
 from sage_cluster.coordination.membership import Membership
 from sage_results.report.baseline import DIRECTORIES
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 
 DOCUMENTED = "documented"
 """The configuration as the lab writes it: with the ports, directories and sizes that Ray and its documents have."""
@@ -55,4 +55,4 @@ def odd_values(seed: int) -> dict[str, dict[str, object]]:
         "object_store_memory": chance.randrange(80_000_000, 90_000_000),
     }
     # Shorter than most operations: each of them has a time of its own.
-    return {"head": head, "worker": worker, "ssh": {"command_timeout": patient(3.0)}}
+    return {"head": head, "worker": worker, "ssh": {"command_timeout": scaled(3.0)}}

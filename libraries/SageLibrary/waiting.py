@@ -1,6 +1,6 @@
 """Waits until something is true, or checks that it stays true, for some time.
 
-Suites say how long a wait may be on nodes with slowdown 1; on a slower lab all waits are stretched, and here alone.
+Suites say how long a wait may be on nodes with slowdown 1; on a slower lab all waits are scaled, and here alone.
 """
 
 from __future__ import annotations
@@ -23,14 +23,17 @@ def set_slowdown(slowdown: float) -> None:
     _slowdown = slowdown
 
 
-def stretched(within: timedelta) -> timedelta:
-    """A suite's time, multiplied by the lab's slowdown."""
-    return within * _slowdown
+def scaled(duration: timedelta | float) -> float:
+    """Return a duration in seconds, multiplied by the lab's slowdown."""
+    return (duration.total_seconds() if isinstance(duration, timedelta) else duration) * _slowdown
 
 
-def patient(seconds: float) -> float:
-    """The same for a plain number of seconds."""
-    return seconds * _slowdown
+# Only stress/team.py still uses these two names.
+patient = scaled
+
+
+def stretched(duration: timedelta) -> timedelta:
+    return duration * _slowdown
 
 
 def as_text(value: object) -> str:
@@ -47,10 +50,10 @@ def wait_until(
 ) -> Value:
     """Observe until it is good, log each change, and return the good observation.
 
-    AssertionError when ``within``, stretched, has passed: what was awaited, for how long, and every state seen with
+    AssertionError when ``within``, scaled, has passed: what was awaited, for how long, and every state seen with
     its time.
     """
-    seconds = stretched(within).total_seconds()
+    seconds = scaled(within)
     began = time.monotonic()
     seen: list[tuple[float, Value]] = []
 

@@ -12,7 +12,7 @@ from typing import Self
 from sage_lab import Lab
 from sage_results.recording.events import Event
 from SageLibrary.ray_processes import NOT_WORK
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 from SageLibrary.work.driver import Driver
 from SageLibrary.work.running import by_this_clock
 
@@ -67,7 +67,7 @@ class ActivityWatch:
         """Stop sampling. Every node has to be running again."""
 
         def events(node: str) -> list[Event]:
-            return by_this_clock(self._lab, node, self._samplers[node].wait(patient(END_SECONDS)).output)
+            return by_this_clock(self._lab, node, self._samplers[node].wait(scaled(END_SECONDS)).output)
 
         with ThreadPoolExecutor() as pool:
             return Activity.of(dict(zip(self._samplers, pool.map(events, self._samplers), strict=True)))

@@ -14,7 +14,7 @@ from typing import Any
 from sage_results.recording.events import Event
 from SageLibrary.application.matching import contains
 from SageLibrary.arguments.http_call import HttpCall
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 
 REQUEST_SECONDS = 45.0
 """Longer than Ray takes to declare a node dead, after which Serve sends its requests elsewhere."""
@@ -41,7 +41,7 @@ class Probe:
 
     def send(self, address: str, port: int) -> tuple[str, dict[str, Any]]:
         """Send it once. Returns ``answered`` or ``failed``, with the details of that event."""
-        connection = http.client.HTTPConnection(address, port, timeout=patient(REQUEST_SECONDS))
+        connection = http.client.HTTPConnection(address, port, timeout=scaled(REQUEST_SECONDS))
         kind = "text/plain; charset=utf-8" if _as_json(self.body) is self.body else "application/json"
         headers = {"Content-Type": kind} if self.body else {}
         try:
@@ -104,7 +104,7 @@ class Traffic:
         return self._events
 
     def _send_all(self) -> None:
-        began, every = time.monotonic(), patient(1 / self._probe.rate)
+        began, every = time.monotonic(), scaled(1 / self._probe.rate)
         with ThreadPoolExecutor(max_workers=int(self._probe.rate * REQUEST_SECONDS) + 2) as pool:
             for number in count(1):
                 request = f"request {number}"

@@ -13,7 +13,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.managers.by_command import ManagersByCommand
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.tags import OPERATION
-from SageLibrary.waiting import stretched
+from SageLibrary.waiting import scaled
 
 MINUTE = timedelta(minutes=1)
 
@@ -159,4 +159,4 @@ class ClusterKeywords(Component):
 
         | Start The Cluster When It Is Free | within=2 minutes |
         """
-        return self.keep(self.context.cluster.start_cluster(wait=stretched(within).total_seconds()))
+        return self.keep(self.context.cluster.start_cluster(wait=scaled(within)))

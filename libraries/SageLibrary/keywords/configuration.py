@@ -38,7 +38,7 @@ from SageLibrary.managers.choice import chosen, cluster_manager, config_manager
 from SageLibrary.patience import WAITS
 from SageLibrary.steps.commands import should_end_with
 from SageLibrary.steps.members import configure_workers, configured_workers
-from SageLibrary.waiting import as_text, patient
+from SageLibrary.waiting import as_text, scaled
 
 FILE_OWNER = 65534 if is_root() else -1
 """Not root, where root runs the suite: a file that root rewrites has to keep its owner. Nobody else can change it."""
@@ -72,7 +72,7 @@ class ConfigurationKeywords(Component):
         content = parse_value(key, value)
         # As the lab did with the usual ones: suites say what is right for nodes with slowdown 1.
         if key in WAITS and isinstance(content, int | float):  # the configuration refuses any other
-            content = round(patient(content), 1)
+            content = round(scaled(content), 1)
         self.context.cluster.config.set(key, content)
 
     @keyword

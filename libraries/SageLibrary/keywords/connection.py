@@ -35,7 +35,7 @@ from sage_results.recording.verdict import InfraError
 from SageLibrary.arguments.node_name import Host, NodeName, require_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.tags import breaks
-from SageLibrary.waiting import becomes, patient, stretched
+from SageLibrary.waiting import becomes, scaled
 
 SHORT_WHILE = timedelta(seconds=10)
 LOGIN_SECONDS = 10.0
@@ -103,10 +103,10 @@ class ConnectionKeywords(Component):
         | Connecting Should Fail | refused | head | port=2222 |
         """
         target = Target(host, port, user=user, key_path=key)  # these take precedence over the settings of all nodes
-        changes = {"known_hosts": known_hosts, "connect_timeout": patient(3), "host_keys": host_keys}
+        changes = {"known_hosts": known_hosts, "connect_timeout": scaled(3), "host_keys": host_keys}
         given = {name: value for name, value in changes.items() if value is not None}
         with self._pool(given) as pool, _failing(f"logging in to {host}:{port}", problem, host):
-            pool.run(target, ["true"], timeout=patient(10))
+            pool.run(target, ["true"], timeout=scaled(10))
 
     @keyword
     def remote_command_should_give(
@@ -119,7 +119,7 @@ class ConnectionKeywords(Component):
         | Remote Command Should Give | worker-1 | hostname | 0 | worker-1 |
         """
         with self._pool({}) as pool:
-            done = pool.run(Target(node), ["sh", "-c", command], timeout=stretched(timeout).total_seconds())
+            done = pool.run(Target(node), ["sh", "-c", command], timeout=scaled(timeout))
         if (done.returncode, done.stdout.strip()) != (status, output):
             raise AssertionError(
                 f"'{command}' gave status {done.returncode} and '{done.stdout.strip()}', "
@@ -141,7 +141,7 @@ class ConnectionKeywords(Component):
         with self._pool({}) as pool, _failing("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node):
             pool.run(Target(node), ["sh", "-c", f"{command} sleep {marker}"], timeout=seconds)
         elapsed = time.monotonic() - began
-        if elapsed > seconds + patient(3):
+        if elapsed > seconds + scaled(3):
             raise AssertionError(f"the deadline of {seconds:g} s took {elapsed:.1f} s")
         left = self.context.lab.run(node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {marker}' || true"]).stdout
         if left.strip():
@@ -155,7 +155,7 @@ class ConnectionKeywords(Component):
         """
         counter = f"/var/tmp/ran-{time.monotonic_ns()}"
         with self._pool({}) as pool, _failing("a command that breaks its connection", SshProblem.BROKEN, node):
-            pool.run(Target(node), ["sh", "-c", BREAK_THE_CONNECTION, counter], timeout=patient(10))
+            pool.run(Target(node), ["sh", "-c", BREAK_THE_CONNECTION, counter], timeout=scaled(10))
         ran = self.shell_on(node, f"cat {counter}; rm {counter}").split()
         if ran != ["ran"]:
             raise AssertionError(f"the command ran {len(ran)} times, should be once")
@@ -174,7 +174,7 @@ class ConnectionKeywords(Component):
         with self._pool({}) as pool:
             argv = [python, "-c", program, str(megabytes)]
             # Read more slowly than it comes, so that much is still unread when the command has ended.
-            done = pool.run(Target(node), argv, timeout=patient(60), on_output=lambda _: time.sleep(0.01))
+            done = pool.run(Target(node), argv, timeout=scaled(60), on_output=lambda _: time.sleep(0.01))
         expected = (bytes(range(65, 91)) * 40330)[:1048576] * megabytes
         for name, text in (("standard output", done.stdout), ("standard error", done.stderr)):
             got = text.encode()
@@ -193,10 +193,10 @@ class ConnectionKeywords(Component):
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
         with self._pool({}) as pool:
             began = time.monotonic()
-            answers = fan_out(targets, lambda target: pool.run(target, ["sleep", "1"], timeout=patient(30)), count)
+            answers = fan_out(targets, lambda target: pool.run(target, ["sleep", "1"], timeout=scaled(30)), count)
             elapsed = time.monotonic() - began
         failed = [f"{target}: {answer}" for target, answer in answers if isinstance(answer, SageError)]
-        most = stretched(within).total_seconds()
+        most = scaled(within)
         if failed or elapsed > most:
             raise AssertionError(f"{count} commands took {elapsed:.1f} s, should be {most:g} s; failed: {failed}")
         logger.info(f"{count} one-second commands took {elapsed:.1f} s")
@@ -213,13 +213,13 @@ class ConnectionKeywords(Component):
         refused = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
             self._pool({}) as pool,
-            socket.create_connection(place, patient(5)) as other,
+            socket.create_connection(place, scaled(5)) as other,
             ThreadPoolExecutor() as threads,
         ):
             other.recv(1)  # from now on the server turns others away
             gone = threads.submit(self.shell_on, node, refused)
             gone.add_done_callback(lambda _: other.close())
-            pool.run(Target(node, port), ["true"], timeout=patient(10))
+            pool.run(Target(node, port), ["true"], timeout=scaled(10))
             gone.result()
 
     @keyword(tags=breaks("power cut"))
@@ -232,10 +232,10 @@ class ConnectionKeywords(Component):
         """
         self.need(Capability.POWER)
         with self._pool({}) as pool:
-            pool.run(Target(node), ["true"], timeout=patient(10))
+            pool.run(Target(node), ["true"], timeout=scaled(10))
             self.context.lab.node(node).power_off()
             self.context.lab.node(node).power_on()
-            done = pool.run(Target(node), ["hostname"], timeout=patient(10))
+            done = pool.run(Target(node), ["hostname"], timeout=scaled(10))
         if done.stdout.strip() != node:
             raise AssertionError(f"the host name was '{done.stdout.strip()}', should be '{node}'")
 
@@ -249,9 +249,9 @@ class ConnectionKeywords(Component):
         """
         known_hosts.write_text("# the hosts of this lab")
         with self._pool({"known_hosts": str(known_hosts), "host_keys": "accept-new"}) as pool:
-            pool.run(Target(node), ["true"], timeout=patient(10))
+            pool.run(Target(node), ["true"], timeout=scaled(10))
         with self._pool({"known_hosts": str(known_hosts)}) as pool:
-            pool.run(Target(node), ["true"], timeout=patient(10))
+            pool.run(Target(node), ["true"], timeout=scaled(10))
 
     @keyword
     def execute_remote_command_should_be(
@@ -263,7 +263,7 @@ class ConnectionKeywords(Component):
 
         | Execute Remote Command Should Be | worker-1 | true | yes |
         """
-        timeout = stretched(within).total_seconds()
+        timeout = scaled(within)
         works = self.context.cluster.workers.execute_remote_command(node, port, command, timeout=timeout)
         if works is not (answer == "yes"):
             raise AssertionError(f"'{command}' on {node} answered {'yes' if works else 'no'}, should be {answer}")

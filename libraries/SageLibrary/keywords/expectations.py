@@ -13,7 +13,7 @@ from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.health import await_state, await_state_of_all, query_status, state_of
-from SageLibrary.waiting import as_text, stays, stretched
+from SageLibrary.waiting import as_text, scaled, stays
 
 NOW = timedelta(seconds=0)
 
@@ -35,7 +35,7 @@ class ExpectationKeywords(Component):
         result = self.last_result()
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
-        if within is not None and result.elapsed > (most := stretched(within).total_seconds()):
+        if within is not None and result.elapsed > (most := scaled(within)):
             raise AssertionError(f"'{result.operation}' took {result.elapsed:.1f} s, should be {most:g} s or less")
 
     @keyword

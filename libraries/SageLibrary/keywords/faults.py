@@ -21,7 +21,7 @@ from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running,
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.steps.processes import no_process_should_be_left
 from SageLibrary.tags import breaks
-from SageLibrary.waiting import as_text, stretched, wait_until
+from SageLibrary.waiting import as_text, scaled, wait_until
 
 AT_ONCE = timedelta(seconds=0)
 SHORT_WHILE = timedelta(seconds=10)
@@ -256,12 +256,12 @@ class FaultKeywords(Component):
         """Inject, see it noticed, heal, see it over. Returns the repairs that were decided."""
         if not self.context.is_supervised:
             return self._live_through_unsupervised(kind, target, lasting, over, options)
-        lasting = stretched(lasting)  # on slow nodes the managers wait as much longer before they act
+        lasting = timedelta(seconds=scaled(lasting))  # on slow nodes the managers wait as much longer before they act
         await_seen_running(self.context)
         fault = inject_into(self.context, kind, target, lasting, options)
         began = min(fault.injected_at.values())
         try:
-            self.context.timeline.expect(fault.id, stretched(noticed).total_seconds(), stretched(over).total_seconds())
+            self.context.timeline.expect(fault.id, scaled(noticed), scaled(over))
             first = self._first_alarm(fault, began, noticed, reason)
             hold_fault(began, lasting)
         finally:
@@ -305,7 +305,7 @@ class FaultKeywords(Component):
             return found
 
         try:
-            self.context.timeline.expect(fault.id, None, stretched(over).total_seconds())
+            self.context.timeline.expect(fault.id, None, scaled(over))
             hold_fault(min(fault.injected_at.values()), lasting)
         finally:
             fault.heal()
@@ -332,7 +332,7 @@ class FaultKeywords(Component):
         def are_right(found: list[tuple[float, str, str]]) -> bool:
             return any(reason in reported for _, _, reported in found)
 
-        most = stretched(noticed).total_seconds()
+        most = scaled(noticed)
         left = noticed + timedelta(seconds=1)
         should = f"at least one{f' with {reason!r}' if reason else ''}"
         found = wait_until(f"the alarms over '{fault.kind.value}'", alarms, are_right, left, should)

@@ -12,7 +12,7 @@ from sage_lab import CommandTimeoutError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
-from SageLibrary.waiting import as_text, patient, stretched
+from SageLibrary.waiting import as_text, scaled
 
 JOBS = "resources/jobs"
 POLL_SECONDS = 0.2
@@ -88,7 +88,7 @@ class JobKeywords(Component):
         | Job Begins | sum_with_retries.py |
         | Job Should Answer | 333283335000 | timeout=2 minutes |
         """
-        seconds = stretched(timeout).total_seconds()
+        seconds = scaled(timeout)
         wait = _until_job("tail -n 1 /tmp/job.out | grep -q '^answer '") + "; tail -n 1 /tmp/job.out"
         done = self.run_on("head", ["timeout", f"{seconds:g}", "sh", "-c", wait], "sage", timeout.total_seconds() + 5)
         if done.stdout.strip() != f"answer {answer}":
@@ -123,10 +123,10 @@ class JobKeywords(Component):
 
     def _env(self) -> list[str]:
         """What has to stand before a driver's command."""
-        environ = {**driver_environ(self.context), "SAGE_SLOWDOWN": f"{patient(1):g}"}
+        environ = {**driver_environ(self.context), "SAGE_SLOWDOWN": f"{scaled(1):g}"}
         return ["env", *(f"{name}={value}" for name, value in environ.items())]
 
 
 def _until_job(condition: str) -> str:
     """A shell loop that ends when the condition holds or the job has ended. Each turn costs a slow node much CPU."""
-    return f'until {condition} || ! kill -0 "$(cat /tmp/job.pid)" 2>/dev/null; do sleep {patient(POLL_SECONDS):g}; done'
+    return f'until {condition} || ! kill -0 "$(cat /tmp/job.pid)" 2>/dev/null; do sleep {scaled(POLL_SECONDS):g}; done'

@@ -17,7 +17,7 @@ from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.odd_configuration import DOCUMENTED
 from SageLibrary.tags import breaks
-from SageLibrary.waiting import stretched
+from SageLibrary.waiting import scaled
 
 WORKERS = 2
 BUSY = timedelta(minutes=1)
@@ -187,7 +187,7 @@ class LabKeywords(Component):
         if not self.context.has_lab:
             return
         try:
-            result = self.context.cluster.stop_cluster(wait=stretched(BUSY).total_seconds())
+            result = self.context.cluster.stop_cluster(wait=scaled(BUSY))
         except SageError as error:
             logger.warn(f"the cluster could not be stopped: {error}")
             return

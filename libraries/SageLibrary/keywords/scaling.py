@@ -15,7 +15,7 @@ from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
 from SageLibrary.steps.members import configure_workers
-from SageLibrary.waiting import POLL_SECONDS, as_text, patient, stretched
+from SageLibrary.waiting import POLL_SECONDS, as_text, scaled
 
 
 class ScalingKeywords(Component):
@@ -73,7 +73,7 @@ class ScalingKeywords(Component):
         """
         require_nodes(workers)
         begin = self.events("begin")[-1]
-        seconds = stretched(within).total_seconds()
+        seconds = scaled(within)
         deadline = Deadline(seconds)
         seen: list[set[str]] = []
         while self.context.operations.current():
@@ -87,7 +87,7 @@ class ScalingKeywords(Component):
                 if not seen or seen[-1] != away:
                     logger.info(f"away: {', '.join(sorted(away)) or 'none'}")
                 seen.append(away)
-            time.sleep(patient(POLL_SECONDS))
+            time.sleep(scaled(POLL_SECONDS))
         self._judge(workers, seen, self._journal_since(float(begin["monotonic"])))
 
     def _judge(self, workers: tuple[str, ...], seen: list[set[str]], journalled: list[set[str]]) -> None:

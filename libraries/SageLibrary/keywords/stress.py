@@ -25,7 +25,7 @@ from SageLibrary.stress.performer import Outcome, RealCluster
 from SageLibrary.stress.seed import the_seed
 from SageLibrary.stress.team import CONTROLLERS, LEASE_SECONDS, WORKERS, TeamRun
 from SageLibrary.tags import breaks
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 from SageLibrary.wheels import outside
 
 ANSWER_SECONDS = 10.0
@@ -107,11 +107,11 @@ class StressKeywords(Component):
         self.need(Capability.UNPLUG)
         self.need(Capability.POWER)
         need_nodes(lab, CONTROLLERS, CONTROLLERS)
-        config["ssh"] |= {"workers": list(WORKERS), "connect_timeout": patient(3)}
+        config["ssh"] |= {"workers": list(WORKERS), "connect_timeout": scaled(3)}
         config["cluster"] = {
             **config.get("cluster", {}),
-            "lease_timeout": patient(LEASE_SECONDS),
-            "start_timeout": patient(60),
+            "lease_timeout": scaled(LEASE_SECONDS),
+            "start_timeout": scaled(60),
         }
         config["recovery"] = {**config.get("recovery", {}), "enabled": True}
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
@@ -133,7 +133,7 @@ class StressKeywords(Component):
 
     def _real_cluster(self) -> RealCluster:
         lab, cluster = self.context.lab, self.context.cluster
-        return RealCluster(lab, cluster, lambda: alive_nodes(lab, cluster.config, patient(ANSWER_SECONDS)))
+        return RealCluster(lab, cluster, lambda: alive_nodes(lab, cluster.config, scaled(ANSWER_SECONDS)))
 
     def _model_of_nothing(self) -> ClusterModel:
         config = self.context.cluster.config

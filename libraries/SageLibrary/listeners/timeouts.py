@@ -8,7 +8,7 @@ from robot import result, running
 from robot.libraries.BuiltIn import BuiltIn
 from robot.libraries.DateTime import convert_time
 
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -44,7 +44,7 @@ class TimeoutListener:
         if keyword.full_name != RETRYING:
             return
         self._written_arguments.append(data.args)
-        if data.args and patient(1) != 1 and not str(data.args[0]).startswith("@"):
+        if data.args and scaled(1) != 1 and not str(data.args[0]).startswith("@"):
             data.args = (_scaled(str(BuiltIn().replace_variables(str(data.args[0])))), *data.args[1:])
 
     def end_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
@@ -60,6 +60,6 @@ class TimeoutListener:
 def _scaled(limit: str | None) -> str | None:
     """A time as Robot Framework writes it, for this lab; what is no time, such as NONE or a variable, stays."""
     try:
-        return f"{patient(float(convert_time(limit))):g} s" if limit else limit  # type: ignore[arg-type]  # a number
+        return f"{scaled(float(convert_time(limit))):g} s" if limit else limit  # type: ignore[arg-type]  # a number
     except ValueError:
         return limit

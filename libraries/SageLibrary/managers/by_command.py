@@ -28,7 +28,7 @@ from sage_cluster.config.workers import parse_workers
 from sage_cluster.progress import Report
 from sage_lab.errors import YamlFileError
 from sage_lab.yaml_file import read_yaml
-from SageLibrary.waiting import POLL_SECONDS, patient
+from SageLibrary.waiting import POLL_SECONDS, scaled
 
 Verb = Literal[
     "start", "stop", "restart", "add", "remove", "start head", "stop head", "start workers", "stop workers",
@@ -162,7 +162,7 @@ class ManagersByCommand:
             after.update(self._seen(names))
             return any(state is not wanted for state, _ in after.values())
 
-        wait_while(are_others, Deadline(0 if error else patient(self._description.settle_timeout)), every=POLL_SECONDS)
+        wait_while(are_others, Deadline(0 if error else scaled(self._description.settle_timeout)), every=POLL_SECONDS)
         seconds = time.monotonic() - began
         nodes = (
             NodeResult(
@@ -201,7 +201,7 @@ class ManagersByCommand:
                 process_group=0,
             )
             try:
-                how = f"ended with status {process.wait(patient(self._description.timeout))}"
+                how = f"ended with status {process.wait(scaled(self._description.timeout))}"
             except subprocess.TimeoutExpired as error:
                 how = f"did not end within {error.timeout:g} s"
             finally:  # also when the test is over before it

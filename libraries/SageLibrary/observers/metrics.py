@@ -12,7 +12,7 @@ from prometheus_client.samples import Sample
 from sage_lab.providers import Machine
 from SageLibrary.arguments.metric import Metric
 from SageLibrary.ray_processes import raylet_option
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 
 SCRAPE_SECONDS = 5.0
 
@@ -28,7 +28,7 @@ def scrape(node: Machine, ray_directory: str, token: str = "") -> list[Sample]:
         port = node.run(["cat", file]).stdout.strip()
     if not port.isdigit():
         return []
-    connection = http.client.HTTPConnection(node.cluster_address, int(port), timeout=patient(SCRAPE_SECONDS))
+    connection = http.client.HTTPConnection(node.cluster_address, int(port), timeout=scaled(SCRAPE_SECONDS))
     try:
         connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"} if token else {})
         return list(samples_in(connection.getresponse().read().decode(errors="replace")))

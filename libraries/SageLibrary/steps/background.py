@@ -16,7 +16,7 @@ from sage_results.report.log import links
 from SageLibrary.context import Context
 from SageLibrary.steps.commands import result_of
 from SageLibrary.steps.operations import keep_result
-from SageLibrary.waiting import stretched
+from SageLibrary.waiting import scaled
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,7 @@ class Background:
 
     def wait(self, within: timedelta) -> int:
         """Its exit status. AssertionError when it has not ended in time."""
-        seconds = stretched(within).total_seconds()
+        seconds = scaled(within)
         try:
             return self.process.wait(seconds)
         except subprocess.TimeoutExpired:

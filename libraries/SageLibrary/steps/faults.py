@@ -14,7 +14,7 @@ from sage_results.recording import recording
 from SageLibrary.arguments.faults import ROLLING_RESTART, Faults, options_by_fault
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 
 Options = Mapping[str, object]
 BUSY_SECONDS = 60.0
@@ -116,7 +116,7 @@ def _restart_rolling(context: Context, nodes: list[str]) -> recording.Fault:
     if not workers:
         raise ValueError(f"a {ROLLING_RESTART} restarts only workers; target 'all workers', or one of them")
     began = time.monotonic()
-    result = context.cluster.workers.restart_workers(names=workers, rolling=True, wait=patient(BUSY_SECONDS))
+    result = context.cluster.workers.restart_workers(names=workers, rolling=True, wait=scaled(BUSY_SECONDS))
     if not result.success:
         raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
     return recording.Fault("", ROLLING_RESTART, tuple(workers), began, healed=time.monotonic())

@@ -34,7 +34,7 @@ from SageLibrary.steps.faults import disturb, need_faults
 from SageLibrary.steps.health import await_healthy
 from SageLibrary.steps.moments import Moments
 from SageLibrary.steps.staging import Stage, await_cluster, members
-from SageLibrary.waiting import patient, stretched
+from SageLibrary.waiting import scaled
 from SageLibrary.work.driver import Driver, Ended
 
 LONGEST = timedelta(minutes=10)
@@ -63,7 +63,7 @@ class SubmittedJob:
         self._of_others: dict[str, set[str]] = {}
         uses = " ".join([job.command, *job.results, *job.sources.environment.values()])
         self._stage = Stage(context, job.sources, needs_shared_directory=SHARED in uses)
-        self.baseline, self._activity = self._run(lambda _: None, stretched(timeout).total_seconds())
+        self.baseline, self._activity = self._run(lambda _: None, scaled(timeout))
         self._stretch = self._activity.longest_stretch(time.monotonic())
         if problem := job.problem_of(self.baseline):
             # A job that only took too long may have been starved.
@@ -81,8 +81,8 @@ class SubmittedJob:
                 f"'{self._job.command}' was not seen to run any task or actor on the cluster, so no fault can meet it; "
                 "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             )
-        allowed = [stretched(promise.within).total_seconds() for promise in should if promise.within is not None]
-        limit = max(allowed, default=3 * self.baseline.seconds + patient(PATIENCE_SECONDS))
+        allowed = [scaled(promise.within) for promise in should if promise.within is not None]
+        limit = max(allowed, default=3 * self.baseline.seconds + scaled(PATIENCE_SECONDS))
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         for injection in (_Injection(delay=self._stretch / 3), _Injection(delay=0.0)):
             ended, activity = self._run(partial(self._disturb, row, injection), limit)
@@ -132,7 +132,7 @@ class SubmittedJob:
     def _await_work(self, driver: Driver, row: Row) -> Target | None:
         """The row's target by name, as soon as each fault would meet work there; None when the job ends first."""
         lab = self._context.lab
-        deadline = Deadline(3 * self.baseline.seconds + patient(PATIENCE_SECONDS))
+        deadline = Deadline(3 * self.baseline.seconds + scaled(PATIENCE_SECONDS))
         while not deadline.passed():
             try:
                 target = row.target.resolved(lab.nodes)
@@ -143,7 +143,7 @@ class SubmittedJob:
             )
             if parts and all(any(map(self._has_work_on, nodes)) for nodes in parts):
                 return target
-            if not driver.watch(patient(POLL_SECONDS)).is_running:
+            if not driver.watch(scaled(POLL_SECONDS)).is_running:
                 break
         return None
 
@@ -163,7 +163,7 @@ class SubmittedJob:
             wrong += filter(None, [output_difference(self.baseline, ended)])
         if wrong:
             raise WrongResultError(f"after {ended.seconds:.0f} s {'; '.join(wrong)}")
-        for most in (stretched(promise.within).total_seconds() for promise in should if promise.within is not None):
+        for most in (scaled(promise.within) for promise in should if promise.within is not None):
             if ended.seconds > most:
                 raise AssertionError(f"the job took {ended.seconds:.1f} s, should be {most:g} s at most")
         if JobPromise(SAME_OUTPUT) in should and not own_output(ended):
@@ -176,7 +176,7 @@ class SubmittedJob:
                 f"it had work on {', '.join(activity.busy_nodes) or 'no node'}: target that, or let it run longer"
             )
         for fault in happened:
-            since = fault.injected - patient(JUST_BEFORE_SECONDS)
+            since = fault.injected - scaled(JUST_BEFORE_SECONDS)
             if not activity.was_busy(self._affected(fault.targets), since, fault.injected):
                 raise InconclusiveError(
                     f"the job had no work on {', '.join(fault.targets)} any more when '{fault.kind}' was injected; "

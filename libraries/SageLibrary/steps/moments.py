@@ -13,7 +13,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.context import Context
 from SageLibrary.steps.background import BackgroundOperations
-from SageLibrary.waiting import POLL_SECONDS, patient
+from SageLibrary.waiting import POLL_SECONDS, scaled
 
 LONGEST_SECONDS = 60.0
 END = timedelta(minutes=3)
@@ -34,7 +34,7 @@ class Moments:
         The operation is let end afterwards. InconclusiveError when the moment does not come.
         """
         written = self._written(when.log)
-        began, deadline = time.monotonic(), Deadline(patient(LONGEST_SECONDS))
+        began, deadline = time.monotonic(), Deadline(scaled(LONGEST_SECONDS))
 
         def has_come() -> bool:
             nonlocal written
@@ -49,7 +49,7 @@ class Moments:
             self._operations.begin(*shlex.split(operation))
         try:
             if not poll(has_come, deadline, every=POLL_SECONDS):
-                raise InconclusiveError(f"'{when}' did not come within {patient(LONGEST_SECONDS):.0f} s")
+                raise InconclusiveError(f"'{when}' did not come within {scaled(LONGEST_SECONDS):.0f} s")
             yield time.monotonic() - began
             if operation:
                 self._operations.await_end(END)

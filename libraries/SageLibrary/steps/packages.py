@@ -11,7 +11,7 @@ from sage_cluster.errors import DeploymentError
 from sage_results.recording.verdict import ApplicationError
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import BUSY_SECONDS
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 from SageLibrary.wheels import outside
 
 KEY = "deploy.requirements"
@@ -32,7 +32,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     homes = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     deployment = context.deployment
     context.allow_files()
-    context.configure_for_suite({KEY: wanted, **dict.fromkeys(homes, HOME), "deploy.timeout": patient(DEPLOY_SECONDS)})
+    context.configure_for_suite({KEY: wanted, **dict.fromkeys(homes, HOME), "deploy.timeout": scaled(DEPLOY_SECONDS)})
     try:
         for platform in deployment.platforms():
             try:
@@ -48,8 +48,8 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
 
 def _deploy(context: Context) -> None:
     """Ray sees new packages only after a restart."""
-    result = context.deployment.deploy(wait=patient(BUSY_SECONDS))
+    result = context.deployment.deploy(wait=scaled(BUSY_SECONDS))
     if result.success and context.cluster.status_cluster().head_running:
-        result = context.cluster.restart_cluster(wait=patient(BUSY_SECONDS))
+        result = context.cluster.restart_cluster(wait=scaled(BUSY_SECONDS))
     if not result.success:
         raise AssertionError(f"'{result.operation}' failed:\n{result.message}")

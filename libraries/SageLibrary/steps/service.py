@@ -25,7 +25,7 @@ from SageLibrary.ray_processes import replicas_on, titles_on
 from SageLibrary.steps.faults import need_faults
 from SageLibrary.steps.staging import ON_NODE, Stage, await_cluster, members
 from SageLibrary.steps.work import Work
-from SageLibrary.waiting import patient, stretched
+from SageLibrary.waiting import scaled
 from SageLibrary.work import history
 from SageLibrary.work.driver import Driver, Progress
 from SageLibrary.work.promise import Promise
@@ -48,7 +48,7 @@ class ServedApplication:
     def __init__(self, context: Context, service: Service, probe: Probe, timeout: timedelta) -> None:
         """Deploy it, and wait for its first right answer. Raises ApplicationError."""
         self._context, self._service, self._probe = context, service, probe
-        self._timeout = stretched(timeout).total_seconds()
+        self._timeout = scaled(timeout)
         needs_shared = SHARED in " ".join(service.sources.environment.values())
         self._stage = Stage(context, service.sources, needs_shared_directory=needs_shared)
         self._driver: Driver | None = None
@@ -60,7 +60,7 @@ class ServedApplication:
         """Delete the service, if it runs."""
         driver, self._driver = self._driver, None
         if driver:
-            driver.wait(patient(SHUTDOWN_SECONDS))
+            driver.wait(scaled(SHUTDOWN_SECONDS))
 
     def survive(self, row: Row, should: Sequence[Promise]) -> str:
         """Send requests while a row's faults come and go, and return in words how it went.
@@ -70,18 +70,18 @@ class ServedApplication:
         context = self._context
         need_faults(context, row.faults)
         await_cluster(context)
-        if not self._await_replicas(patient(REPLICAS_SECONDS)):  # an earlier row, or a restart, has ended it
+        if not self._await_replicas(scaled(REPLICAS_SECONDS)):  # an earlier row, or a restart, has ended it
             self._deploy()
         advice = self._status.advice(self._most_replicas_on_one_node())
         row = replace(row, target=row.target.resolved(context.lab.nodes))
         address = self._proxy_outside_of(row.target.nodes(context.lab.nodes))
-        limits = [stretched(one.replicas).total_seconds() for one in should if one.replicas is not None]
+        limits = [scaled(one.replicas) for one in should if one.replicas is not None]
         work = Work(context)
 
         def await_recovery() -> None:
-            work.record(self._replicas_event(max([patient(REPLICAS_SECONDS), *limits])))
+            work.record(self._replicas_event(max([scaled(REPLICAS_SECONDS), *limits])))
             if self._progress.is_running:
-                time.sleep(patient(AFTER_SECONDS))
+                time.sleep(scaled(AFTER_SECONDS))
             work.record(Event(time.monotonic(), "driver ended", "head", {"said": self._description()}))
 
         try:
@@ -120,7 +120,7 @@ class ServedApplication:
     def _await_first_answer(self) -> None:
         """Proxies learn of routes a moment after the application runs."""
         send = partial(self._probe.send, self._proxy_outside_of([]), self._service.port)
-        deadline, pause = Deadline(patient(FIRST_ANSWER_SECONDS)), patient(POLL_SECONDS / 4)
+        deadline, pause = Deadline(scaled(FIRST_ANSWER_SECONDS)), scaled(POLL_SECONDS / 4)
         end, details = poll(send, deadline, lambda reply: reply[0] == history.End.ANSWERED, every=pause)
         problem = ""
         if end != history.End.ANSWERED:
@@ -144,7 +144,7 @@ class ServedApplication:
                 return True
             if not self._progress.is_running or status.has_failed or deadline.passed():
                 break
-            self._driver.watch(patient(2 * POLL_SECONDS), len(self._progress.output))
+            self._driver.watch(scaled(2 * POLL_SECONDS), len(self._progress.output))
         return False
 
     def _replicas_event(self, seconds: float) -> Event:

@@ -27,7 +27,7 @@ from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.steps.faults import disturb
 from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state_of_all
 from SageLibrary.steps.moments import Moments
-from SageLibrary.waiting import POLL_SECONDS, patient
+from SageLibrary.waiting import POLL_SECONDS, scaled
 from SageLibrary.wheels import fetch
 from SageLibrary.work import history
 from SageLibrary.work.judge import Judgement, judge
@@ -73,7 +73,7 @@ class Work:
     def _await_work_on(self, nodes: Sequence[str]) -> None:
         """Before a fault: wait until work has reached one of its targets, and record that."""
         context = self._context
-        deadline = Deadline(patient(PLACEMENT_SECONDS))
+        deadline = Deadline(scaled(PLACEMENT_SECONDS))
 
         def is_absent() -> bool:
             for name in nodes:
@@ -84,7 +84,7 @@ class Work:
             return True
 
         if "head" not in nodes:  # the work's driver runs there
-            wait_while(is_absent, deadline, every=patient(POLL_SECONDS))
+            wait_while(is_absent, deadline, every=scaled(POLL_SECONDS))
 
     def _start(self, workload: Workload) -> Running:
         context = self._context
@@ -121,7 +121,7 @@ class Work:
             await_seen_running(self._context)
         self.begin_with(partial(self._start, workload) if isinstance(workload, Workload) else workload)
         try:
-            time.sleep(patient(BEFORE_SECONDS))
+            time.sleep(scaled(BEFORE_SECONDS))
             self.record(Event(time.monotonic(), history.WARM, "", {}))
             disturb()
             if watched:

@@ -9,7 +9,7 @@ from robot.api import SkipExecution
 
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import BUSY_SECONDS
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 
 
 def declare_worker(context: Context, worker: str, settings: Mapping[str, object]) -> None:
@@ -35,6 +35,6 @@ def _apply(context: Context, worker: str, settings: Mapping[str, object]) -> Non
     entry = f"ssh.workers.{hosts.index(worker)}"
     context.configure_for_suite({f"{entry}.{key}": value for key, value in settings.items()})
     if context.cluster.status_cluster().head_running:
-        result = context.cluster.workers.restart_workers(names=[worker], wait=patient(BUSY_SECONDS))
+        result = context.cluster.workers.restart_workers(names=[worker], wait=scaled(BUSY_SECONDS))
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")

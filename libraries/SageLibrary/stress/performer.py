@@ -11,7 +11,7 @@ from sage_cluster import ClusterManager, OperationResult, SageError
 from sage_lab import Lab, LabError
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import INTERVAL, differences, observe
-from SageLibrary.waiting import POLL_SECONDS, patient
+from SageLibrary.waiting import POLL_SECONDS, scaled
 
 SETTLE_SECONDS = 10.0
 """How long a difference may last: a process that was killed takes a moment to end, and Ray's list to be read."""
@@ -65,7 +65,7 @@ class RealCluster:
 
     def differences(self, model: ClusterModel) -> list[str]:
         """The lasting differences from the model."""
-        deadline = Deadline(patient(SETTLE_SECONDS))
+        deadline = Deadline(scaled(SETTLE_SECONDS))
         return wait_while(lambda: self._look(model, time.monotonic()), deadline, every=POLL_SECONDS)
 
     def _look(self, model: ClusterModel, now: float) -> list[str]:

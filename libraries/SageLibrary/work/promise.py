@@ -13,7 +13,7 @@ from typing import Self
 from sage_results.recording.work import WorkFigures
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
-from SageLibrary.waiting import stretched
+from SageLibrary.waiting import scaled
 from SageLibrary.work.checks import Broken, is_count
 from SageLibrary.work.history import End, History
 
@@ -92,11 +92,11 @@ class Promise:
     def broken(self, history: History, figures: Sequence[WorkFigures]) -> list[Broken]:
         """How it was broken, if it was."""
         if self.latency is not None:
-            return list(_too_slow(history, self.percent, stretched(self.latency).total_seconds()))
+            return list(_too_slow(history, self.percent, scaled(self.latency)))
         if self.replicas is not None:
-            return list(_replicas_late(history, stretched(self.replicas).total_seconds()))
+            return list(_replicas_late(history, scaled(self.replicas)))
         if self.stall is not None:
-            return list(_stalls(history, figures, stretched(self.stall).total_seconds()))
+            return list(_stalls(history, figures, scaled(self.stall)))
         if self.percent:
             return list(_too_few(history, figures, self.percent))
         return list(WORDS[self.phrase](history))

@@ -12,7 +12,7 @@ from pathlib import Path
 from sage_lab import Lab
 from sage_results.recording.events import Event, of_text
 from sage_results.recording.verdict import InfraError
-from SageLibrary.waiting import patient
+from SageLibrary.waiting import scaled
 from SageLibrary.work.driver import Driver
 from SageLibrary.work.on_node.executions import BOOT
 
@@ -45,12 +45,12 @@ class RunningWork:
         self._lab = lab
         self._run = secrets.token_hex(4)
         files = [*programs, ON_NODE / "driver.py", ON_NODE / "executions.py"]
-        words = ["driver.py", address, self._run, f"{patient(1):g}", *(program.stem for program in programs)]
+        words = ["driver.py", address, self._run, f"{scaled(1):g}", *(program.stem for program in programs)]
         self._driver = Driver(lab, python, files, words, environ, len(programs), wheels)
 
     def end(self) -> list[Event]:
         """Let them ask no more, wait until all is answered, and gather what they and all nodes wrote."""
-        ended = self._driver.wait(patient(END_SECONDS))
+        ended = self._driver.wait(scaled(END_SECONDS))
         asked = by_this_clock(self._lab, "head", ended.output)
         with ThreadPoolExecutor(max_workers=len(self._lab.nodes)) as pool:
             diaries = pool.map(self._diary, (node.name for node in self._lab.nodes))

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from SageLibrary import waiting
-from SageLibrary.waiting import patient, set_slowdown, stays, stretched, wait_until
+from SageLibrary.waiting import scaled, set_slowdown, stays, wait_until
 
 NOW = timedelta(0)
 
@@ -85,8 +85,8 @@ def test_an_error_of_the_observation_is_not_hidden() -> None:
 def test_on_a_slow_lab_a_wait_is_as_many_times_longer_and_says_so() -> None:
     set_slowdown(3)
     try:
-        assert stretched(timedelta(seconds=2)) == timedelta(seconds=6)
-        assert patient(2) == 6
+        assert scaled(timedelta(seconds=2)) == 6
+        assert scaled(2) == 6
         began = time.monotonic()
         with pytest.raises(AssertionError, match=r"within 0\.9 s"):
             wait_until("the state", answers("stopped"), is_running, timedelta(seconds=0.3), "running")
