@@ -11,9 +11,10 @@ from datetime import timedelta
 from robot.api import logger
 from robot.api.deco import keyword
 
-from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, inject, kind_of
+from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, kind_of
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.keywords.component import Component
+from SageLibrary.steps.faults import inject_on
 from SageLibrary.steps.work import Work
 from SageLibrary.stress.schedule import Planned, Schedule, draw, shrink
 from SageLibrary.stress.seed import the_seed
@@ -102,7 +103,7 @@ class ExplorationKeywords(Component):
             for one in sorted(faults, key=lambda one: one.after):
                 time.sleep(max(0.0, began + one.after - time.monotonic()))
                 try:
-                    inject(self.context.lab, FaultKind(one.kind), one.target)
+                    inject_on(self.context, FaultKind(one.kind), [one.target], timedelta(0), {})
                 except FaultNotEffectiveError as error:
                     logger.info(f"{one.kind} on {one.target} had no effect: {error}")
             end = max((one.after + one.lasting for one in faults), default=ALONE_SECONDS)

@@ -11,12 +11,13 @@ from robot.api.deco import keyword
 from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNWELL
 from sage_lab import Capability
-from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all, inject
+from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all
 from SageLibrary.arguments.checks import checked_by, fault_row
+from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.faults import Options, hold_fault, inject_and_heal, inject_into
+from SageLibrary.steps.faults import Options, disturb, hold_fault, inject_into, inject_on
 from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.steps.processes import no_process_should_be_left
@@ -142,7 +143,7 @@ class FaultKeywords(Component):
         least = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in waits))
         await_seen_running(self.context)
         began = time.monotonic()
-        inject_and_heal(self.context, kind, target, max(lasting, least), options)
+        disturb(self.context, Faults(kind.value), target, max(lasting, least), options)
         await_healthy(self.context)
         alarms = [f"{e['node']}: {e['state']}: {e['reason']}" for e in self.events("observed", since=began)]
         if alarms:
@@ -226,7 +227,7 @@ class FaultKeywords(Component):
         """
         self.need(Capability.UNPLUG)
         for _ in range(times):
-            with inject(self.context.lab, FaultKind.UNPLUGGED, node, duration=down.total_seconds()):
+            with inject_on(self.context, FaultKind.UNPLUGGED, [node], down, {}):
                 time.sleep(down.total_seconds())
             time.sleep(up.total_seconds())
 

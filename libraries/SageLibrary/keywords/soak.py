@@ -11,12 +11,13 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_lab import LabError
-from sage_lab.faults import FaultNotEffectiveError, inject, kind_of
+from sage_lab.faults import FaultNotEffectiveError, kind_of
 from sage_results.recording.verdict import InfraError
 from sage_results.report import trend
 from sage_results.report.log import Row, table
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.keywords.component import Component
+from SageLibrary.steps.faults import inject_on
 from SageLibrary.steps.health import supervisor_pid
 from SageLibrary.steps.members import configured_workers
 from SageLibrary.stress.long_manager import LongManager
@@ -80,7 +81,7 @@ class SoakKeywords(Component):
     def _live_through(self, fault: RandomFault, manager: LongManager) -> str:
         """Inject, heal, operate, and wait until everything runs. Returns how the operation ended."""
         try:
-            with inject(self.context.lab, fault.kind, *fault.targets, duration=fault.lasting):
+            with inject_on(self.context, fault.kind, fault.targets, timedelta(seconds=fault.lasting), {}):
                 time.sleep(fault.lasting)
         except FaultNotEffectiveError as error:
             logger.warn(f"{fault} had no effect: {error}")

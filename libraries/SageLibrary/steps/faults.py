@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -39,26 +39,16 @@ def need_faults(context: Context, faults: Faults) -> None:
 def inject_into(
     context: Context, kind: FaultKind, target: Target, lasting: timedelta, options: Options | None = None
 ) -> Fault:
-    """Inject a fault; its port and directory are the cluster's own unless ``options`` name others.
-
-    Raises SkipExecution where it cannot be done.
-    """
+    """Announce a fault to its observers, and inject it. Raises SkipExecution if it is unsupported."""
     need_fault(context, kind)
     nodes = target.nodes(context.lab.nodes)
     context.announce_fault(nodes)
-    return _inject(context, kind, nodes, lasting, options or {})
+    return inject_on(context, kind, nodes, lasting, options or {})
 
 
 def hold_fault(began: float, lasting: timedelta) -> None:
     """Return when a fault that began then (seconds, monotonic) has lasted long enough."""
     time.sleep(max(0.0, began + lasting.total_seconds() - time.monotonic()))
-
-
-def inject_and_heal(
-    context: Context, kind: FaultKind, target: Target, lasting: timedelta, options: Options | None = None
-) -> None:
-    """Inject a fault, let it last, and heal it. Raises SkipExecution where it cannot be done."""
-    disturb(context, Faults(kind.value), target, lasting, options or {})
 
 
 def disturb(
@@ -76,7 +66,7 @@ def disturb(
     injected: list[Fault] = []
 
     def begin(name: str, nodes: list[str]) -> None:
-        injected.append(_inject(context, FaultKind(name), nodes, lasting, own[name]))
+        injected.append(inject_on(context, FaultKind(name), nodes, lasting, own[name]))
 
     with ThreadPoolExecutor() as pool:
         restarts = [pool.submit(_restart_rolling, context, nodes) for name, nodes in planned if name not in own]
@@ -101,7 +91,8 @@ def disturb(
         return [*happened, *(restart.result() for restart in restarts)]
 
 
-def _inject(context: Context, kind: FaultKind, nodes: list[str], lasting: timedelta, options: Options) -> Fault:
+def inject_on(context: Context, kind: FaultKind, nodes: Sequence[str], lasting: timedelta, options: Options) -> Fault:
+    """Inject a fault at once. Its port and directory are the cluster's own unless ``options`` name others."""
     of_cluster = {
         "gcs port": context.cluster.config.get("head.head_port"),
         "temp dir": context.ray_directory(nodes[0]),

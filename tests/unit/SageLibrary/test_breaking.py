@@ -25,7 +25,7 @@ ENGLISH = ("SageLibrary", str(ROOT / "resources/cluster.resource"))
 RESOURCES = sorted((ROOT / "resources").rglob("*.resource"))
 CALLS = {
     "inject",
-    "inject_and_heal",
+    "inject_on",
     "inject_into",
     "disturb",
     "survive",
