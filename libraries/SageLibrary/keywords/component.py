@@ -76,7 +76,7 @@ class Component:
         ``timeout`` in seconds. Long output goes to a file that the log links.
         """
         done = self.context.lab.run(node, argv, user=user, timeout=timeout, stdin=stdin)
-        self._log_output(done, node)
+        self.log_output(node, done.returncode, done.stdout + done.stderr)
         return done
 
     def shell_on(self, node: str, command: str, user: str = "root", timeout: float = SHELL_SECONDS) -> str:
@@ -88,13 +88,13 @@ class Component:
             )
         return done.stdout
 
-    def _log_output(self, done: Completed, node: str) -> None:
-        text = done.stdout + done.stderr
+    def log_output(self, node: str, status: int | None, text: str) -> None:
+        """Log a command's output, or a link to a file if the output is long."""
         if len(text) <= SHORT:
-            logger.info(f"{node}: status {done.returncode}\n{text}")
+            logger.info(f"{node}: status {status}\n{text}")
             return
         directory = self.context.results() / "commands"
         directory.mkdir(parents=True, exist_ok=True)
         file = directory / f"{len(list(directory.iterdir())) + 1:04d}-{node}.txt"
         file.write_text(text)
-        logger.info(links(f"{node}: status {done.returncode}", {file.name: f"commands/{file.name}"}), html=True)
+        logger.info(links(f"{node}: status {status}", {file.name: f"commands/{file.name}"}), html=True)

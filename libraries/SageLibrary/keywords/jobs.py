@@ -8,14 +8,14 @@ from datetime import timedelta
 from robot.api.deco import keyword
 
 from sage_cli.data import find
-from sage_lab import CommandTimeoutError
 from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.keywords.component import Component
+from SageLibrary.context import Context
+from SageLibrary.keywords.component import SHORT, Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.waiting import as_text, scaled
+from SageLibrary.work.driver import Driver, Ended
 
 JOBS = "resources/jobs"
-POLL_SECONDS = 0.2
 JOB_SECONDS = 90.0
 BEGIN_SECONDS = 60.0
 JOB_TIME = timedelta(seconds=JOB_SECONDS)
@@ -23,6 +23,10 @@ JOB_TIME = timedelta(seconds=JOB_SECONDS)
 
 class JobKeywords(Component):
     """Driver scripts."""
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self._drivers: list[Driver] = []
 
     @keyword
     def ray_itself_should_know_nodes(self, *nodes: NodeName) -> None:
@@ -55,10 +59,11 @@ class JobKeywords(Component):
 
         | ${output}= | Run Job | nodes_alive.py |
         """
-        source = find(JOBS, script, ".py").read_text(encoding="utf-8")
-        return self._run_driver(
-            script, [driver_python(self.context), "-", gcs_address(self.context)], JOB_SECONDS, source
-        )
+        ended = self._start(script).wait(scaled(JOB_SECONDS))
+        self.log_output("head", ended.status, ended.output + ended.errors)
+        if ended.status != 0:
+            raise self._failure(script, ended, JOB_SECONDS)
+        return ended.output
 
     @keyword
     def job_begins(self, script: str, *arguments: str) -> None:
@@ -69,17 +74,13 @@ class JobKeywords(Component):
 
         | Job Begins | sum_with_retries.py |
         """
-        begin = (
-            'rm -f /tmp/job.*; setsid "$0" -c "$@" </dev/null >/tmp/job.out 2>&1 & echo $! >/tmp/job.pid; '
-            + _until_job("grep -qs running /tmp/job.out")
-            + "; grep -q running /tmp/job.out || { tail -n 30 /tmp/job.out >&2; exit 1; }"
-        )
-        source = find(JOBS, script, ".py").read_text(encoding="utf-8")
-        self._run_driver(
-            script,
-            ["sh", "-c", begin, driver_python(self.context), source, gcs_address(self.context), *arguments],
-            BEGIN_SECONDS,
-        )
+        self.shell_on("head", "rm -f /tmp/job.*", "sage")  # suites signal a script with files such as /tmp/job.enough
+        driver = self._start(script, *arguments)
+        if not driver.await_output(lambda seen: "running" in seen.output + seen.errors, scaled(BEGIN_SECONDS)):
+            raise self._failure(script, driver.wait(0), BEGIN_SECONDS)
+        self._drivers.append(driver)
+        with self.context.cleanups.for_suite():  # a later test may check the answer
+            self.context.cleanups.add(lambda: self._drivers.pop().wait(0))
 
     @keyword
     def job_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
@@ -88,13 +89,14 @@ class JobKeywords(Component):
         | Job Begins | sum_with_retries.py |
         | Job Should Answer | 333283335000 | timeout=2 minutes |
         """
-        seconds = scaled(timeout)
-        wait = _until_job("tail -n 1 /tmp/job.out | grep -q '^answer '") + "; tail -n 1 /tmp/job.out"
-        done = self.run_on("head", ["timeout", f"{seconds:g}", "sh", "-c", wait], "sage", timeout.total_seconds() + 5)
-        if done.stdout.strip() != f"answer {answer}":
-            output = self.run_on("head", ["tail", "-n", "30", "/tmp/job.out"]).stdout
+        if not self._drivers:
+            raise AssertionError("no job is running; call 'Job Begins' first")
+        self._drivers[-1].await_output(lambda seen: seen.last_line.startswith("answer "), scaled(timeout))
+        seen = self._drivers[-1].watch()
+        if seen.last_line != f"answer {answer}":
+            output = seen.output[-SHORT:] + seen.errors[-SHORT:]
             raise AssertionError(
-                f"the job answered '{done.stdout.strip()}', should be 'answer {answer}'; its output:\n{output}"
+                f"the job answered '{seen.last_line}', should be 'answer {answer}'; its output:\n{output}"
             )
 
     @keyword
@@ -111,22 +113,14 @@ class JobKeywords(Component):
         if found != wanted:
             raise AssertionError(f"the job's answers were {as_text(found)}, should be {as_text(wanted)}")
 
-    def _run_driver(self, script: str, argv: list[str], seconds: float, stdin: str | None = None) -> str:
-        try:
-            done = self.run_on("head", [*self._env(), *argv], "sage", seconds, stdin)
-        except CommandTimeoutError as error:  # it waits for Ray: the cluster's failure, not the lab's
+    def _start(self, script: str, *arguments: str) -> Driver:
+        context, file = self.context, find(JOBS, script, ".py")
+        environ = {**driver_environ(context), "SAGE_SLOWDOWN": f"{scaled(1):g}"}
+        argv = [file.name, gcs_address(context), *arguments]
+        return Driver(context.lab, driver_python(context), [file], argv, environ)
+
+    def _failure(self, script: str, ended: Ended, seconds: float) -> AssertionError:
+        if ended.status is None:
             address = gcs_address(self.context)
-            raise AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s") from error
-        if done.returncode:
-            raise AssertionError(f"{script} ended with status {done.returncode}: {done.stderr[-2000:]}")
-        return done.stdout
-
-    def _env(self) -> list[str]:
-        """What has to stand before a driver's command."""
-        environ = {**driver_environ(self.context), "SAGE_SLOWDOWN": f"{scaled(1):g}"}
-        return ["env", *(f"{name}={value}" for name, value in environ.items())]
-
-
-def _until_job(condition: str) -> str:
-    """A shell loop that ends when the condition holds or the job has ended. Each turn costs a slow node much CPU."""
-    return f'until {condition} || ! kill -0 "$(cat /tmp/job.pid)" 2>/dev/null; do sleep {scaled(POLL_SECONDS):g}; done'
+            return AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s")
+        return AssertionError(f"{script} ended with status {ended.status}: {(ended.errors or ended.output)[-SHORT:]}")

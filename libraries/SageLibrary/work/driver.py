@@ -5,17 +5,20 @@ from __future__ import annotations
 import base64
 import json
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from sage_cli.waiting import Deadline
 from sage_lab import Lab
 from sage_results.recording.verdict import ApplicationError, InfraError
 
 PROCESS = Path(__file__).parent / "on_node/driver_process.py"
 BEGIN_SECONDS = 60.0
 MARGIN_SECONDS = 30.0
+WATCH_SECONDS = 5.0
+"""How often standard error is checked; new standard output ends a watch at once."""
 
 
 @dataclass(frozen=True)
@@ -39,6 +42,10 @@ class Progress:
     is_running: bool
     output: str
     errors: str
+
+    @property
+    def last_line(self) -> str:
+        return self.output.rstrip().rpartition("\n")[2]
 
 
 class Driver:
@@ -79,6 +86,13 @@ class Driver:
     def watch(self, seconds: float = 0.0, seen: int | None = None) -> Progress:
         """Wait until it ends, has written more than ``seen`` characters of output, or the time is up."""
         return Progress(**self._order({"watch": seconds, "seen": seen}, seconds + MARGIN_SECONDS))
+
+    def await_output(self, matches: Callable[[Progress], bool], seconds: float) -> bool:
+        """Return whether the output matches before the program ends or the time is up."""
+        deadline, progress = Deadline(seconds), self.watch()
+        while not matches(progress) and progress.is_running and not deadline.passed():
+            progress = self.watch(min(deadline.left(), WATCH_SECONDS), len(progress.output))
+        return matches(progress)
 
     def wait(self, seconds: float, results: Sequence[str] = ()) -> Ended:
         """Tell it that it is enough, if it asks for that, and wait for its end; kill it when the time is up.

@@ -14,11 +14,9 @@ from robot import result, running
 
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
-from sage_lab.model import Completed
 from SageLibrary.context import Context
 from SageLibrary.keywords import scaling
 from SageLibrary.keywords.configuration import ConfigurationKeywords
-from SageLibrary.keywords.jobs import JobKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
@@ -60,18 +58,6 @@ Retry
 """)
     ended = suite.run(outputdir=tmp_path, stdout=io.StringIO())
     assert ended.suite.tests[0].passed, ended.suite.tests[0].message
-
-
-def test_a_job_has_longer_until_its_answer() -> None:
-    asked: list[list[str]] = []
-
-    def run(_: str, argv: list[str], **__: Any) -> Completed:
-        asked.append(argv)
-        return Completed(tuple(argv), 0, "answer 42\n", "")
-
-    context = cast("Context", SimpleNamespace(lab=SimpleNamespace(run=run)))
-    JobKeywords(context).job_should_answer("42", timedelta(seconds=90))
-    assert asked[0][:2] == ["timeout", "270"]
 
 
 @pytest.mark.parametrize(
@@ -129,15 +115,3 @@ def test_without_a_dashboard_the_gcs_says_who_is_alive():
         assert alive_nodes(lab, config, 20) == {"node-2"}
     with pytest.raises(NO_ANSWER, match="does not answer"):
         alive_nodes(lab, config, 20)
-
-
-def test_a_job_learns_the_slowdown():
-    asked = []
-
-    def run(_, argv, **__):
-        asked.append(argv)
-        return Completed(tuple(argv), 0, "", "")
-
-    lab = SimpleNamespace(run=run, node=lambda _: SimpleNamespace(cluster_address="127.0.0.1"))
-    JobKeywords(SimpleNamespace(lab=lab, cluster=SimpleNamespace(config={}))).run_job("nodes_alive.py")
-    assert "SAGE_SLOWDOWN=3" in asked[0]
