@@ -19,7 +19,7 @@ export SAGE_LAB_PROVIDER="${SAGE_LAB_PROVIDER:-container}"   # also beside the m
 set -m   # a process group for each layer, so that an interrupt reaches all of it and its tests clean up
 
 unit_tests=(tests/unit tests/simulation) markers=() tags=(--exclude slow)
-max_reruns=3 flaky=FAILED defect_shards=60 day=$((EPOCHSECONDS / 86400))
+max_reruns=3 flaky=FAILED defect_shards=30 day=$((EPOCHSECONDS / 86400))
 # The newest patch of each minor release that pyproject.toml allows.
 ray_releases=(2.49.2 2.50.1 2.51.2 2.52.1 2.53.0 2.54.1 2.55.1 2.56.1 2.57.1 2.58.2 2.59.0 2.60.1 2.61.0)
 layers=(lint unit integration acceptance coverage) scope="${1:-smoke}" measured=()

@@ -5,12 +5,6 @@
   put: "                results = dict.fromkeys(set(due) & wanted, \"started\")"
   harm: A dead worker is reported as repaired, and stays dead.
   caught_by: recovery / A Failed Worker Is Back Without Help
-- name: a dead raylet is waited for
-  file: supervision/health.py
-  find: "        return Verdict(Health.LOST, \"its raylet ended\", Repair.START)"
-  put: "        return Verdict(Health.LOST, \"its raylet ended\")"
-  harm: A dead worker is noticed and left dead.
-  caught_by: recovery / A Failed Worker Is Back Without Help
 - name: a short cut ends in a restart
   file: supervision/health.py
   find: "    return Verdict(Health.LOST, f\"silent{error}\")"
@@ -24,19 +18,6 @@
   put: "\"its sshd does not listen\", Repair.FENCE)"
   harm: Work is ended for a login that it does not need.
   caught_by: recovery / A Lost Login Is Reported And Nothing Is Restarted
-- name: one repair too many
-  file: supervision/supervisor.py
-  find: "            if record.attempts >= settings.attempts:\n                del due"
-  put: "            if record.attempts > settings.attempts:\n                del due"
-  harm: The limit that an operator set is not kept.
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
-  subtle: true
-- name: a quarantine is for ever
-  file: supervision/supervisor.py
-  find: "        if record.state is Health.QUARANTINED:\n            self._set_state(record, Health.SUSPECT"
-  put: "        if record.state is Health.RUNNING:\n            self._set_state(record, Health.SUSPECT"
-  harm: A node that an operator mended is never watched again.
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
   find: "OverlappedStart(self.context, set(workers))"
@@ -64,25 +45,6 @@
   harm: A node is started twice at once.
   caught_by: recovery / A Second Supervisor Is Refused
   subtle: true
-- name: the last incident has no repair
-  file: supervision/incidents.py
-  find: "            incident = replace(incident, decided=now, action=event.get(\"action\", \"\"))"
-  put: "            pass"
-  harm: The status does not say what was done about a trouble.
-  caught_by: recovery / A Failed Worker Is Back Without Help
-  subtle: true
-- name: an unwanted node is watched
-  file: supervision/supervisor.py
-  find: "wanted = self._context.membership.starts()"
-  put: "wanted = {one.name: Start(0, 0.0) for one in self._configured} | self._context.membership.starts()"
-  harm: A worker that was only written into the configuration is called lost, and is given up in the end.
-  caught_by: recovery / A Worker Joins And Leaves By A Person's Word Alone
-- name: the status keeps a node's first incident for ever
-  file: supervision/incidents.py
-  find: "(known is None or known.over)"
-  put: "known is None"
-  harm: "`sage-cluster status` shows an old incident as the last one; the second failure is never seen there."
-  caught_by: failure / Processes
 - name: workers that were stopped come back with the head
   file: supervision/repair.py
   find: "workers = [name for name in self._workers.list_workers() if name in wanted]"
@@ -103,36 +65,17 @@
   harm: "A dead or cut-off machine is called 'suspect: its sshd does not listen', and not lost, until Ray notices."
   caught_by: recovery / A Cut Longer Than Ray's Patience Ends In A Restart
   subtle: true
-- name: the supervisor's view keeps a node that an operator took out
-  file: supervision/supervisor.py
-  find: "        if gone:\n            self._unpublished = True\n"
-  put: ""
-  harm: "`sage-cluster status` goes on showing 'running' in the supervisor's column for a worker that was stopped or removed."
-  caught_by: recovery / A Worker Joins And Leaves By A Person's Word Alone
 - name: the supervisor does not notice a head whose GCS hangs
   file: supervision/health.py
   find: "if role in (\"raylet\", \"gcs\")]"
   put: "if role == \"raylet\"]"
   harm: "Every job of the cluster hangs until a person looks; the supervisor calls all nodes running."
   caught_by: failure / Processes
-- name: a supervisor that was killed is not missed
-  file: supervision/process.py
-  find: "return holder[\"pid\"] if holder and not self.is_running() else 0"
-  put: "return holder[\"pid\"] if holder and self.is_running() else 0"
-  harm: "The status does not say that it was killed, and adding a worker does not begin another one."
-  caught_by: recovery / The Supervisor's Own Trouble Is No Node's
 - name: a node that runs for a moment is given all its repairs again
   file: supervision/supervisor.py
   find: "            if now - record.running_since >= settings.stable_after:\n"
   put: "            if now >= record.running_since:\n"
   harm: "A worker that dies a minute after each start is restarted for ever, and takes work with it each time."
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
-  subtle: true
-- name: while one node is repaired the failure of another one is not noticed
-  file: supervision/supervisor.py
-  find: "(holder is not None and holder[\"pid\"] != os.getpid())"
-  put: "(holder is not None)"
-  harm: "A worker that takes two minutes to fail its start keeps all others, and the head, dead for so long."
   caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
   subtle: true
 - name: a person's start does not forgive earlier repairs
@@ -149,26 +92,12 @@
   harm: "A hung worker is 'recovering' five times, then quarantined; nothing was ever done to it."
   caught_by: failure / Processes
   subtle: true
-- name: the supervisor belongs to the terminal that started the cluster
-  file: supervision/process.py
-  find: "                start_new_session=True,\n"
-  put: ""
-  harm: "Who closes the terminal, or types Ctrl-C there for something else, ends the supervisor with it."
-  caught_by: recovery / The Supervisor's Own Trouble Is No Node's
-  subtle: true
 - name: after a pause of its own the supervisor takes every node for lost
   file: supervision/supervisor.py
   find: "            record.forget_signals(time.monotonic() + RESUME_SECONDS)"
   put: "            record.known_since = time.monotonic() + RESUME_SECONDS"
   harm: "Each time the laptop that runs it wakes up all nodes are reported as lost."
   caught_by: recovery / The Supervisor's Own Trouble Is No Node's
-  subtle: true
-- name: repairs after the first one wait for the longest time at least
-  file: supervision/health.py
-  find: "min(settings.backoff * 2.0 ** (attempt - 1), settings.backoff_limit)"
-  put: "max(settings.backoff * 2.0 ** (attempt - 1), settings.backoff_limit)"
-  harm: A worker that fails twice within a minute is dead for another one.
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
   subtle: true
 - name: a person's start leaves the time until the next repair as it was
   file: supervision/health.py
@@ -183,20 +112,6 @@
   put: ":"
   harm: A worker that needs a minute until it can start uses up all its repairs within seconds, and is given up.
   caught_by: recovery / A Worker That Fails Again Soon Is Left To A Person
-  subtle: true
-- name: the supervisor takes its own repairs for a person's starts
-  file: supervision/supervisor.py
-  find: " and start.pid != os.getpid()"
-  put: ""
-  harm: A worker that cannot be repaired is restarted for ever.
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
-  subtle: true
-- name: repairs of last week count as tried
-  file: supervision/supervisor.py
-  find: "record.attempts, record.respawns, record.tried = 0, 0, []"
-  put: "record.attempts, record.respawns = 0, 0"
-  harm: When a worker is given up, the reason names repairs that had helped long ago.
-  caught_by: recovery / A Failed Worker Is Back Without Help
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
@@ -219,13 +134,6 @@
   harm: The cluster is down until the start of a worker, which cannot succeed without the head, is over.
   caught_by: recovery / The Head Dies While A Worker Is Repaired
   subtle: true
-- name: a node that was given up looks as if it was being repaired
-  file: cli/console.py
-  find: "if incident.quarantined and not incident.over:"
-  put: "if incident.quarantined and incident.over:"
-  harm: The operator waits for a repair that does not come.
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
-  subtle: true
 - name: the supervisor ends when an editor saves the configuration
   file: supervision/supervisor.py
   find: "for {GONE_SECONDS:g} s\" if self._gone.passed() else \"\""
@@ -240,12 +148,6 @@
   harm: The repairs of the workers cannot help, get in the way of the head, and end in quarantine.
   caught_by: recovery / The Cluster Forms Anew When Its Head Dies
   subtle: true
-- name: head start begins no supervisor
-  file: cli/nodes.py
-  find: "manager.supervised(manager.head.start(wait=call.wait))"
-  put: "manager.head.start(wait=call.wait)"
-  harm: A head that was started alone is not repaired.
-  caught_by: recovery / A Second Supervisor Is Refused
 - name: the supervisor does not mind a worker that Ray has given up
   file: supervision/health.py
   find: '    if ray_state != "ALIVE":'
@@ -259,13 +161,6 @@
   put: "record.attempts"
   harm: Five commands of an operator during the repairs of a worker, and it is given up without a try.
   caught_by: recovery / A Person Goes Before A Repair
-  subtle: true
-- name: a supervisor that runs never learns changed recovery settings
-  file: supervision/supervisor.py
-  find: "        self._settings = config.recovery"
-  put: "        self._settings = self._settings or config.recovery"
-  harm: Patience, attempts and backoff that an operator changes while the cluster runs have no effect, and nothing says so.
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
   subtle: true
 - name: a supervisor keeps the nodes of the first configuration it read
   file: supervision/supervisor.py
@@ -294,13 +189,6 @@
   put: "{log_text[:1000].strip()}"
   harm: When a supervisor does not start, the error shows a problem from weeks ago, as the log is appended to.
   caught_by: status / A Dead Dashboard Keeps No Worker Out
-  subtle: true
-- name: the view of a dead supervisor is still shown
-  file: supervision/process.py
-  find: "return self._states.read() if self.is_running() else {}"
-  put: "return self._states.read()"
-  harm: After the supervisor was killed, the status goes on to show its last view of each node, such as running.
-  caught_by: recovery / The Supervisor's Own Trouble Is No Node's
   subtle: true
 - name: repairs do not check host keys
   file: context.py

@@ -77,7 +77,7 @@ def test_the_last_lines_say_what_was_skipped(tmp_path):
 
 @pytest.mark.parametrize(("run", "status"), [("smoke", 0), ("all", 1)])
 def test_a_surviving_defect_fails_the_nightly_run(tmp_path, run, status):
-    survives = 'case "$*" in "defects "*--shard*/60) echo "8 of 9 defects were caught"; exit 1 ;; esac'
+    survives = 'case "$*" in "defects "*--shard*/30) echo "8 of 9 defects were caught"; exit 1 ;; esac'
     script = project(tmp_path, pytest="", sage_test=survives)
     ended = subprocess.run([script, run], capture_output=True, text=True, check=False)
     assert (ended.returncode, "8 of 9 caught" in ended.stdout) == (status, run == "all"), ended.stdout + ended.stderr

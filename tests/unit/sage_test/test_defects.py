@@ -29,6 +29,11 @@ def test_there_are_enough_a_third_of_them_subtle_and_each_has_its_own_name() -> 
     assert max(Counter(defect.name for defect in DEFECTS).values()) == 1
 
 
+def test_no_test_is_named_by_more_than_two_defects() -> None:
+    counts = Counter(defect.caught_by for defect in DEFECTS)
+    assert not [test for test, count in counts.items() if count > 2]
+
+
 def test_each_changes_the_managers_and_leaves_python(tmp_path: Path) -> None:
     problems = []
     for defect in [*DEFECTS, IDLE_OPERATIONS]:
@@ -55,11 +60,11 @@ def test_each_is_caught_by_a_test_that_there_is() -> None:
 
 def test_a_process_has_the_managers_with_the_defect_and_this_one_has_not(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", "/own")
-    (defect,) = (one for one in DEFECTS if one.name == "port 70000 is a port")
-    program = "import sage_cluster.config.workers as w, sys; print(w.make_worker('a', 70000), sys.path[2])"
+    (defect,) = (one for one in DEFECTS if one.name == "port 0 is a port")
+    program = "import sage_cluster.config.workers as w, sys; print(w.make_worker('a', 0), sys.path[2])"
     with defective(defect) as environ:
         done = subprocess.run([sys.executable, "-c", program], env=environ, capture_output=True, text=True, check=True)
-    assert done.stdout == "a:70000 /own\n"
+    assert done.stdout == "a:0 /own\n"
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, check=False).returncode
 
 
@@ -110,10 +115,10 @@ def listed(*words):
 
 def test_the_nightly_shards_have_every_defect_once(monkeypatch):
     monkeypatch.setattr(defects, "read_defects", lambda: DEFECTS)
-    shards = [listed("--shard", f"{part}/60") for part in range(1, 61)]
+    shards = [listed("--shard", f"{part}/30") for part in range(1, 31)]
     assert sorted(number for shard in shards for number in shard) == list(range(1, len(DEFECTS) + 1))
     monkeypatch.setattr(defects, "read_defects", lambda: [replace(DEFECTS[0], name="a new one"), *DEFECTS])
-    assert {*listed("--shard", "7/60")} - {1} == {number + 1 for number in shards[6]}
+    assert {*listed("--shard", "7/30")} - {1} == {number + 1 for number in shards[6]}
 
 
 def test_defects_are_selected_by_name_or_number():

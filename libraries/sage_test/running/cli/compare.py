@@ -141,7 +141,7 @@ def defects(
       sage-test defects --list
       sage-test defects --suite connection
       sage-test defects 17 "the dashboard listens on every address" --lanes 2
-      sage-test defects --shard 3/60
+      sage-test defects --shard 3/30
     """
     from sage_test.running.defects import read_defects, try_all
     from sage_test.running.shards import parse_shard
