@@ -62,7 +62,8 @@ class SimulatedCluster:
 
     def _exchange(self, _: str, spec: Spec) -> Spec:
         """There is one controller, so every lease is granted and nothing is news to it."""
-        return {"entries": spec["entries"], "leases": {}, "outcome": "kept", "missed_stop": False}
+        echoed = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
+        return {**echoed, "leases": {}, "outcome": "kept", "missed_stop": False}
 
     def _plan_start(self, address: str, _: Spec) -> Spec:
         return {"already_running": address in self._raylets, "address": address, "ends": [], "command": []}

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from sage_cli.deprecation import former_arguments, formerly_positional
 from sage_cluster import compat
 from sage_cluster.cluster_report import ClusterReport
+from sage_cluster.config.definition import MEMBER, TOKEN, Key
 from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -56,7 +57,8 @@ class ClusterManager:
         context: ClusterContext | None = None,
     ) -> None:
         self._context = context or ClusterContext.of(config_manager, report)
-        self.config = self._context.config
+        self._shared = self._context.config
+        self.config = self._shared.file
         self.operations = self._context.operations
         self.supervision = SupervisorProcess(self.config.path)
         self.head = HeadManager(context=self._context)
@@ -78,7 +80,7 @@ class ClusterManager:
         Returns when Ray calls every node ALIVE and the declared work runs; a worker that fails delays no other.
         """
         check_options(wait=wait, dry_run=dry_run)
-        declaration(self.config)  # a wrong Serve config is reported before anything starts
+        declaration(self._shared)  # a wrong Serve config is reported before anything starts
         if dry_run:
             return self._planned("start cluster", self._plans.start)
         return self._operate(Operation(Kind.CLUSTER, "start cluster"), wait, self._start)
@@ -114,7 +116,7 @@ class ClusterManager:
             raise ValueError(
                 "restart_cluster: auth restarts the head and changes the file; leave out rolling and dry_run"
             )
-        declaration(self.config)
+        declaration(self._shared)
         if dry_run:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
@@ -122,6 +124,7 @@ class ClusterManager:
             return self.supervised(self.workers.restart_workers(wait=wait, rolling=True))
 
         def restart() -> list[OperationResult]:
+            self._shared.claim([TOKEN] if auth else [])
             is_closing = auth and self.config.require_token()
             try:
                 self.head.check_restart()
@@ -136,17 +139,29 @@ class ClusterManager:
 
         return self._operate(Operation(Kind.CLUSTER, "restart cluster"), wait, restart)
 
-    def reconcile_cluster(self, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
+    def reconcile_cluster(
+        self, *, wait: float = 0.0, dry_run: bool = False, from_file: bool = False
+    ) -> OperationResult:
         """Make the cluster match its configuration: start what does not run, drain what it does not name.
 
         What runs keeps the settings that it was started with; a rolling restart gives workers those of the file.
+        Changes of other operators that the file predates stay in effect, except ``from_file``.
         """
-        check_options(wait=wait, dry_run=dry_run)
-        declaration(self.config)
+        check_options(wait=wait, dry_run=dry_run, from_file=from_file)
+        declaration(self._shared)
+
+        def claimed() -> list[Key]:
+            return list(self._shared.compare().outdated) if from_file else self._shared.compare().uncertain
+
+        def plan() -> tuple[NodeResult, ...]:
+            with self._shared.assuming(claimed()):
+                return self._plans.reconcile()
+
         if dry_run:
-            return self._planned("reconcile cluster", self._plans.reconcile)
+            return self._planned("reconcile cluster", plan)
 
         def reconcile() -> list[OperationResult]:
+            self._shared.claim(claimed())
             warnings = FormerHeads(self._context).retire_all()
             started = self._start(reconciles=True)
             started[0] = _with_warnings(started[0], warnings)
@@ -174,14 +189,14 @@ class ClusterManager:
         """
         check_options(wait=wait)
         target = parse_worker(address)
-        declaration(self.config)
+        declaration(self._shared)
 
         def move() -> list[OperationResult]:
             steps = HeadMove(self._context, target)
             if steps.is_recorded:
                 steps.follow()
                 return [self._supervise()]
-            if target.host == self.config.load().head.host:
+            if target.host == self._shared.load().head.host:
                 self._coordinator.check_head()
                 return self._start()
             steps.check()
@@ -199,7 +214,7 @@ class ClusterManager:
         from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - it loads the deployment
 
         check_options(wait=wait, on_head=on_head)
-        if not self.config.load().recovery.enabled:
+        if not self._shared.load().recovery.enabled:
             fix = "sage-cluster config set recovery.enabled true"
             raise ConfigError(
                 "recovery.enabled is false, so nothing would be repaired", where=str(self.config.path), fix=fix
@@ -217,7 +232,7 @@ class ClusterManager:
         from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - as above
 
         check_options(wait=wait)
-        self.config.load()
+        self._shared.load()
 
         def uninstall() -> list[NodeResult]:
             local, intent = LocalService(self._context).uninstall(), self._coordinator.intent
@@ -248,11 +263,11 @@ class ClusterManager:
             return self._planned(f"{action} workers", lambda: plan(address))
         if action == "remove" and self._is_former_head(address):
             return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
-        before = worker_nodes(self.config.load())
+        before = worker_nodes(self._shared.load())
         result = actions[action](address, wait=wait)
         if _on_any(result) and self._coordinator.intent.value(SERVICE):
             left = [node for node in before if node.name not in self.workers.list_workers()]
-            patience = max(wait, self.config.load().cluster.lease_timeout)
+            patience = max(wait, self._shared.load().cluster.lease_timeout)
             updated = self._operate("update supervisor", patience, lambda: [self._update_service(left)])
             result = replace(result, error="\n".join(filter(None, (result.error, updated.error))))
         return self.supervised(result) if self.supervision.died() else result
@@ -272,8 +287,7 @@ class ClusterManager:
 
         Where the dashboard does not answer, ``problem`` says so in its place.
         """
-        config = self.config.load()
-        status = self.status_cluster()
+        status, config = self.status_cluster(), self._shared.load()
         info: dict[str, Any] = {
             "config": str(self.config.path),
             "journal": str(self._context.journal.path),
@@ -298,14 +312,15 @@ class ClusterManager:
 
     def _planned(self, operation: str, plan: Work) -> OperationResult:
         """Read-only: takes no lock and writes no journal."""
+        self._coordinator.refresh()
         return result_of(operation, plan, dry_run=True)
 
     def _operate(self, operation: Operation | str, wait: float, work: Work) -> OperationResult:
-        self.config.load()  # a wrong configuration is reported at once, not after the wait
+        self._shared.load()  # a wrong configuration is reported at once, not after the wait
         return self.operations.run(operation, work, wait=wait)
 
     def _add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
-        if not self.config.load().deploy.content:
+        if not self._shared.load().deploy.content:
             return self.workers.add_worker(address, wait=wait)
         workers = parse_workers(address)
 
@@ -335,7 +350,7 @@ class ClusterManager:
             if not self._coordinator.decide({PAUSED: since}, at_once=True):
                 raise NodeError(
                     "neither the head nor one of the first two workers has recorded it, so only this controller knows",
-                    where=self.config.load().head.host,
+                    where=self._shared.load().head.host,
                     fix="see 'sage-cluster status', then try again",
                 )
             return []
@@ -363,7 +378,7 @@ class ClusterManager:
         ]
         if self._coordinator.intent.value(PAUSED):
             warnings.append(f"{self._coordinator.intent.author(PAUSED)} has paused repairs: sage-cluster resume")
-        return warnings
+        return [*warnings, *self._shared.warnings()]
 
     def _start(self, *, reconciles: bool = False) -> list[OperationResult]:
         self.supervision.end_outdated()  # it may not understand what this start records
@@ -382,6 +397,8 @@ class ClusterManager:
             workers or OperationResult("start workers", error=error),
         ]
         if head.runs:
+            members = set(self.workers.list_workers())
+            self._coordinator.accept_edits(lambda key: key[0] == MEMBER and key[1] not in members)
             parts += [WorkManager(self._context).apply(removes_all=reconciles or head.is_new), self._update_service()]
         if supervisors:
             parts.append(_tried("supervise", lambda: self.supervision.await_running(supervisors[0])))
@@ -389,7 +406,7 @@ class ClusterManager:
 
     def _wants_supervisor(self) -> bool:
         """Whether nodes are to run, and to be repaired."""
-        return bool(self._context.membership.wanted()) and self.config.load().recovery.enabled
+        return bool(self._context.membership.wanted()) and self._shared.load().recovery.enabled
 
     def _supervise(self) -> OperationResult:
         if not self._wants_supervisor():

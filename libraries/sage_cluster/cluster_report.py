@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
+from sage_cluster.config.definition import OF_WORK
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, WORK, Intent
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, controller_of, has_ended, this_author
@@ -15,12 +16,13 @@ from sage_cluster.coordination.witnesses import entries_in, latest_lease
 from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
 from sage_cluster.nodes.fingerprint import changed_settings
-from sage_cluster.nodes.status import probe_all, statuses_of, unknown_nodes
+from sage_cluster.nodes.status import statuses_of, unknown_nodes
 from sage_cluster.on_node.intent import ALL, merged
 from sage_cluster.on_node.protocol import LeaseState
 from sage_cluster.operation import Kind, kind_of
 from sage_cluster.ssh.text import printable
-from sage_cluster.state.holder import describe, is_here
+from sage_cluster.state.holder import describe, is_here, is_of_earlier_release
+from sage_cluster.steps.survey import survey
 from sage_cluster.supervision.incidents import JOURNAL_EVENTS, last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import declaration, digest_of
@@ -29,14 +31,14 @@ NAMED_NODES = 5
 
 
 class ClusterReport:
-    """One query of all nodes. It takes no lock and changes nothing."""
+    """One query of all nodes. It takes no lock and changes no node."""
 
     def __init__(self, context: ClusterContext, supervision: SupervisorProcess) -> None:
         self._began = time.monotonic()
         self._context = context
         self._supervision = supervision
+        self._answers = survey(context)
         self._config = context.config.load()
-        self._answers = probe_all(context.nodes, self._config)
         self._probes = [(node, probe) for node, probe in self._answers if not isinstance(probe, SageError)]
         self._records = [probe["record"] for _, probe in self._probes if "record" in probe]
         self._intent = Intent(merged(context.coordinator.intent.entries, entries_in(self._records)))
@@ -124,9 +126,13 @@ class ClusterReport:
             yield f"{by}, did not end: start or stop again"
         yield from self._about_supervisor()
         yield from self._about_intent(stopped)
+        yield from self._context.config.warnings()
         yield from self._about_drift()
 
     def _about_supervisor(self) -> Iterator[str]:
+        if self._leader and self._is_of_another(self._leader) and is_of_earlier_release(self._leader["holder"]):
+            who = describe_holder(self._leader["holder"])
+            yield f"the supervisor, {who}, is of an earlier release and repairs only workers in its file: upgrade it"
         if not (self._wanted() and self._config.recovery.enabled) or self._is_of_another(self._leader):
             return
         if self._leader and not self._leader["is_live"]:
@@ -166,6 +172,9 @@ class ClusterReport:
         except ConfigError as error:
             yield str(error)
             return
+        now = self._context.config.compare()
+        if any(key[0] in OF_WORK for key in now.outdated) and not now.edits(lambda key: key[0] in OF_WORK):
+            return  # the recorded work is in effect, though its digest depends on the order of its applications
         if self._config.head.host in self._wanted() and digest != self._intent.value(WORK):
             yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 

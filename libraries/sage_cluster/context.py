@@ -7,7 +7,9 @@ from functools import cached_property
 from typing import Self
 
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.coordinator import Coordinator, SharedMembership
+from sage_cluster.coordination.coordinator import Coordinator
+from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.coordination.shared_membership import SharedMembership
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.operations import Operations
@@ -19,7 +21,6 @@ from sage_cluster.ssh.pool import SshPool
 class ClusterContext:
     """A cluster's configuration, connections, lock, lease and journal, and the callback for progress."""
 
-    config: ConfigManager
     pool: SshPool
     operations: Operations
     report: Report
@@ -31,11 +32,15 @@ class ClusterContext:
         """The context of a configuration, by default of the default file."""
         config = config_manager or ConfigManager()
         coordinator = Coordinator(config, report, pool)
-        return cls(config, coordinator.pool, Operations(config.path, report, coordinator), report)
+        return cls(coordinator.pool, Operations(config.path, report, coordinator), report)
 
     @property
     def coordinator(self) -> Coordinator:
         return self.operations.coordination
+
+    @property
+    def config(self) -> SharedConfig:
+        return self.coordinator.config
 
     @property
     def nodes(self) -> RayNodes:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -48,7 +48,7 @@ class DeploymentManager:
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
         self._context = context or ClusterContext.of(config_manager)
-        self.config = self._context.config
+        self.config = self._context.config.file
         self._nodes = DeploymentNodes(self._context.pool)
 
     def create_deployment_package(
@@ -59,7 +59,7 @@ class DeploymentManager:
         Raises DeploymentError; SshError or NodeError when the head is needed and does not answer.
         """
         wheel, left_out = self._project_wheel(project)
-        head = head_node(self.config.load())
+        head = head_node(self._context.config.load())
         return self._package(wheel, left_out, platform or NodePlatform.of(self._nodes.facts(head)))
 
     def platforms(self) -> set[NodePlatform]:
@@ -90,7 +90,8 @@ class DeploymentManager:
         Raises ClusterBusyError, ConfigError, NodeError for an unknown name.
         """
         check_options(names=names, wait=wait, dry_run=dry_run)
-        return self._deploy(self._chosen(names), project, dry_run, wait)
+        self._chosen(names)  # a wrong name is reported at once, not after the wait
+        return self._deploy(lambda: self._chosen(names), project, dry_run, wait)
 
     @formerly_positional("wait")
     def deploy_to_worker(self, host: str, port: int = 22, *, wait: float = 0.0) -> bool:
@@ -101,16 +102,17 @@ class DeploymentManager:
     def deploy_to(self, workers: Sequence[Worker], *, wait: float = 0.0) -> OperationResult:
         """Deploy to these workers at once, configured or not."""
         check_options(wait=wait)
-        config = self.config.load()
-        return self._deploy([worker_node(config, worker, beside=workers) for worker in workers], None, False, wait)
+        load = self._context.config.load
+        return self._deploy(
+            lambda: [worker_node(load(), worker, beside=workers) for worker in workers], None, False, wait
+        )
 
     @formerly_positional("wait")
     def deploy_to_all_workers(self, *, wait: float = 0.0) -> tuple[int, int]:
         """Deploy to all workers at once: on how many it succeeded, and how many there are."""
         check_options(wait=wait)
-        workers = worker_nodes(self.config.load())
-        result = self._deploy(workers, None, False, wait)
-        return sum(node.success for node in result.nodes), len(workers)
+        result = self._deploy(lambda: self._chosen(None)[1:], None, False, wait)
+        return sum(node.success for node in result.nodes), len(self._context.config.load().workers)
 
     @formerly_positional("names", "wait")
     def rollback(self, *, names: Sequence[str] | None = None, wait: float = 0.0) -> OperationResult:
@@ -119,11 +121,11 @@ class DeploymentManager:
         Each goes back by one: name those that have the last release where a deployment failed on others.
         """
         check_options(names=names, wait=wait)
-        nodes = self._chosen(names)
-        switch = partial(self._nodes.rollback, timeout=self.config.load().deploy.timeout)
+        self._chosen(names)
+        switch = partial(self._nodes.rollback, timeout=self._context.config.load().deploy.timeout)
 
         def work() -> list[OperationResult]:
-            results = on_all(self._context, nodes, switch, doing="rolling back", done="rolled back")
+            results = on_all(self._context, self._chosen(names), switch, doing="rolling back", done="rolled back")
             failed = [node.name for node in results if not node.success]
             again = f"to try again, name only {', '.join(failed)}: the others would roll back one more release"
             return [OperationResult("roll back", results, error=again if 0 < len(failed) < len(results) else "")]
@@ -134,17 +136,19 @@ class DeploymentManager:
         self._context.close()
 
     def _deploy(
-        self, nodes: Sequence[RayNode], project: str | Path | None, dry_run: bool, wait: float
+        self, nodes: Callable[[], list[RayNode]], project: str | Path | None, dry_run: bool, wait: float
     ) -> OperationResult:
+        if dry_run:
+            self._context.coordinator.refresh()
         operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy")
         return self._context.operations.run(
-            operation, lambda: self._deploy_all(nodes, project, dry_run), wait=wait, dry_run=dry_run
+            operation, lambda: self._deploy_all(nodes(), project, dry_run), wait=wait, dry_run=dry_run
         )
 
     def _deploy_all(
         self, nodes: Sequence[RayNode], project: str | Path | None, dry_run: bool
     ) -> tuple[NodeResult, ...]:
-        config = self.config.load()
+        config = self._context.config.load()
         self._context.report(CONTROLLER, "packaging")
         wheel, left_out = self._project_wheel(project)
         name = wheel.path.name if wheel else ""
@@ -162,7 +166,7 @@ class DeploymentManager:
             begun = {node.name: one for node, one in fan_out(targets.values(), begin, config.ssh.max_connections)}
             platforms = {one[1] for one in begun.values() if not isinstance(one, SageError)}
             packages = {platform: self._package_or_error(wheel, left_out, platform) for platform in platforms}
-            content = self.config.load_config()
+            content = self._context.config.load_config()
 
             def work(node: RayNode) -> Mapping[str, object]:
                 mine, heads = begun[node.name], begun[head.name]
@@ -194,13 +198,15 @@ class DeploymentManager:
             return error
 
     def _project_wheel(self, project: str | Path | None) -> tuple[Wheel | None, tuple[LeftOut, ...]]:
-        settings = self.config.load().deploy
+        settings = self._context.config.load().deploy
         named = project or settings.project
         if not named and settings.requirements:
             return None, ()
         if not named:
             raise DeploymentError(
-                "no project is named", where=str(self.config.path), fix="set deploy.project, or use --project PATH"
+                "no project is named",
+                where=str(self._context.config.path),
+                fix="set deploy.project, or use --project PATH",
             )
         path = Path(named).absolute()
         if path.suffix == ".whl":
@@ -212,20 +218,22 @@ class DeploymentManager:
         return make_package(wheel, [read_wheel(path) for path in self._needed(wheel, platform)], left_out)
 
     def _needed(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
-        return self._wheels().needed_by(wheel, platform, read_requirements(self.config.load().deploy.requirements))
+        return self._wheels().needed_by(
+            wheel, platform, read_requirements(self._context.config.load().deploy.requirements)
+        )
 
     def _wheels(self) -> WheelCache:
-        settings = self.config.load().deploy
+        settings = self._context.config.load().deploy
         return WheelCache(Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None)
 
     def _chosen(self, names: Sequence[str] | None) -> list[RayNode]:
-        config = self.config.load()
+        config = self._context.config.load()
         known = {node.name: node for node in (head_node(config), *worker_nodes(config))}
         unknown = [name for name in names or () if name not in known]
         if unknown:
             raise NodeError(
                 f"no node {', '.join(unknown)} in the configuration",
-                where=str(self.config.path),
+                where=str(self._context.config.path),
                 fix=f"the nodes are: {', '.join(known)}",
             )
         return list(known.values()) if names is None else [known[name] for name in dict.fromkeys(names)]

@@ -80,7 +80,7 @@ class HeadMove:
 
     def follow(self, *, is_old_stopped: bool = False) -> bool:
         """Configure the new head, in place of a worker of its name. True if this carried the intent over."""
-        manager, target, before = self._context.config, self._target, self._coordinator.intent
+        manager, target, before = self._context.config.file, self._target, self._coordinator.intent
         for worker in worker_nodes(self._config):
             if worker.name == target.host:
                 manager.remove_worker_ssh_host(worker.target.host, worker.target.port, name=worker.name)

@@ -5,15 +5,14 @@ from __future__ import annotations
 import hashlib
 import json
 import time
-from pathlib import Path
 from typing import Any
 
-import yaml
-
-from sage_cluster.config.work import check_serve_config
+from sage_cluster.config.definition import OF_WORK
+from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK
+from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import ConfigError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import head_node
@@ -27,10 +26,10 @@ ADVICE = {
 }
 
 
-def declaration(config: ConfigManager) -> dict[str, Any]:
+def declaration(config: ConfigManager | SharedConfig) -> dict[str, Any]:
     """The declared work as JSON values, with a Serve config in place of its path. Raises ConfigError."""
     work = config.load().work
-    serve = _read_serve_config(config.path, work.serve) if isinstance(work.serve, str) else work.serve
+    serve = read_serve_config(config.path, work.serve) if isinstance(work.serve, str) else work.serve
     jobs = {name: {"entrypoint": job.entrypoint, "runtime_env": job.runtime_env} for name, job in work.jobs.items()}
     declared: dict[str, Any] = json.loads(json.dumps({"serve": serve, "jobs": jobs}, default=str))
     return declared
@@ -68,6 +67,7 @@ class WorkManager:
             self._context.report("work", "starting failed")
             return OperationResult(OPERATION, error=str(error))
         self._coordinator.decide({WORK: digest})
+        self._coordinator.accept_edits(lambda key: key[0] in OF_WORK)
         self._context.report("work", "running" if all(part.is_well for part in parts) else "starting failed")
         return OperationResult(OPERATION, tuple(_result(part, time.monotonic() - began) for part in parts))
 
@@ -99,17 +99,3 @@ def _result(part: WorkStatus, seconds: float) -> NodeResult:
         f"Ray calls it {part.state}: {part.message or 'no reason given'}", where=name, fix=ADVICE[part.kind]
     )
     return NodeResult(name, False, "starting", seconds, str(problem))
-
-
-def _read_serve_config(config_path: Path, name: str) -> object:
-    path = config_path.resolve().parent / Path(name).expanduser()
-    fix = "let work.serve name a file such as 'serve build' writes"
-    try:
-        content = yaml.safe_load(path.read_bytes())
-    except (OSError, yaml.YAMLError) as error:
-        reason = error.strerror if isinstance(error, OSError) else " ".join(str(error).split())
-        raise ConfigError(f"the Serve config cannot be read: {reason}", where=str(path), fix=fix) from error
-    try:
-        return check_serve_config(content if isinstance(content, dict) else {})
-    except ValueError as error:
-        raise ConfigError(f"expected {error}", where=str(path), fix=fix) from error

@@ -6,13 +6,14 @@ from collections.abc import Callable, Sequence
 
 from sage_cli.deprecation import former_arguments, formerly_positional, warn
 from sage_cluster import compat
-from sage_cluster.config.schema import parse_workers
+from sage_cluster.config.definition import MEMBER
+from sage_cluster.config.schema import Worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
-from sage_cluster.nodes.status import query_all
+from sage_cluster.nodes.status import statuses_of
 from sage_cluster.operation import Kind, Operation
 from sage_cluster.options import check_options
 from sage_cluster.ssh.connection import CommandResult
@@ -20,6 +21,7 @@ from sage_cluster.ssh.target import Target
 from sage_cluster.steps.parallel import on_all
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.rolling_restart import WAITING, RollingRestart
+from sage_cluster.steps.survey import survey
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 
@@ -101,7 +103,7 @@ class WorkerManager:
 
     def status_workers(self) -> list[NodeStatus]:
         """Every worker's status, from its own view and Ray's; all nodes are queried at once."""
-        return list(query_all(self._nodes, self._config.load())[1])
+        return list(statuses_of(survey(self._context))[1])
 
     @formerly_positional("wait")
     def add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
@@ -114,13 +116,15 @@ class WorkerManager:
         added, operation = parse_workers(address), _doing("add", self._to_add(address))
 
         def add() -> tuple[NodeResult, ...]:
+            members = set(self.list_workers())
+            self._config.claim((MEMBER, node.name) for node in self._to_add(address) if node.name not in members)
             nodes = self._to_add(address)  # their names may have been taken during the wait
             results = self._steps.start(nodes)
             started = {result.name for result in results if result.details.get("already_running") is False}
             try:
                 for worker, node, result in zip(added, nodes, results, strict=True):
                     if result.success:
-                        self._config.add_worker_ssh_host(worker.host, worker.port, name=node.name, user=worker.user)
+                        self._configure(worker, node.name, is_member=node.name in members)
                         self._membership.want([node.name])
             finally:  # what is not configured would run on, watched by nobody
                 unwatched = started - set(self.list_workers())
@@ -142,7 +146,7 @@ class WorkerManager:
         operation = _doing("remove", self._to_remove(address))
 
         def remove() -> tuple[NodeResult, ...]:
-            nodes, configured = self._to_remove(address), set(self.list_workers())  # others may be, after the wait
+            nodes, configured = self._to_remove(address), self._removable()  # others may be, after the wait
             wanted = self._membership.wanted()
             self._membership.unwant(node.name for node in nodes)
             results = on_all(
@@ -154,7 +158,8 @@ class WorkerManager:
             )
             for node, result in zip(nodes, results, strict=True):
                 if result.success:
-                    self._config.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
+                    self._context.coordinator.define({(MEMBER, node.name): None})
+                    self._config.file.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
                 elif node.name in wanted:
                     self._membership.want([node.name])
             return results
@@ -183,7 +188,7 @@ class WorkerManager:
 
     def plan_to_remove(self, address: str) -> tuple[NodeResult, ...]:
         """What `remove_worker` would do; nothing is changed."""
-        return Plans(self._context).remove(self._to_remove(address), self.list_workers())
+        return Plans(self._context).remove(self._to_remove(address), self._removable())
 
     def execute_remote_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> bool:
         """Run a shell command on a node; True when it ended with status 0 within ``timeout`` seconds.
@@ -257,21 +262,38 @@ class WorkerManager:
         self._membership.unwant(node.name for node in nodes)
         return self._steps.stop(nodes, force)
 
+    def _configure(self, worker: Worker, name: str, *, is_member: bool) -> None:
+        """Add a worker that has joined to the file and the record. A member keeps its recorded settings."""
+        key = MEMBER, name
+        if self._config.file.add_worker_ssh_host(worker.host, worker.port, name=name, user=worker.user) and is_member:
+            self._config.disclaim([key])
+        elif not is_member:
+            self._context.coordinator.define({key: self._config.compare().own[key]})
+
+    def _removable(self) -> set[str]:
+        """The members, and the workers that a colleague has removed but the file still names."""
+        return {*self.list_workers(), *self._config.file.load().names_by_place.values()}
+
     def _to_add(self, address: str) -> list[RayNode]:
         added = parse_workers(address)
         config = self._config.load()
-        return [worker_node(config, worker, beside=added) for worker in added]
+        nodes = [worker_node(config, worker, beside=added) for worker in added]
+        for node in nodes:
+            node.spec.pop("needs_mark", None)  # the operator has named this machine
+        return nodes
 
     def _to_remove(self, address: str) -> list[RayNode]:
         config = self._config.load()
-        names = config.names_by_place
-        known = {names[worker.place]: f"{names[worker.place]}={worker}" for worker in config.workers}
+        named = [(one.names_by_place[w.place], w) for one in (self._config.file.load(), config) for w in one.workers]
+        known = {name: f"{name}={worker}" for name, worker in named}
         addresses = ",".join(dict.fromkeys(known.get(part.strip(), part.strip()) for part in address.split(",")))
         nodes = [worker_node(config, worker) for worker in parse_workers(addresses)]
         return list({node.name: node for node in nodes}.values())  # once each, as in `_chosen`
 
     def _chosen(self, names: Sequence[str] | None) -> list[RayNode]:
         """The workers of these names, or all. Raises NodeError for a name that is not configured."""
+        if names and not set(names) <= set(self.list_workers()):
+            self._context.coordinator.refresh()
         nodes = worker_nodes(self._config.load())
         if names is None:
             return nodes

@@ -22,15 +22,16 @@ class Witnesses:
 
         def exchange(nodes, node, *arguments):
             is_served = is_loopback(node.target.host)  # by an SSH server of the test
-            return real(nodes, node, *arguments) if is_served else self.exchange(node, *arguments[:2])
+            return real(nodes, node, *arguments) if is_served else self.exchange(node, *arguments)
 
         monkeypatch.setattr(RayNodes, "exchange", exchange)
 
     def spec(self, node):
         return {**node.spec, "temp_dir": f"/tmp/{self._cluster}/{node.name}", "former_temp_dir": ""}
 
-    def exchange(self, node, entries, lease):
+    def exchange(self, node, entries, lease, _timeout, tag="", definition=""):
         if node.name in self.away:
             raise ConnectTimeoutError("it does not answer", where=node.name)
         spec = json.loads(json.dumps({**self.spec(node), "entries": entries, "lease": lease}))
+        spec |= {"definition_tag": tag, "env": {record.DEFINITION: definition} if definition else {}}
         return answer_of(record.exchange, json.dumps(main.answer(record.exchange, spec)), node.name)

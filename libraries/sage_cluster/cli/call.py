@@ -41,10 +41,11 @@ class Call:
         return ConfigManager(self.path)
 
     def nodes(self) -> dict[str, RayNode]:
-        """The head and the workers by their names, as configured."""
+        """The head and the workers by their names, as far as this controller knows the cluster."""
+        from sage_cluster.coordination.shared_config import SharedConfig
         from sage_cluster.nodes.spec import head_node, worker_nodes
 
-        config = self.config.load()
+        config = SharedConfig(self.config).load()
         return {node.name: node for node in (head_node(config), *worker_nodes(config))}
 
     def node(self, name: str) -> RayNode:
@@ -52,6 +53,9 @@ class Call:
         nodes = self.nodes()
         if name == "head":
             return next(iter(nodes.values()))
+        if name not in nodes:  # a colleague may have added it
+            query(self, lambda manager: manager.operations.coordination.refresh())
+            nodes = self.nodes()
         if name not in nodes:
             raise NodeError(f"there is no node {name} in this cluster", fix=f"the nodes are: {', '.join(nodes)}")
         return nodes[name]

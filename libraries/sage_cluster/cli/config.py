@@ -136,6 +136,7 @@ def config_set(call: Call, key: str, value: str, force: bool) -> None:
     manager = call.config
     before = _before(manager, key)
     manager.set(key, parse_value(key, value))
+    _claim(manager, key)
     _print_change(key, before, manager.get(key))
 
 
@@ -146,7 +147,8 @@ def config_unset(call: Call, key: str) -> None:
     """Remove a key from the file, so that its default applies."""
     manager = call.config
     before = _before(manager, key)
-    if not manager.unset(key):
+    was_in_file = manager.unset(key)
+    if not _claim(manager, key) and not was_in_file:
         raise ConfigError(f"{key} is not in the file", where=str(manager.path), fix="see 'sage-cluster config list'")
     _print_change(key, before, manager.get(key))
 
@@ -257,6 +259,16 @@ def unknown_key(key: str, more: str = "") -> ConfigError:
     near = difflib.get_close_matches(key, defaults(), n=1)
     hint = f"perhaps it is {near[0]}" if near else "'sage-cluster config list' shows every key"
     return ConfigError(f"{key} is not a known key", fix=f"correct it: {hint}{more}")
+
+
+def _claim(manager: ConfigManager, key: str) -> bool:
+    """Let a key that the operator has named override a colleague's change of it. Returns whether there was one."""
+    from sage_cluster.config.definition import JOB
+    from sage_cluster.coordination.shared_config import SharedConfig
+
+    shared, name = SharedConfig(manager), key.replace("work.jobs.", f"{JOB}.", 1)
+    shared.claim(keys := [outdated for outdated in shared.compare().outdated if ".".join(outdated) == name])
+    return bool(keys)
 
 
 def _before(manager: ConfigManager, key: str) -> object:

@@ -114,17 +114,18 @@ def restart(call: Call, rolling: bool, auth: bool, yes: bool, dry_run: bool) -> 
 
 
 @main.command()
+@click.option("--from-file", is_flag=True, help="Also undo other operators' changes that this file lacks.")
 @yes_option
 @dry_run_option
 @operation
-def reconcile(call: Call, yes: bool, dry_run: bool) -> None:
+def reconcile(call: Call, from_file: bool, yes: bool, dry_run: bool) -> None:
     """Make the cluster match the configuration.
 
     Starts the configured nodes that are not running, and drains workers that are not configured. Running nodes keep the
     settings they were started with; `restart --rolling` applies new settings to the workers.
     """
     sure("Take workers out of the cluster that the configuration does not name?", yes or dry_run)
-    operate(call, lambda manager: manager.reconcile_cluster(wait=call.wait, dry_run=dry_run))
+    operate(call, lambda manager: manager.reconcile_cluster(wait=call.wait, dry_run=dry_run, from_file=from_file))
 
 
 @main.command()

@@ -75,7 +75,7 @@ def worker() -> None:
 @click.pass_obj
 def worker_list(call: Call) -> None:
     """List the configured workers."""
-    names = list(call.config.load().worker_names().values())
+    names = list(call.nodes())[1:]
     print_value(names, lambda: click.echo("\n".join(names)))
 
 

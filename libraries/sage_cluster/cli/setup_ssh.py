@@ -29,7 +29,7 @@ def setup_ssh(call: Call) -> None:
     Generates a key if there is none. OpenSSH itself prompts for passwords and unknown host keys; sage-cluster stores no
     password. Without a terminal, the commands are printed instead of run. Exits with 0 if you can log in to every node.
     """
-    nodes, usual = call.nodes(), _key(call)
+    nodes, usual = _own_nodes(call), _key(call)
     keys = {name: Path(node.target.key_path or usual).expanduser() for name, node in nodes.items()}
     for key in dict.fromkeys(keys.values()):
         if not key.exists():
@@ -70,7 +70,9 @@ def _closed(call: Call) -> dict[str, SageError]:
     ask_for_passphrases(call)
     settings = call.config.load().ssh
     with SshPool(lambda: settings) as pool:
-        answers = fan_out(call.nodes().values(), lambda node: pool.run(node.target, ["true"]), settings.max_connections)
+        answers = fan_out(
+            _own_nodes(call).values(), lambda node: pool.run(node.target, ["true"]), settings.max_connections
+        )
     return {node.name: answer for node, answer in answers if isinstance(answer, SageError)}
 
 
@@ -92,3 +94,8 @@ def _run(command: list[str]) -> None:
         subprocess.run(command, check=False)
     except FileNotFoundError as error:
         raise SshError(f"{command[0]}: command not found", fix="install openssh-client") from error
+
+
+def _own_nodes(call: Call) -> dict[str, RayNode]:
+    """The nodes that the operator's own file names: no other machine is asked for a password."""
+    return {name: node for name, node in call.nodes().items() if not node.spec.get("needs_mark")}

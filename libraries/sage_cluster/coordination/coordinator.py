@@ -7,20 +7,21 @@ import logging
 import random
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
+from sage_cluster.config.definition import Key
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.intent import MOVED, PAUSED, Intent, IntentCache
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, Lease, describe, this_author
-from sage_cluster.coordination.membership import Membership
-from sage_cluster.coordination.witnesses import latest_lease
+from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.coordination.witnesses import Rounds, entries_in, latest_lease, witnesses_of
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.on_node.intent import ALL, NODE, RUN, STOPPED
-from sage_cluster.on_node.protocol import LeaseHolder
+from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node.intent import NODE, STOPPED, merged, packed
+from sage_cluster.on_node.protocol import LeaseHolder, Record
 from sage_cluster.operation import Kind, Operation, kind_of
 from sage_cluster.progress import Report
 from sage_cluster.ssh.pool import SshPool
@@ -43,7 +44,7 @@ class Coordinator:
         self.pool = pool or SshPool(lambda: config.load().ssh)
         self.give_way: Callable[[], None] = lambda: None
         """Called when a repair has to end for another controller."""
-        self._config = config
+        self.config = SharedConfig(config)
         self._report = report
         self._cache = IntentCache(config.path)
         self._lease: Lease | None = None
@@ -56,7 +57,7 @@ class Coordinator:
     def intent(self) -> Intent:
         """The intent as far as it is known here; within an operation, that includes the witnesses' copies."""
         lease = self._lease
-        return self._cache.read((lease.config if lease else self._config.load()).head.host)
+        return self._cache.read((lease.config if lease else self.config.load()).head.host)
 
     @property
     def answering(self) -> set[str]:
@@ -70,11 +71,11 @@ class Coordinator:
         return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
 
     def new_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
-        config = config or self._config.load()
+        config = config or self.config.load()
         # An operator's requests share a connection with starts, which a request that gives up would break.
         is_supervisor = name == SUPERVISOR or operation.kind is Kind.REPAIR
         timeout = config.cluster.answer_timeout if is_supervisor else config.cluster.start_timeout
-        return Lease(name, operation, config, self._config.path, RayNodes(self.pool, self), self._cache, timeout)
+        return Lease(name, operation, config, self.config, RayNodes(self.pool, self), self._cache, timeout)
 
     @contextmanager
     def hold(self, operation: Operation, wait: float) -> Iterator[None]:
@@ -89,6 +90,7 @@ class Coordinator:
         """Go on with the running operation under the lease of this configuration's head. Raises ClusterBusyError."""
         if lease := self._lease:
             self._end()
+            self.config.carry_over(lease.config.head.host, config.head.host)
             self._begin(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
 
     def confirm(self) -> None:
@@ -124,6 +126,29 @@ class Coordinator:
             self._renew(lease)
         return at_once and lease.is_stored and not self._lost
 
+    def define(self, values: Mapping[Key, object]) -> None:
+        """Record changes of the cluster's definition; None removes a value. Only an operator's operation does."""
+        if values and self._lease and not self._repairs and not self._lost:
+            self.config.record(values, (self._lease.clock, next(self._steps)), this_author())
+
+    def accept_edits(self, select: Callable[[Key], bool]) -> None:
+        """Record the selected edits of the operator's file, which have taken effect."""
+        if not self._repairs:
+            self.define(self.config.compare().edits(select))
+
+    def refresh(self, witnesses: Sequence[RayNode] | None = None) -> dict[str, Record]:
+        """Fetch the cluster's definition without taking the lease or changing a node. Returns the records."""
+        config, nodes = self.config.load(), RayNodes(self.pool, self)
+        tag, timeout = self.config.copy.read(config.head.host).tag, config.cluster.answer_timeout
+        records = Rounds().ask(
+            witnesses_of(config) if witnesses is None else witnesses,
+            lambda node: nodes.exchange(node, packed({}), None, timeout, tag),
+            config.ssh.connect_timeout + timeout,
+        )
+        self.config.copy.add(config.head.host, entries_in(records.values(), "definition"))
+        self.config.remember(Intent(merged(self.intent.entries, entries_in(records.values()))).stopped_at)
+        return records
+
     def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
         """Record that nodes are to RUN or be STOPPED. A repair decides nothing: it follows earlier decisions."""
         if not self._repairs:
@@ -135,7 +160,7 @@ class Coordinator:
         if successor := intent.value(MOVED):
             raise ConfigError(
                 f"{intent.author(MOVED)} moved the head of this cluster to {successor}",
-                where=str(self._config.path),
+                where=str(self.config.path),
                 fix=f"update this configuration, which changes no node: sage-cluster head move {successor}",
             )
 
@@ -208,29 +233,6 @@ class Coordinator:
             self._lost = "an operator waits for the cluster"
         if self._lost and self._repairs:
             self.give_way()
-
-
-class SharedMembership(Membership):
-    """The wanted nodes, whose changes also become the cluster's intent."""
-
-    def __init__(self, config_path: Path, coordinator: Coordinator) -> None:
-        super().__init__(config_path)
-        self._coordinator = coordinator
-
-    def want(self, names: Iterable[str]) -> None:
-        names = list(names)
-        self._coordinator.decide_for_nodes(names, RUN)
-        intent = self._coordinator.intent  # an operation that lost its lease may have been overruled
-        super().want(name for name in names if not intent.is_stopped(name))
-
-    def unwant(self, names: Iterable[str]) -> None:
-        names = list(names)
-        super().unwant(names)
-        self._coordinator.decide_for_nodes(names, STOPPED)
-
-    def unwant_all(self) -> None:
-        super().unwant_all()
-        self._coordinator.decide({ALL: STOPPED}, at_once=True)
 
 
 def _busy(lease: Lease, rival: LeaseHolder) -> ClusterBusyError:

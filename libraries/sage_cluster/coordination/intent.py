@@ -6,12 +6,13 @@ import logging
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.on_node.intent import ALL, NEVER, NODE, RUN, STOPPED, entry_of, merged, parsed
+from sage_cluster.on_node.intent import ALL, NEVER, NODE, RUN, STOPPED, entry_of, merged, parsed, tag_of
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import identity
@@ -59,51 +60,52 @@ class Intent:
         return {node for node, value in self.values_below(NODE).items() if value == RUN}
 
     @property
+    def stopped_at(self) -> int:
+        """The clock of the stop of the whole cluster; 0 if a node has been started since."""
+        return 0 if self.wanted else self.version(ALL)[0]
+
+    @cached_property
+    def tag(self) -> str:
+        return tag_of(self.entries)
+
+    @property
     def clock(self) -> int:
         return max((entry[0] for entry in self.entries.values()), default=0)
 
 
-class IntentCache:
-    """The copy beside the configuration file, by which all processes of a controller agree on what is new.
+class EntryCache:
+    """A controller's copy of entries, by cluster, in a private file that its processes share.
 
     It also carries what no witness could be told yet. When the file cannot be written, this process remembers.
     """
 
-    def __init__(self, config_path: Path) -> None:
-        path = StatePaths.beside(config_path).intent
+    def __init__(self, path: Path) -> None:
         self._file: JsonFile[dict[str, dict[str, Entry]]] = JsonFile(path, _parse, {}, "the nodes' copies count")
-        self._membership = Membership(config_path)
         self._unsaved: dict[str, dict[str, Entry]] = {}
         self._changes = 0
-        self._last: tuple[object, Intent] = None, Intent()
+        self._last: dict[str, tuple[object, Intent]] = {}
         self._guard = threading.Lock()
 
+    def state(self) -> object:
+        """A value that changes whenever the entries do."""
+        return identity(self._file.path), self._changes
+
     def read(self, cluster: str) -> Intent:
-        """The intent for the cluster of this head."""
-        state, (known_state, known) = (cluster, identity(self._file.path), self._changes), self._last
+        """The entries for the cluster of this head."""
+        state, (known_state, known) = self.state(), self._last.get(cluster, (None, Intent()))
         if state != known_state:  # it is read for every node of an operation
             known = Intent(merged(self._file.read().get(cluster, {}), self._unsaved.get(cluster, {})))
-            self._last = state, known
+            self._last[cluster] = state, known
         return known
 
-    def add(self, cluster: str, entries: Mapping[str, Entry]) -> None:
-        """Keep this controller's own decisions."""
-        self._merge(cluster, entries, lambda _before, _now: None)
-
-    def learn(self, cluster: str, entries: Mapping[str, Entry]) -> None:
-        """Keep what witnesses know, and let the wanted nodes follow whatever of it is new."""
+    def add(
+        self, cluster: str, entries: Mapping[str, Entry], changed: Callable[[Intent, Intent], None] = lambda *_: None
+    ) -> None:
+        """Merge entries. If some are new, ``changed`` is called with the old and the new copy, under the lock."""
         known = self.read(cluster).entries
-        if merged(known, entries) != known:
-            self._merge(cluster, entries, self._follow)
+        if not entries or merged(known, entries) == known:
+            return
 
-    def _follow(self, before: Intent, now: Intent) -> None:
-        def is_new(node: str) -> bool:
-            return now.of_node(node) != before.of_node(node)
-
-        if any(key == ALL or key.startswith(NODE) for key, _ in now.entries.items() - before.entries.items()):
-            self._membership.adopt(filter(is_new, now.wanted), lambda node: is_new(node) and now.is_stopped(node))
-
-    def _merge(self, cluster: str, entries: Mapping[str, Entry], changed: Callable[[Intent, Intent], None]) -> None:
         def change(stored: dict[str, dict[str, Entry]]) -> dict[str, dict[str, Entry]]:
             before = merged(stored.get(cluster, {}), self._unsaved.get(cluster, {}))
             now = merged(before, entries)
@@ -119,6 +121,25 @@ class IntentCache:
                 log.debug("the intent is not saved: %s", error)
                 self._unsaved[cluster] = merged(self._unsaved.get(cluster, {}), entries)
             self._changes += 1
+
+
+class IntentCache(EntryCache):
+    """The controller's copy of the intent."""
+
+    def __init__(self, config_path: Path) -> None:
+        super().__init__(StatePaths.beside(config_path).intent)
+        self._membership = Membership(config_path)
+
+    def learn(self, cluster: str, entries: Mapping[str, Entry]) -> None:
+        """Keep what witnesses know, and let the wanted nodes follow whatever of it is new."""
+        self.add(cluster, entries, self._follow)
+
+    def _follow(self, before: Intent, now: Intent) -> None:
+        def is_new(node: str) -> bool:
+            return now.of_node(node) != before.of_node(node)
+
+        if any(key == ALL or key.startswith(NODE) for key, _ in now.entries.items() - before.entries.items()):
+            self._membership.adopt(filter(is_new, now.wanted), lambda node: is_new(node) and now.is_stopped(node))
 
 
 def _parse(content: Any) -> dict[str, dict[str, Entry]]:  # noqa: ANN401 - whatever a file says

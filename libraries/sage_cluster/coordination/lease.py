@@ -1,4 +1,4 @@
-"""One holding of a lease on the witnesses: take it, renew it, release it. Every request also exchanges the intent."""
+"""One holding of a lease on the witnesses: take it, renew it, release it. Every request also exchanges the record."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from pathlib import Path
 
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.intent import IntentCache
+from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.witnesses import Rounds, entries_in, is_majority, weight, witnesses_of
+from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.intent import packed
@@ -73,7 +75,7 @@ class Lease:
         name: str,
         operation: Operation,
         config: Config,
-        config_path: Path,
+        shared: SharedConfig,
         nodes: RayNodes,
         cache: IntentCache,
         timeout: float,
@@ -82,7 +84,7 @@ class Lease:
         self.operation = operation
         self.holder: LeaseHolder = {
             "id": secrets.token_hex(8),
-            "controller": controller_of(config_path),
+            "controller": controller_of(shared.path),
             "machine": this_machine(),
             "user": this_user(),
             **myself(operation),
@@ -96,6 +98,8 @@ class Lease:
         self._name = name
         self._nodes = nodes
         self._cache = cache
+        self._shared = shared
+        self._tags: dict[str, str] = {}
         self._timeout = timeout
         self._rounds = Rounds()
         self._guard = threading.RLock()
@@ -159,6 +163,9 @@ class Lease:
     ) -> None:
         config, cluster = self.config, self.config.head.host
         entries = packed(self._cache.read(cluster).entries)
+        definition, witnesses = self._shared.copy.read(cluster), witnesses_of(config)
+        if releases and (added := self._added_witnesses()):
+            witnesses, awaited = [*witnesses, *added], {*(awaited or ()), *(node.name for node in added)}
 
         def question(node: RayNode) -> Record:
             request: LeaseRequest = {
@@ -171,13 +178,29 @@ class Lease:
                 "replaces": replaces,
                 "waits": waits,
             }
-            return self._nodes.exchange(node, entries, request, self._timeout)
+            # The definition is large, so it waits for the witness's first answer, unless this is the last request.
+            is_current = self._tags.get(node.name, "" if releases else definition.tag) == definition.tag
+            sent = "" if is_current else packed(definition.entries)
+            record = self._nodes.exchange(node, entries, request, self._timeout, definition.tag, sent)
+            self._tags[node.name] = record.get("definition_tag", "")
+            return record
 
         seconds = config.ssh.connect_timeout + config.cluster.answer_timeout
         self.records = self._rounds.ask(
-            witnesses_of(config), question, min(seconds, RELEASE_SECONDS) if releases else seconds, awaited
+            witnesses, question, min(seconds, RELEASE_SECONDS) if releases else seconds, awaited
         )
+        self._shared.copy.add(cluster, entries_in(self.records.values(), "definition"))
         self._cache.learn(cluster, entries_in(self.records.values()))
+        with suppress(ConfigError):  # the lease does not depend on the file
+            self._shared.remember(self._cache.read(cluster).stopped_at)
+
+    def _added_witnesses(self) -> list[RayNode]:
+        """The workers that have become witnesses since the lease was taken."""
+        with suppress(ConfigError):
+            if (config := self._shared.load()).head.host == self.config.head.host:
+                known = {node.name for node in witnesses_of(self.config)}
+                return [node for node in witnesses_of(config) if node.name not in known]
+        return []
 
     def _granting(self) -> list[Record]:
         return [
@@ -185,7 +208,7 @@ class Lease:
         ]
 
     def _known_clock(self) -> int:
-        return self._cache.read(self.config.head.host).clock
+        return max(copy.read(self.config.head.host).clock for copy in (self._cache, self._shared.copy))
 
     def _with_outcome(self, *outcomes: str) -> set[str]:
         return {name for name, record in self.records.items() if record["outcome"] in outcomes}

@@ -7,6 +7,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from typing import Literal
 
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.intent import Entry
@@ -30,12 +31,12 @@ def weight(nodes: Iterable[RayNode]) -> int:
     return sum(3 if node.role == "head" else 2 for node in nodes)
 
 
-def entries_in(records: Iterable[Record]) -> dict[str, Entry]:
+def entries_in(records: Iterable[Record], part: Literal["entries", "definition"] = "entries") -> dict[str, Entry]:
     """The merged entries of these records; a damaged one counts as empty."""
     copies = []
     for record in records:
         with suppress(ValueError):
-            copies.append(unpacked(record["entries"]))
+            copies.append(unpacked(record.get(part, "")))
     return merged(*copies)
 
 

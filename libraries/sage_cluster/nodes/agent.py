@@ -33,7 +33,7 @@ from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.held_start import held_start
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
-from sage_cluster.on_node.record import exchange
+from sage_cluster.on_node.record import DEFINITION, exchange
 from sage_cluster.on_node.start import plan_start, start, start_head
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
@@ -203,11 +203,24 @@ class RayNodes:
                 read_or_make(Path(head.auth_token_path), done.stdout.rpartition("\n")[2])
 
     def exchange(
-        self, node: RayNode, entries: str, lease: protocol.LeaseRequest | None, timeout: float
+        self,
+        node: RayNode,
+        entries: str,
+        lease: protocol.LeaseRequest | None,
+        timeout: float,
+        definition_tag: str = "",
+        definition: str = "",
     ) -> protocol.Record:
         """Merge packed entries into the cluster's record on a witness, ask for a lease, and read the record."""
-        spec: protocol.ExchangeSpec = {**node.spec, "entries": entries, "lease": lease}
-        return self._call(node, exchange, spec, timeout)
+        private = {DEFINITION: definition} if definition else {}
+        spec: protocol.ExchangeSpec = {
+            **node.spec,
+            "entries": entries,
+            "lease": lease,
+            "definition_tag": definition_tag,
+            "env": private,
+        }
+        return self.call(node, exchange, spec, timeout)
 
     def call(self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float) -> Answer:
         """Run a further function of `sage_cluster.on_node`. Its ``env`` travels by standard input."""
@@ -313,9 +326,8 @@ class RayNodes:
         log.debug("%s: %s", node.name, command.__name__)
         done = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
         answer = find_answer(done.stdout, nonce)
-        log.debug(
-            "%s: %s answered after %.2f s: %s", node.name, command.__name__, done.elapsed, shown(answer or "nothing")
-        )
+        logged = "the record" if command.__name__ == exchange.__name__ else shown(answer or "nothing")  # it has secrets
+        log.debug("%s: %s answered after %.2f s: %s", node.name, command.__name__, done.elapsed, logged)
         if answer is not None:
             return answer_of(command, answer, node.name)
         output = printable(done.stderr.strip()[-2000:]) or shown(done.stdout)

@@ -7,6 +7,7 @@ import zlib
 from typing import Any
 
 from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node.protocol import Started
 
 OF_EVERY_NODE = (
     *("ray_command", "python_path", "conda_env", "setup_commands", "bind_host", "ray_args", "env"),
@@ -28,3 +29,8 @@ def changed_settings(node: RayNode, running: str) -> list[str]:
     """The settings in which a node's configuration differs from the fingerprint of its ``running`` Ray."""
     before, now = (dict(part.partition(":")[::2] for part in text.split(",")) for text in (running, fingerprint(node)))
     return [key for key, digest in now.items() if before.get(key, digest) != digest]
+
+
+def runs_as_configured(node: RayNode, started: Started) -> bool:
+    """Whether Ray has accepted the node's settings, in this start or an earlier one."""
+    return not changed_settings(node, started.get("fingerprint", ""))

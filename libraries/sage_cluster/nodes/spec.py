@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from sage_cluster.config.definition import LEARNED
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import short_name
@@ -70,7 +71,10 @@ def worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
 
 def _worker_node(config: Config, worker: Worker, name: str) -> RayNode:
     place, directory = (worker.host, worker.port), config.worker_directory(worker)
-    return _node(config, "worker", name, place, config.worker_settings(worker), directory)
+    node = _node(config, "worker", name, place, config.worker_settings(worker), directory)
+    if LEARNED in (worker.model_extra or ()):
+        node.spec["needs_mark"] = True
+    return node
 
 
 def _node(

@@ -43,6 +43,12 @@ def entry_of(entries: Mapping[str, Entry], node: str) -> Entry:
     return max(entries.get(f"{NODE}{node}", NEVER), entries.get(ALL, NEVER))
 
 
+def tag_of(entries: Mapping[str, Entry]) -> str:
+    """A checksum of the entries' versions, which tells copies apart and reveals no value. Empty without entries."""
+    versions = sorted((key, *entry[:2]) for key, entry in entries.items())
+    return f"{zlib.crc32(json.dumps(versions).encode()):08x}" if entries else ""
+
+
 def parsed(content: object) -> Entries:
     """The entries in what JSON gave. Raises ValueError for anything else."""
     if not isinstance(content, dict):

@@ -24,6 +24,10 @@ def answer(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - t
     try:
         if private_input.KEY in spec:
             spec["env"] = private_input.receive_env(spec[private_input.KEY])
+        if spec.get("needs_mark"):
+            from sage_cluster.on_node.member_mark import check
+
+            check(spec)
         return command(with_directory_in_use(spec))
     except CannotError as error:
         return {"problem": str(error), "kind": type(error).__name__}

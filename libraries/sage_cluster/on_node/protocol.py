@@ -32,8 +32,11 @@ class NodeSpec(TypedDict):
     ``former_temp_dir`` takes the place of ``temp_dir`` while a session of the node lies there.
     ``env`` is empty in a command line: see `sage_cluster.on_node.private_input`.
     ``version`` is that of the intent behind a start or a stop: see `sage_cluster.on_node.stop_mark`.
+    For ``needs_mark`` and ``next_cluster`` see `sage_cluster.on_node.member_mark`.
     """
 
+    needs_mark: NotRequired[bool]
+    next_cluster: NotRequired[str]
     role: Role
     name: str
     temp_dir: str
@@ -248,9 +251,10 @@ class LeaseState(TypedDict):
 
 
 class ExchangeSpec(NodeSpec):
-    """The ``entries`` of the intent that the controller knows, packed."""
+    """The ``entries`` of the intent that the controller knows, packed. ``env`` may have its definition."""
 
     entries: str
+    definition_tag: str
     lease: LeaseRequest | None
 
 
@@ -261,6 +265,8 @@ class Record(TypedDict):
     leases: Few[LeaseState]
     outcome: str
     missed_stop: bool
+    definition_tag: NotRequired[str]
+    definition: NotRequired[str]
     problem: NotRequired[str]
 
 
@@ -353,6 +359,7 @@ class Started(RayletIdentity):
     already_running: bool
     cleared: Many[str]
     raylet_pid: int
+    fingerprint: NotRequired[str]
     command: Many[str]
     warnings: NotRequired[Many[str]]
 

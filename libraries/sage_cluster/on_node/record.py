@@ -1,4 +1,4 @@
-"""The cluster's record on a witness: the operators' intent, and the leases of operations and of the supervisor.
+"""The cluster's record on a witness: the operators' intent, the cluster's definition, and the leases.
 
 A lease ends by this machine's own monotonic clock, or with its reboot. No two clocks are ever compared.
 """
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ExchangeSpec, LeaseRequest, LeaseState, NodeSpec, Record
 
 INTENT = "intent"
+DEFINITION = "definition"
 LEASES = "leases"
 FINISHED = "finished-"
 """The prefix of the empty file that a declared job makes when it has succeeded."""
@@ -31,15 +32,21 @@ class RecordError(CannotError):
 def exchange(spec: ExchangeSpec) -> Record:
     """Merge the controller's entries, serve its request for a lease, and return the record, all in one step.
 
-    Where nothing can be stored, the answer has the ``problem`` and what could be read. Raises RecordError.
+    Where nothing can be stored, the answer has the ``problem`` and what could be read. A request without
+    entries or a lease only reads. Raises RecordError.
     """
     try:
         given = intent.unpacked(spec["entries"])
+        definition = intent.unpacked(spec["env"][DEFINITION]) if DEFINITION in spec["env"] else {}
     except ValueError as error:
         raise RecordError(f"the entries for the cluster's record are damaged: {error}; try again") from error
+    if not given and not spec["lease"]:
+        return _with_definition(spec, _record(_entries(spec), {}), spec["definition_tag"])
     try:
         with open(f"{cluster_files.make_directory(spec)}/lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
+            if definition:
+                cluster_files.write(spec, DEFINITION, {"entries": intent.merged(_stored(spec, DEFINITION), definition)})
             known = _entries(spec)
             if (entries := intent.merged(known, given)) != known:
                 cluster_files.write(spec, INTENT, {"entries": entries})
@@ -47,17 +54,17 @@ def exchange(spec: ExchangeSpec) -> Record:
             outcome = _serve(leases, spec["lease"]) if spec["lease"] else "none"
             if spec["lease"]:
                 cluster_files.write(spec, LEASES, leases, durable=False)
-            record = _record(entries, leases)
+            record = _with_definition(spec, _record(entries, leases), spec["definition_tag"])
     except OSError as error:
         problem = f"{cluster_files.directory_of(spec)} cannot be written: {error.strerror}"
-        return {**_record(_entries(spec), {}), "problem": problem}
+        return {**_with_definition(spec, _record(_entries(spec), {}), spec["definition_tag"]), "problem": problem}
     return {**record, "outcome": outcome, "missed_stop": _has_missed_stop(spec, entries)}
 
 
 def read_record(spec: NodeSpec) -> Record | None:
     """The record as it is; None on a node that is no witness."""
     entries, leases = _entries(spec), cluster_files.read(spec, LEASES)
-    return _record(entries, leases) if entries or leases else None
+    return _with_definition(spec, _record(entries, leases), None) if entries or leases else None
 
 
 def finished_jobs(spec: NodeSpec) -> set[str]:
@@ -65,13 +72,25 @@ def finished_jobs(spec: NodeSpec) -> set[str]:
     return {key.removeprefix(intent.FINISHED) for key in _entries(spec) if key.startswith(intent.FINISHED)}
 
 
-def _entries(spec: NodeSpec) -> intent.Entries:
+def _with_definition(spec: NodeSpec, record: Record, known_tag: str | None) -> Record:
+    """Add the definition's tag, and the definition itself for a controller that asks with another tag."""
+    definition = _stored(spec, DEFINITION)
+    record["definition_tag"] = tag = intent.tag_of(definition)
+    if known_tag not in (None, tag):
+        record["definition"] = intent.packed(definition)
+    return record
+
+
+def _stored(spec: NodeSpec, name: str) -> intent.Entries:
     try:
-        stored = intent.parsed(cluster_files.read(spec, INTENT).get("entries", {}))
+        return intent.parsed(cluster_files.read(spec, name).get("entries", {}))
     except ValueError:
-        stored = {}  # the other copies replace it
+        return {}  # the other copies replace it
+
+
+def _entries(spec: NodeSpec) -> intent.Entries:
     finished = cluster_files.names_with(spec, FINISHED)
-    return {**stored, **{f"{intent.FINISHED}{job}": (0, 1, "yes", "") for job in finished}}
+    return {**_stored(spec, INTENT), **{f"{intent.FINISHED}{job}": (0, 1, "yes", "") for job in finished}}
 
 
 def _serve(leases: dict[str, Any], request: LeaseRequest) -> str:

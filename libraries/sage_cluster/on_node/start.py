@@ -16,7 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import agent_ports, default_address, head_directory, preflight
+from sage_cluster.on_node import agent_ports, default_address, head_directory, member_mark, preflight
 from sage_cluster.on_node.authentication import (
     driver_advice,
     keep_token,
@@ -34,7 +34,7 @@ from sage_cluster.on_node.logind import logout_warnings
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_neighbours, unless_stopped
 from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner, with_port
-from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_strings
+from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_strings, variable
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
 from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, session_logs
@@ -116,11 +116,21 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     """As `start`, for a caller that has the node's lock. A ``launcher`` is used if it fits. Raises CannotError."""
     temp_dir = spec["temp_dir"]
     token = receive_token() if spec["token_authentication"] else ""
+    if spec["role"] == "worker":
+        member_mark.mark(spec)
     found = preflight.look(spec, token, launcher.process.pid if launcher else 0)
     adopt_sessions(temp_dir, found.running)
     if found.raylet:
         pid, identity = found.raylet.pid, identity_of(found.raylet)
-        return {"already_running": True, "cleared": [], "command": [], "raylet_pid": pid, "warnings": [], **identity}
+        return {
+            "already_running": True,
+            "cleared": [],
+            "command": [],
+            "raylet_pid": pid,
+            "warnings": [],
+            "fingerprint": variable(found.raylet.environ, FINGERPRINT),
+            **identity,
+        }
     if imposed := head_directory.imposed_directory(spec, found.environment):
         head_directory.check(imposed)
     preflight.make_directory(temp_dir)
@@ -155,6 +165,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
                 "cleared": cleared,
                 "command": command,
                 "raylet_pid": pid,
+                "fingerprint": variable(process.environ, FINGERPRINT),
                 "warnings": [*warnings_of(spec, process), *logout_warnings()],
                 **identity,
             }

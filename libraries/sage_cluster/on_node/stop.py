@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import default_address, stop_mark
+from sage_cluster.on_node import default_address, member_mark, stop_mark
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
@@ -41,6 +41,8 @@ def stop(spec: StopSpec) -> Stopped:
     before = session_processes(temp_dir)
     _refuse_other_cluster(before, spec)
     stop_mark.mark(spec)
+    if "next_cluster" in spec and spec["role"] == "worker":
+        member_mark.mark(spec)
     adopt_sessions(temp_dir, before)
     orphans = {p.pid for p in before if p.role == "raylet" and _gcs_is_gone(p)}
     for process in before:

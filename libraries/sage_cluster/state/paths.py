@@ -15,6 +15,7 @@ class StatePaths:
     journal_lock: Path
     wanted: Path
     intent: Path
+    definition: Path
     operation_lock: Path
     supervisor_lock: Path
     supervisor_states: Path
@@ -44,6 +45,7 @@ class StatePaths:
             journal_lock=config.with_name(f".{config.name}.journal"),
             wanted=config.with_name(f".{config.name}.wanted"),
             intent=config.with_name(f".{config.name}.intent"),
+            definition=config.with_name(f".{config.name}.definition"),
             operation_lock=config.with_name(f".{config.name}.operation"),
             supervisor_lock=config.with_name(f".{config.name}.supervisor"),
             supervisor_states=config.with_name(f"{base}.supervisor.json"),

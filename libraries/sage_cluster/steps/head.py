@@ -6,11 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
+from sage_cluster.config.definition import OF_HEAD, OF_WORKERS
 from sage_cluster.config.exposure import open_ports_warning
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
+from sage_cluster.nodes.fingerprint import runs_as_configured
 from sage_cluster.nodes.spec import RayNode, head_node, peers_of
 from sage_cluster.on_node.protocol import Dashboard, HeadStarted
 from sage_cluster.steps.parallel import on_all, start_with_retry
@@ -29,6 +31,7 @@ class HeadStart:
 
 def start_head(context: ClusterContext, request: StartRequest, on_stage: OnStage = None) -> HeadStart:
     """Start the head unless it runs. ``on_stage`` is called, in another thread, with each stage that it announces."""
+    context.config.check()
     config = context.config.load()
     request = replace(request, recover=request.recover and config.recovery.keep_workers, peers=peers_of(config))
     is_new, problem = False, ""
@@ -48,6 +51,9 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: OnStage
                 details["dashboard"] = checked_dashboard(head, answer["dashboard"])["url"]
             except NodeError as error:
                 details["problem"] = problem = str(error)
+        if runs_as_configured(head, answer):
+            sections = OF_HEAD if config.workers else (*OF_HEAD, *OF_WORKERS)
+            context.coordinator.accept_edits(lambda key: key[0] in sections)
         context.membership.want([head.name])
         return details
 

@@ -32,6 +32,7 @@ class Plans:
         self._steps = WorkerSteps(context)
 
     def start(self, *, restart: bool = False) -> tuple[NodeResult, ...]:
+        self._context.config.check()
         config = self._context.config.load()
         head, workers = head_node(config), worker_nodes(config)
         plans: dict[str, StartPlan] = {}

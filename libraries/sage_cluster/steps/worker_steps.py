@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
+from sage_cluster.config.definition import MEMBER, OF_WORKERS
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult, NodeState, NodeStatus
 from sage_cluster.nodes.agent import StartRequest
+from sage_cluster.nodes.fingerprint import runs_as_configured
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.nodes.status import RayRows, UnknownNode, node_status, probe_or_error, query_all, unknown_nodes
 from sage_cluster.on_node.protocol import Probe, RayletIdentity, RayRow, ReachedRaylet, RunningRaylet, Started
@@ -35,6 +37,7 @@ class WorkerSteps:
         """
         if not nodes:
             return ()
+        self._context.config.check()
         config = self._context.config.load()
         head, request = head_node(config), self.join_request(fence=fence)
         self._nodes.fetch_token(head)
@@ -56,6 +59,7 @@ class WorkerSteps:
         except KeyboardInterrupt:
             self._context.membership.want(begun)  # they complete their start, and nobody else would watch them
             raise
+        self._record(nodes, {n.name for n in nodes if n.name in started and runs_as_configured(n, started[n.name])})
         joined = [reached(node, started[node.name]) for node in nodes if node.name in started]
         timeout = config.cluster.answer_timeout
         try:
@@ -72,6 +76,14 @@ class WorkerSteps:
         if fence_late:
             by_name |= {r.name: r for r in self.start([node for node in nodes if node.name in late], fence=True)}
         return tuple(by_name.values())
+
+    def _record(self, nodes: Sequence[RayNode], accepted: Collection[str]) -> None:
+        """Record the settings that Ray has accepted, and every new member: one that failed is repaired later."""
+        known = {
+            key[1] for key, entry in self._context.config.compare().recorded.items() if key[0] == MEMBER and entry.value
+        }
+        members = {(MEMBER, node.name) for node in nodes if node.name in accepted or node.name not in known}
+        self._context.coordinator.accept_edits(lambda key: key in members or (bool(accepted) and key[0] in OF_WORKERS))
 
     def join_request(self, *, fence: bool) -> StartRequest:
         """The request by which workers join the running head. Raises NodeError when none runs."""

@@ -73,7 +73,7 @@ def test_an_incident_waits_until_this_supervisor_is_in_charge(context, leadershi
 
 
 def test_the_command_gets_the_event_as_json_beside_the_configuration(context, tmp_path):
-    context.config.set("recovery.on_event", "cat > got; exit 3")
+    context.config.file.set("recovery.on_event", "cat > got; exit 3")
     EventCommand(context)(EVENT)
     wait_for(lambda: [event["error"] for event in context.journal.last()], ["it ended with status 3"])
     assert json.loads((tmp_path / "got").read_text()) == EVENT
@@ -81,8 +81,8 @@ def test_the_command_gets_the_event_as_json_beside_the_configuration(context, tm
 
 
 def test_a_command_that_hangs_is_killed_with_its_children_and_the_next_one_runs(context, tmp_path):
-    context.config.set("recovery.on_event", "sleep 600 & echo $! >> pids; wait")
-    context.config.set("recovery.on_event_timeout", 1)
+    context.config.file.set("recovery.on_event", "sleep 600 & echo $! >> pids; wait")
+    context.config.file.set("recovery.on_event_timeout", 1)
     command = EventCommand(context)
     command(EVENT)
     command(EVENT)

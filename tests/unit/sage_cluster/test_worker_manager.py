@@ -78,7 +78,7 @@ def test_those_that_outlived_the_head_are_not_ended_while_it_does_not_answer(
     started = OperationResult("start head", (NodeResult("head", True, "running"),))
     monkeypatch.setattr("sage_cluster.steps.start.start_head", lambda *_: HeadStart(started, runs=True, is_new=True))
     monkeypatch.setattr(RayNodes, "start", start)
-    context.config.set("recovery.keep_workers", True)
+    context.config.file.set("recovery.keep_workers", True)
     context.membership.want(["head", "a", "b"])
     Repairer(context).repair({"head": Repair.START})
     assert fenced == [False, False]
@@ -87,7 +87,7 @@ def test_those_that_outlived_the_head_are_not_ended_while_it_does_not_answer(
 def test_a_new_one_does_not_run_on_unseen(context: ClusterContext, stopped: list[str]) -> None:
     result = WorkerManager(context=context).add_worker("c")
     assert [node.name for node in result.failed] == stopped == ["c"]
-    assert context.config.get_workers_ssh_hosts() == [("a", 22), ("b", 22)]
+    assert context.config.file.get_workers_ssh_hosts() == [("a", 22), ("b", 22)]
 
 
 @pytest.mark.usefixtures("joined")
@@ -109,7 +109,7 @@ def test_a_silent_one_stays_while_nobody_says_whether_ray_counts_on_it(
 
     monkeypatch.setattr(RayNodes, "probe", probe)
     assert "a: it does not answer" in WorkerManager(context=context).remove_worker("a").message
-    assert context.config.get_workers_ssh_hosts() == [("a", 22), ("b", 22)]
+    assert context.config.file.get_workers_ssh_hosts() == [("a", 22), ("b", 22)]
 
 
 @pytest.mark.parametrize("address", ["a,a:22", "a,a", "a:22, a:22"])
@@ -142,7 +142,7 @@ def after_another(context: ClusterContext, monkeypatch: pytest.MonkeyPatch) -> C
         manager, run = WorkerManager(context=context), context.operations.run
 
         def wait_and_run(*arguments: Any, **options: Any) -> OperationResult:
-            context.config.set("workers_ssh_hosts", workers)
+            context.config.file.set("workers_ssh_hosts", workers)
             return run(*arguments, **options)
 
         monkeypatch.setattr(manager, "_operate", wait_and_run)
@@ -177,7 +177,7 @@ def test_a_new_one_does_not_take_the_name_of_one_that_was_added_during_the_wait(
 def test_a_command_is_run_by_the_user_and_key_of_its_node(
     context: ClusterContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    context.config.set("workers_ssh_hosts", [{"host": "a", "port": 2222, "user": "admin", "key_path": "/key"}])
+    context.config.file.set("workers_ssh_hosts", [{"host": "a", "port": 2222, "user": "admin", "key_path": "/key"}])
     logins: list[tuple[str, int, str | None, str | None]] = []
 
     def run(_: SshPool, target: Target, *__: Any, **___: Any) -> CommandResult:

@@ -1,0 +1,137 @@
+"""A cluster's definition: the part of a configuration that all operators share, as single values by key.
+
+The keys are fine enough for two operators to change different workers, variables, jobs or applications independently.
+Logins, timeouts and the controller's own paths and commands are not part of it.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from sage_cluster.config.exposure import TOKENS
+from sage_cluster.config.node_settings import NodeSettings, Section
+from sage_cluster.config.schema import Config, HeadConfig, RemoteConfig
+
+Key = tuple[str, ...]
+MEMBER, GROUP, JOB, APPLICATION, SERVE = "member", "worker_groups", "job", "application", "serve"
+OF_HEAD = ("head", "recovery", "cluster")
+OF_WORKERS = ("worker", "remote", GROUP)
+OF_WORK = (JOB, APPLICATION, SERVE)
+TOKEN: Key = ("cluster", "auth_token_path")
+"""Its value is true if a token is required: the path is each operator's own."""
+LEARNED = "is_learned"
+"""Flags a worker whose login comes from the cluster's record alone."""
+
+_MAPPINGS = ("env", "resources", "labels")
+_NODE = NodeSettings.model_fields.keys() - {"user", "key_path"}
+_SHARED = {
+    # A controller needs the head's address and directory to find the record at all.
+    "head": HeadConfig.model_fields.keys() - {"user", "key_path", "host", "ssh_port", "temp_dir"},
+    "worker": _NODE,
+    "remote": set(RemoteConfig.model_fields),
+    "recovery": {"keep_workers"},
+    "cluster": {"auth_fallback"},
+}
+_OF_MEMBER = {*_NODE, "host", "port", "user", "group"}
+
+
+def definition_of(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: ANN401 - a Serve config, or None
+    """The shared values of a configuration, without defaults."""
+    values: dict[Key, Any] = {TOKEN: True} if config.cluster.auth_token_path else {}
+    for name, keys in _SHARED.items():
+        values.update(_flat((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True)))
+    for name, group in config.worker_groups.items():
+        values.update(_flat((GROUP, name), group.model_dump(include=_NODE, exclude_unset=True)))
+    values.update({(MEMBER, name): _shared(member) for name, member in _members(config).items()})
+    for name, job in config.work.jobs.items():
+        values[JOB, name] = {"entrypoint": job.entrypoint, "runtime_env": job.runtime_env}
+    if serve:
+        values.update({(SERVE, str(key)): value for key, value in serve.items() if key != "applications"})
+        values.update({(APPLICATION, str(app.get("name", "default"))): app for app in serve["applications"]})
+    return dict(zip(values, json.loads(json.dumps(list(values.values()), default=str)), strict=True))
+
+
+def work_in(values: Mapping[Key, Any]) -> dict[str, Any]:
+    """The declared work of a definition. A value of None counts as absent."""
+    jobs, applications, options = (
+        {key[1]: value for key, value in values.items() if key[0] == kind and value is not None} for kind in OF_WORK
+    )
+    return {"serve": {**options, "applications": [*applications.values()]} if applications else None, "jobs": jobs}
+
+
+def overridden(config: Config, own: Mapping[Key, Any], changes: Mapping[Key, Any], *, flags: bool) -> dict[str, Any]:
+    """The content of a configuration with ``changes`` to its ``own`` definition; None removes a value.
+
+    The changes come from nodes, so keys that are not shared are ignored. ``flags`` sets LEARNED on workers.
+    """
+    data, members = _given(config), _members(config)
+    logins = {_login(member) for member in members.values()}
+    for key, value in changes.items():
+        if key == TOKEN:
+            _set(data, key, f"{TOKENS}/{zlib.crc32(config.head.host.encode()):08x}" if value else None)
+        elif key[0] == MEMBER and value is None:
+            members.pop(key[1], None)
+        elif key[0] == MEMBER and key[1] != config.head.host:
+            members[key[1]] = {**_shared(value), "key_path": members.get(key[1], {}).get("key_path")}
+        elif key[1] in _SHARED.get(key[0], ()) or (key[0] == GROUP and key[2] in _NODE):
+            _set(data, key, value)
+    if any(key[0] in OF_WORK for key in changes):
+        data.setdefault("work", {}).update(work_in({**own, **changes}))
+    data.get("ssh", {}).pop("workers", None)
+    data["workers_ssh_hosts"] = []
+    groups = data[GROUP] = {name: {**group, "hosts": []} for name, group in data.get(GROUP, {}).items()}
+    for name, member in members.items():
+        group = member.pop("group", None)
+        hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
+        learned = {LEARNED: True} if flags and _login(member) not in logins else {}
+        hosts.append({**member, "name": None if name == member["host"] else name, **learned})
+    return data
+
+
+def describe(key: Key) -> str:
+    """The name of a value in a message."""
+    if key[0] in (MEMBER, JOB, APPLICATION):
+        return f"{'worker' if key[0] == MEMBER else key[0]} {key[1]}"
+    return ".".join(key)
+
+
+def _members(config: Config) -> dict[str, dict[str, Any]]:
+    groups = {
+        worker.place: {"group": name, **({"user": group.user} if group.user else {})}
+        for name, group in config.worker_groups.items()
+        for worker in group.hosts or ()
+    }
+    names = config.names_by_place
+    return {names[w.place]: {**groups.get(w.place, {}), **_given(w), "port": w.port} for w in config.workers}
+
+
+def _given(section: Section) -> dict[str, Any]:
+    return section.model_dump(mode="json", exclude_unset=True, exclude_none=True)
+
+
+def _shared(member: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in member.items() if key in _OF_MEMBER}
+
+
+def _login(member: Mapping[str, Any]) -> tuple[object, ...]:
+    return member["host"], member["port"], member.get("user")
+
+
+def _flat(prefix: Key, settings: Mapping[str, Any]) -> Iterator[tuple[Key, Any]]:
+    for key, value in settings.items():
+        if key in _MAPPINGS:
+            yield from (((*prefix, key, name), inner) for name, inner in value.items())
+        else:
+            yield (*prefix, key), value
+
+
+def _set(data: dict[str, Any], key: Key, value: object) -> None:
+    for part in key[:-1]:
+        data = data.setdefault(part, {})
+    if value is None:
+        data.pop(key[-1], None)
+    else:
+        data[key[-1]] = value

@@ -1,0 +1,33 @@
+"""The wanted nodes as an operation changes them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from sage_cluster.coordination.coordinator import Coordinator
+from sage_cluster.coordination.membership import Membership
+from sage_cluster.on_node.intent import ALL, RUN, STOPPED
+
+
+class SharedMembership(Membership):
+    """The wanted nodes, whose changes also become the cluster's intent."""
+
+    def __init__(self, config_path: Path, coordinator: Coordinator) -> None:
+        super().__init__(config_path)
+        self._coordinator = coordinator
+
+    def want(self, names: Iterable[str]) -> None:
+        names = list(names)
+        self._coordinator.decide_for_nodes(names, RUN)
+        intent = self._coordinator.intent  # an operation that lost its lease may have been overruled
+        super().want(name for name in names if not intent.is_stopped(name))
+
+    def unwant(self, names: Iterable[str]) -> None:
+        names = list(names)
+        super().unwant(names)
+        self._coordinator.decide_for_nodes(names, STOPPED)
+
+    def unwant_all(self) -> None:
+        super().unwant_all()
+        self._coordinator.decide({ALL: STOPPED}, at_once=True)

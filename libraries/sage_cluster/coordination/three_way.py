@@ -1,0 +1,69 @@
+"""The three-way comparison that tells an operator's edit from a file that predates a colleague's change."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from pydantic import TypeAdapter
+
+from sage_cluster.config.definition import Key
+from sage_cluster.coordination.intent import Entry
+
+HISTORY = 50
+"""The number of values that the record remembers for each key."""
+_KEY = TypeAdapter(Key)
+_CONTENT = TypeAdapter(tuple[Any, list[str]])
+
+
+def digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]
+
+
+ABSENT = digest(None)
+
+
+@dataclass(frozen=True)
+class Recorded:
+    """A value of the cluster's definition. ``history`` has the digests of its values so far, this one's last."""
+
+    value: Any
+    history: list[str]
+    clock: int
+    author: str
+
+    def is_newer_than(self, own: str, base: str, saved: int) -> bool:
+        """Whether a file with the digest ``own`` predates this value.
+
+        ``base`` is the file's digest at its last comparison, if it had one. ``saved`` is its time, in milliseconds.
+        """
+        if self.history[-1] in (own, base):
+            return False
+        if not base:
+            return own in (ABSENT, *self.history) or saved < self.clock
+        since = max((number for number, value in enumerate(self.history) if value == base), default=0)
+        return own in (base, *self.history[since:])
+
+    def may_be_removed(self, own: str, base: str, saved: int) -> bool:
+        """Whether a file that was never compared lacks this value, although the cluster has always had it."""
+        return not base and own == ABSENT and ABSENT not in self.history and saved >= self.clock
+
+
+def encoded(value: object, earlier: list[str]) -> str:
+    """The text of an entry with this value, and the digests of ``earlier`` ones."""
+    return json.dumps([value, earlier[-HISTORY:]])
+
+
+def decoded(entries: Mapping[str, Entry]) -> dict[Key, Recorded]:
+    """The recorded values, without damaged ones."""
+    values = {}
+    for name, (clock, _, text, author) in entries.items():
+        with suppress(ValueError):
+            key, (value, earlier) = _KEY.validate_json(name), _CONTENT.validate_json(text)
+            if len(key) > 1 and "".join(key).isprintable():
+                values[key] = Recorded(value, [*earlier, digest(value)], clock, author)
+    return values
