@@ -7,7 +7,7 @@ import json
 import time
 from typing import Any
 
-from sage_cluster.config.definition import OF_WORK
+from sage_cluster.config.definition import OF_WORK, work_in
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -17,7 +17,7 @@ from sage_cluster.errors import ConfigError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.on_node.protocol import WorkSpec
-from sage_cluster.on_node.work import FILE, apply_work
+from sage_cluster.on_node.work import FILE, RECORDED, apply_work
 
 OPERATION = "start work"
 ADVICE = {
@@ -60,8 +60,6 @@ class WorkManager:
             return OperationResult(OPERATION)
         self._context.report("work", "starting")
         try:
-            if digest:  # first, so that a supervisor completes it when this controller dies
-                self._coordinator.decide({WORK: digest})
             parts = self._apply(declared, restores=False) if self._context.config.load().head.dashboard else []
         except (NodeError, SshError) as error:
             self._context.report("work", "starting failed")
@@ -77,17 +75,24 @@ class WorkManager:
         Returns that work; nothing when this head has got it before.
         """
         try:
-            fallback = declaration(self._context.config)
+            fallback = self._recorded() or declaration(self._context.config)
         except ConfigError:  # the head has its own copy, unless its disk was replaced
             fallback = {"serve": None, "jobs": {}}
         return self._apply(fallback, restores=True)
 
+    def _recorded(self) -> dict[str, Any] | None:
+        """The work in the cluster's record; None if only the head knows it, as after a start by release 0.2.0."""
+        work = work_in({key: entry.value for key, entry in self._context.config.compare().recorded.items()})
+        return work if any(work.values()) or not self._coordinator.intent.value(WORK) else None
+
     def _apply(self, declared: dict[str, Any], *, restores: bool) -> list[WorkStatus]:
         config = self._context.config.load()
         head, timeout = head_node(config), config.work.timeout
-        spec: WorkSpec = {**head.spec, "env": {FILE: json.dumps(declared)}, "timeout": timeout, "restores": restores}
+        private = {FILE: json.dumps(declared), RECORDED: json.dumps(self._recorded())}
+        spec: WorkSpec = {**head.spec, "env": private, "timeout": timeout, "restores": restores}
         self._coordinator.confirm()
-        answer = self._nodes.call(head, apply_work, spec, timeout + 2 * config.cluster.answer_timeout)
+        waits = 1 if restores else 3  # for old jobs to stop, for the work, and for a rollback
+        answer = self._nodes.call(head, apply_work, spec, waits * timeout + 2 * config.cluster.answer_timeout)
         return [WorkStatus(**row) for row in answer["work"]]
 
 

@@ -1,76 +1,146 @@
 """Declared work on the head: Serve applications and jobs, brought to their state through the dashboard's REST APIs.
 
-The declaration is kept on the head, so that whoever repairs it restores what the last operator declared.
+The last declaration that Ray accepted is kept on the head, so that whoever repairs the head restores that one.
 """
 
 from __future__ import annotations
 
+import fcntl
 import json
 import shlex
 import time
 import zlib
-from http.client import HTTPConnection, HTTPException
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.authentication import kept_token
-from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.http_get import OK, SENDER
-from sage_cluster.on_node.ray_view import dashboard_host
 from sage_cluster.on_node.record import FINISHED, finished_jobs
+from sage_cluster.on_node.rest_api import JOBS, MESSAGE_CHARACTERS, SERVE, RestApi, WorkError, run_number
+from sage_cluster.on_node.serve_options import ignored_changes
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from typing import Any
 
     from sage_cluster.on_node.protocol import NodeSpec, WorkRow, WorkSpec, WorkState
     from sage_cluster.on_node.sessions import Process
 
+    Work = dict[str, Any]
+
 FILE = "work"
-SERVE = "/api/serve/applications/"
-JOBS = "/api/jobs/"
-NOT_FOUND = 404
-NOT_IMPLEMENTED = 501
+RECORDED = "recorded"
+"""In ``env``: the work in the cluster's record, for a head that has not run it yet."""
+KEPT = "the work that was accepted before stays in effect"
 ACTIVE = ("PENDING", "RUNNING")
 UNSETTLED = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
-MESSAGE_CHARACTERS = 1000
 POLL_SECONDS = 0.25
-
-
-class WorkError(CannotError):
-    """Ray did not accept the declared work, or did not answer; the message has its reason."""
 
 
 def apply_work(spec: WorkSpec) -> WorkState:
     """Bring the work to its declared state, and wait for it unless this ``restores`` it after a repair.
 
-    What runs as declared is left alone. Raises WorkError.
+    What runs as declared is left alone. If Ray refuses the work, or a changed application fails to deploy, the
+    previous work is put back. Raises WorkError.
     """
-    deadline = time.monotonic() + spec["timeout"]
     raylet = next((p for p in session_processes(spec["temp_dir"]) if p.role == "raylet"), None)
     if raylet is None:
         raise WorkError("the head does not run, so the declared work was not started; start the head")
-    stored = cluster_files.read(spec, FILE)
-    if spec["restores"] and stored.get("applied_on") == raylet.node_id:
-        return {"work": []}
-    declared = stored["declared"] if spec["restores"] and stored else json.loads(spec["env"][FILE])
-    had_serve = bool(stored.get("has_serve")) and stored["applied_on"] in ("", raylet.node_id)
-    _store(spec, declared, has_serve=had_serve or bool(declared["serve"]), applied_on="")
-    ray = _Ray(spec, raylet, spec["timeout"])
+    ray, declared = RestApi(spec, raylet, spec["timeout"]), json.loads(spec["env"][FILE])
+    with _locked(spec) as stored:
+        is_applied = stored.get("applied_on") == ray.node_id
+        if spec["restores"]:
+            declared = stored.get("declared", declared)
+            return {"work": [] if is_applied else _rows(spec, ray, declared, _change(spec, ray, declared, None))}
+        previous = stored["declared"] if is_applied else json.loads(spec["env"][RECORDED]) or stored.get("declared")
+        working = (stored.get("working") if is_applied else None) or previous
+        runs = _change_or_revert(spec, ray, declared, previous, working, is_applied=is_applied)
+    rows = _settled(spec, ray, declared, runs)
+    failed = _broken_by_change(rows, declared, working)
+    with _locked(spec) as stored:
+        if stored.get("declared") != declared:  # this call's controller is gone, and another has taken over
+            return {"work": rows}
+        if not failed:
+            if all(row["state"] not in UNSETTLED for row in rows):
+                _store(spec, ray, declared, runs)
+            return {"work": rows}
+        runs = _change(spec, ray, working, declared)
+    _settled(spec, ray, working, runs)
+    raise WorkError(f"Ray calls application {failed['name']} DEPLOY_FAILED: {failed['message']}\ncorrect it; {KEPT}")
+
+
+def _change_or_revert(
+    spec: WorkSpec, ray: RestApi, declared: Work, previous: Work | None, working: Work | None, *, is_applied: bool
+) -> list[str]:
+    """Apply a declaration, or else the ``previous`` one, which ``is_applied`` on this head or not."""
+    current = previous if is_applied else None
+    try:
+        if declared["serve"]:
+            _check_options(ray, declared["serve"], current["serve"] if current else None)
+        return _change(spec, ray, declared, current, working)
+    except WorkError as error:
+        if previous == declared:
+            raise
+        if ray.was_changed or (previous and not is_applied):
+            try:
+                _change(spec, ray, previous or {"serve": None, "jobs": {}}, declared if ray.was_changed else None)
+            except WorkError as second:
+                raise WorkError(f"{error}\nthe previous work was not restored either: {second}") from second
+        if previous and any(previous.values()):
+            raise WorkError(f"{error}; {KEPT}") from error
+        raise
+
+
+def _change(
+    spec: WorkSpec, ray: RestApi, declared: Work, current: Work | None, working: Work | None = None
+) -> list[str]:
+    """Replace the ``current`` work, and store the new one once Ray has accepted it. Returns the jobs' runs."""
     if declared["serve"]:
         ray.call("PUT", SERVE, declared["serve"])
-    elif had_serve and ray.applications():
+    elif current and current["serve"] and ray.applications():
         ray.call("PUT", SERVE, {"applications": []})
-    runs = _apply_jobs(spec, ray, declared["jobs"], deadline)
-    _store(spec, declared, has_serve=bool(declared["serve"]), applied_on=raylet.node_id, runs=runs)
-    if spec["restores"]:
-        return {"work": _rows(spec, ray, declared, runs)}
+    runs = _apply_jobs(spec, ray, declared["jobs"], time.monotonic() + spec["timeout"])
+    _store(spec, ray, declared, runs, working)
+    return runs
 
+
+def _check_options(ray: RestApi, serve: dict[str, Any], previous: dict[str, Any] | None) -> None:
+    if changed := ignored_changes(serve, previous or {}, ray.call("GET", SERVE)):
+        raise WorkError(
+            f"Serve reads {', '.join(changed)} only when it starts, so this Serve config was not applied; "
+            "apply it with 'sage-cluster restart', which ends running jobs"
+        )
+
+
+def _settled(spec: WorkSpec, ray: RestApi, declared: Work, runs: list[str]) -> list[WorkRow]:
     def is_settled(rows: list[WorkRow]) -> bool:
         return all(row["state"] not in UNSETTLED for row in rows)
 
-    return {"work": wait_until(lambda: _rows(spec, ray, declared, runs), deadline, is_settled, every=POLL_SECONDS)}
+    deadline = time.monotonic() + spec["timeout"]
+    return wait_until(lambda: _rows(spec, ray, declared, runs), deadline, is_settled, every=POLL_SECONDS)
+
+
+def _broken_by_change(rows: list[WorkRow], declared: Work, working: Work | None) -> WorkRow | None:
+    """A new or changed application that failed to deploy, if there is an earlier Serve config to return to."""
+    if not (declared["serve"] and working and working["serve"]):
+        return None
+    earlier = working["serve"]["applications"]
+    changed = {app.get("name", "default") for app in declared["serve"]["applications"] if app not in earlier}
+    return next((row for row in rows if row["state"] == "DEPLOY_FAILED" and row["name"] in changed), None)
+
+
+@contextmanager
+def _locked(spec: NodeSpec) -> Iterator[dict[str, Any]]:
+    """Yield the stored work under a lock: the call of an interrupted controller may still be running."""
+    try:
+        with open(f"{cluster_files.make_directory(spec)}/{FILE}.lock", "a") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            yield cluster_files.read(spec, FILE)
+    except OSError as error:
+        raise WorkError(
+            f"the declared work cannot be kept in {cluster_files.directory_of(spec)}: {error.strerror}; make room there"
+        ) from error
 
 
 def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
@@ -79,63 +149,11 @@ def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
     A head that has not got it yet is not asked: the first question about Serve makes its dashboard load Serve.
     """
     stored = cluster_files.read(spec, FILE)
-    ray = _Ray(spec, raylet, spec["answer_timeout"] / 6) if stored.get("applied_on") == raylet.node_id else None
+    ray = RestApi(spec, raylet, spec["answer_timeout"] / 6) if stored.get("applied_on") == raylet.node_id else None
     return _rows(spec, ray, stored["declared"], stored.get("runs")) if stored else []
 
 
-class _Ray:
-    """The REST APIs of the head with this raylet."""
-
-    def __init__(self, spec: NodeSpec, raylet: Process, timeout: float) -> None:
-        self.head = raylet.node_id[:12]
-        self._place = dashboard_host(spec, raylet.address), spec["dashboard_port"]
-        self._timeout = timeout
-        self._headers = {"User-Agent": SENDER, "Content-Type": "application/json"}
-        if token := kept_token(spec["temp_dir"]):
-            self._headers["Authorization"] = f"Bearer {token}"
-
-    def call(self, method: str, path: str, content: object = None) -> Any:  # noqa: ANN401 - Ray's JSON
-        connection = HTTPConnection(*self._place, timeout=self._timeout)
-        try:
-            connection.request(method, path, None if content is None else json.dumps(content), self._headers)
-            response = connection.getresponse()
-            text = response.read().decode(errors="replace")
-            if response.status == NOT_FOUND and method == "GET" and path.startswith(JOBS) and path != JOBS:
-                return None
-            if response.status == OK:
-                return json.loads(text) if text else None
-        except (OSError, HTTPException, ValueError) as error:
-            raise WorkError(
-                f"the dashboard did not answer {method} {path}: {error}; "
-                "see 'sage-cluster logs head --log dashboard.log'"
-            ) from error
-        finally:
-            connection.close()
-        if response.status == NOT_IMPLEMENTED and path == SERVE:
-            raise WorkError(
-                "the Ray here lacks the packages of Serve; install 'ray[serve]' on all nodes, or put it into "
-                "deploy.requirements, deploy and restart"
-            )
-        raise WorkError(f"Ray refused {method} {path}: {text[-MESSAGE_CHARACTERS:].strip()}; correct the section work")
-
-    def applications(self) -> dict[str, Any]:
-        return dict(self.call("GET", SERVE).get("applications") or {})
-
-    def jobs(self) -> list[dict[str, Any]]:
-        """The declared jobs submitted to this head, oldest first. Those of an earlier head ended with it."""
-        own = [job for job in self.call("GET", JOBS) if (job.get("metadata") or {}).get("sage_head") == self.head]
-        return sorted(own, key=_number)
-
-    def latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
-        """The latest run of each declared job, by the job's identity. ``runs`` has their submission ids, if known.
-
-        Ray's list has no pages, and takes seconds on a cluster that has run thousands of jobs.
-        """
-        found = self.jobs() if runs is None else [self.call("GET", f"{JOBS}{run}") for run in runs]
-        return {job["metadata"]["sage_job"]: job for job in found if job}
-
-
-def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: float) -> list[str]:
+def _apply_jobs(spec: WorkSpec, ray: RestApi, declared: dict[str, Any], deadline: float) -> list[str]:
     """Stop outdated jobs and submit missing ones. Returns the submission id of each declared job's latest run."""
     wanted = {_identity(name, job): job for name, job in declared.items()}
 
@@ -160,7 +178,7 @@ def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: f
         # The job itself records its success: the head may die before anybody has asked Ray.
         mark = shlex.quote(f"{cluster_files.directory_of(spec)}/{FINISHED}{identity}")
         # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
-        latest[identity] = f"{identity}-{ray.head}-{_number(runs[-1]) + 1 if runs else 1}"
+        latest[identity] = f"{identity}-{ray.head}-{run_number(runs[-1]) + 1 if runs else 1}"
         request = {
             "entrypoint": f"(\n{job['entrypoint']}\n) && {{ touch {mark} && sync {mark} || true; }}",
             "submission_id": latest[identity],
@@ -171,11 +189,7 @@ def _apply_jobs(spec: WorkSpec, ray: _Ray, declared: dict[str, Any], deadline: f
     return list(latest.values())
 
 
-def _number(run: dict[str, Any]) -> int:
-    return int(run["submission_id"].rpartition("-")[2])
-
-
-def _rows(spec: NodeSpec, ray: _Ray | None, declared: dict[str, Any], runs: list[str] | None) -> list[WorkRow]:
+def _rows(spec: NodeSpec, ray: RestApi | None, declared: dict[str, Any], runs: list[str] | None) -> list[WorkRow]:
     rows: list[WorkRow] = []
     deployed = ray.applications() if ray and declared["serve"] else {}
     for application in (declared["serve"] or {}).get("applications", ()):
@@ -201,13 +215,7 @@ def _identity(name: str, job: dict[str, Any]) -> str:
     return f"{name}-{zlib.crc32(json.dumps(job, sort_keys=True).encode()):08x}"
 
 
-def _store(
-    spec: NodeSpec, declared: dict[str, Any], *, has_serve: bool, applied_on: str, runs: list[str] | None = None
-) -> None:
-    content = {"declared": declared, "has_serve": has_serve, "applied_on": applied_on, "runs": runs}
-    try:
-        cluster_files.write(spec, FILE, content)
-    except OSError as error:
-        raise WorkError(
-            f"the declared work cannot be kept in {cluster_files.directory_of(spec)}: {error.strerror}; make room there"
-        ) from error
+def _store(spec: NodeSpec, ray: RestApi, declared: Work, runs: list[str], working: Work | None = None) -> None:
+    """Store accepted work, with the last ``working`` one until it has deployed. Release 0.2.0 reads has_serve."""
+    content = {"declared": declared, "has_serve": bool(declared["serve"]), "applied_on": ray.node_id, "runs": runs}
+    cluster_files.write(spec, FILE, {**content, "working": working})

@@ -24,14 +24,20 @@ class Head(BaseHTTPRequestHandler):
         ray, length = self.server, int(self.headers.get("Content-Length") or 0)
         given, content = json.loads(self.rfile.read(length) or "null"), None
         status = ray.status
-        if self.command == "PUT":
-            ray.applications = {one["name"]: {"status": "RUNNING"} for one in given["applications"]}
+        if "refused" in json.dumps(given):
+            status = 400
+        elif self.command == "PUT":
+            ray.options = ray.options or {"http_options": {"port": 8000, **given.get("http_options", {})}}
+            ray.applications = {
+                one["name"]: {"status": "DEPLOY_FAILED" if "typo" in one["import_path"] else "RUNNING"}
+                for one in given["applications"]
+            }
         elif self.path.endswith("/stop"):
             next(job for job in ray.jobs if job["submission_id"] in self.path)["status"] = "STOPPED"
         elif self.command == "POST":
             ray.jobs.append({**given, "status": "RUNNING"})
         elif self.path == work.SERVE:
-            content = {"applications": ray.applications}
+            content = {"applications": ray.applications, **ray.options}
         elif self.path == work.JOBS:
             content, ray.listings = ray.jobs, ray.listings + 1
         else:
@@ -51,6 +57,7 @@ class Head(BaseHTTPRequestHandler):
 def ray(tmp_path, monkeypatch):
     with HTTPServer(("127.0.0.1", 0), Head) as server:
         server.jobs, server.applications, server.status, server.listings = [], {}, 200, 0
+        server.options = {}
         server.raylet = SimpleNamespace(role="raylet", node_id="first", address="127.0.0.1")
         monkeypatch.setattr(work, "session_processes", lambda _: [server.raylet])
         (tmp_path / "config.yaml").write_text(
@@ -60,7 +67,7 @@ def ray(tmp_path, monkeypatch):
 
         def apply(*, serve=None, restores=False, **commands):
             jobs = {name: {"entrypoint": command, "runtime_env": {}} for name, command in commands.items()}
-            env = {work.FILE: json.dumps({"serve": serve, "jobs": jobs})}
+            env = {work.FILE: json.dumps({"serve": serve, "jobs": jobs}), work.RECORDED: "null"}
             rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores})["work"]
             return {row["name"]: row["state"] for row in rows}
 
@@ -159,11 +166,54 @@ def test_a_status_finds_the_jobs_of_a_release_that_stored_no_submission_ids(ray)
     assert reported(ray) == ["RUNNING"]
 
 
-@pytest.mark.parametrize(("status", "message"), [(501, r"install 'ray\[serve\]'"), (400, "Ray refused PUT")])
+@pytest.mark.parametrize(("status", "message"), [(501, r"install 'ray\[serve\]'"), (400, "Ray refused")])
 def test_rays_refusal_is_reported(ray, status, message):
     ray.status = status
     with pytest.raises(work.WorkError, match=message):
         ray.apply(serve=SERVE)
+
+
+def replace_head(ray):
+    ray.raylet.node_id, ray.applications, ray.options = f"{ray.raylet.node_id}+", {}, {}
+
+
+@pytest.mark.parametrize("is_new_head", [False, True])
+@pytest.mark.parametrize(
+    ("import_path", "command"), [("refused", "sleep 9"), ("typo:app", "sleep 9"), ("shop:app", "refused")]
+)
+def test_work_that_ray_rejects_does_not_replace_the_working_one(ray, import_path, command, is_new_head):
+    ray.apply(serve=SERVE, ingest="sleep 9")
+    if is_new_head:
+        replace_head(ray)
+    with pytest.raises(work.WorkError, match="accepted before stays in effect"):
+        ray.apply(serve={"applications": [{"name": "other", "import_path": import_path}]}, ingest=command)
+    assert (reported(ray), list(ray.applications)) == (["RUNNING", "RUNNING"], ["shop"])
+    replace_head(ray)
+    assert ray.apply(restores=True) == {"shop": "RUNNING", "ingest": "RUNNING"}
+
+
+def test_a_first_declaration_that_is_refused_in_part_leaves_nothing(ray):
+    with pytest.raises(work.WorkError, match="Ray refused POST"):
+        ray.apply(serve=SERVE, good="sleep 9", bad="refused")
+    assert (ray.applications, states(ray), reported(ray)) == ({}, ["STOPPED"], [])
+
+
+@pytest.mark.parametrize(
+    ("options", "name"),
+    [
+        ({"http_options": {"port": 8002}}, "http_options.port"),
+        ({}, "http_options.port"),
+        ({"http_options": {"port": "8001"}, "proxy_location": "HeadOnly"}, "proxy_location"),
+        ({"http_options": {"port": 8001}, "grpc_options": {"port": 9001}}, "grpc_options.port"),
+    ],
+)
+def test_an_option_that_serve_would_ignore_needs_a_restart(ray, options, name):
+    for _ in range(2):
+        ray.apply(serve={**SERVE, "http_options": {"port": 8001}})
+    with pytest.raises(work.WorkError, match=f"reads {name} only .*'sage-cluster restart'"):
+        ray.apply(serve={**SERVE, **options})
+    replace_head(ray)
+    assert ray.apply(serve={**SERVE, **options}) == {"shop": "RUNNING"}
 
 
 def declared(tmp_path, text):

@@ -1,0 +1,48 @@
+"""The options that Serve reads only when it starts. It accepts a later change of them, and ignores it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from typing import Any
+
+DEFAULTS = {
+    "proxy_location": "EveryNode",
+    "http_options.host": "0.0.0.0",  # noqa: S104 - only compared
+    "http_options.port": 8000,
+    "http_options.root_path": "",
+    "http_options.request_timeout_s": None,
+    "http_options.keep_alive_timeout_s": 90,
+    "grpc_options.port": 9000,
+    "grpc_options.grpc_servicer_functions": [],
+}
+"""The values that apply once an option is deleted from a Serve config."""
+
+
+def ignored_changes(declared: dict[str, Any], previous: dict[str, Any], instance: dict[str, Any]) -> list[str]:
+    """The names of the options that a running Serve ``instance`` would ignore; none if Serve does not run."""
+    if not instance.get("http_options"):
+        return []
+    before = _options(previous)
+    wanted = {**{name: DEFAULTS.get(name) for name in before}, **_options(declared)}
+    running = {**DEFAULTS, **before, **_options(instance)}
+    # Ray ignores unknown HTTP options for good, and does not report those of its controller.
+    known = (name for name in wanted if name in running or name.startswith("controller_options."))
+    return [name for name in known if _normalised(wanted[name]) != _normalised(running.get(name))]
+
+
+def _options(config: dict[str, Any]) -> dict[str, Any]:
+    options = {"proxy_location": config["proxy_location"]} if "proxy_location" in config else {}
+    for section in ("http_options", "grpc_options", "controller_options"):
+        if isinstance(config.get(section), dict):
+            options.update({f"{section}.{name}": value for name, value in config[section].items()})
+    return options
+
+
+def _normalised(value: object) -> object:
+    """Convert a number in quotes, as Ray does."""
+    try:
+        return float(str(value))
+    except ValueError:
+        return value
