@@ -102,16 +102,17 @@ class ClusterManager:
 
     @formerly_positional("wait")
     def restart_cluster(
-        self, *, wait: float = 0.0, rolling: bool = False, dry_run: bool = False, auth: bool = False
+        self, *, wait: float = 0.0, rolling: bool = False, dry_run: bool = False, auth: bool = False, check: bool = True
     ) -> OperationResult:
         """Stop everything, then start everything: a new Ray session with the same members.
 
-        Unless the head could start again, nothing is stopped; if it cannot be stopped, nothing is started.
+        With ``check``, nothing is stopped unless the head and the running workers could start again.
+        If the head cannot be stopped, nothing is started.
         ``rolling``: the head and its session stay, the workers are drained and restarted one after another, at most one
         being away at a time, so that jobs go on. ``auth``: the cluster requires a token from this restart on; that
         raises ValueError together with ``rolling`` or ``dry_run``.
         """
-        check_options(rolling=rolling, wait=wait, dry_run=dry_run, auth=auth)
+        check_options(rolling=rolling, wait=wait, dry_run=dry_run, auth=auth, check=check)
         if auth and (rolling or dry_run):
             raise ValueError(
                 "restart_cluster: auth restarts the head and changes the file; leave out rolling and dry_run"
@@ -121,13 +122,15 @@ class ClusterManager:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
         if rolling:
-            return self.supervised(self.workers.restart_workers(wait=wait, rolling=True))
+            return self.supervised(self.workers.restart_workers(wait=wait, rolling=True, check=check))
 
         def restart() -> list[OperationResult]:
+            self._shared.check()
             self._shared.claim([TOKEN] if auth else [])
             is_closing = auth and self.config.require_token()
             try:
-                self.head.check_restart()
+                if check:
+                    self.head.check_restart()
             except NodeError:
                 if is_closing:
                     self.config.unset("cluster.auth_token_path")
@@ -181,13 +184,13 @@ class ClusterManager:
         """Let supervisors repair again."""
         return self._set_paused("resume repairs", "", wait)
 
-    def move_head(self, address: str, *, wait: float = 0.0) -> OperationResult:
+    def move_head(self, address: str, *, wait: float = 0.0, check: bool = True) -> OperationResult:
         """Make "host:port" the head: workers rejoin, declared work is restored, other work is lost.
 
         The old head is stopped now, or by the supervisor when it answers again. Nothing is changed unless the new one
         could start. After another operator's move to that host, it only updates this configuration.
         """
-        check_options(wait=wait)
+        check_options(wait=wait, check=check)
         target = parse_worker(address)
         declaration(self._shared)
 
@@ -199,7 +202,9 @@ class ClusterManager:
             if target.host == self._shared.load().head.host:
                 self._coordinator.check_head()
                 return self._start()
-            steps.check()
+            self._coordinator.check_head()
+            if check:
+                steps.check()
             ended, warnings = self._end_supervisor(), steps.run()
             head, *others = self._start()
             return [ended, _with_warnings(head, warnings), *others]

@@ -11,10 +11,10 @@ from sage_cli.deprecation import former_arguments, formerly_positional, warn
 from sage_cluster import compat
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.errors import NodeError, SshError
+from sage_cluster.errors import NodeError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import head_node, peers_of
+from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.nodes.status import head_status, probe_or_error
 from sage_cluster.on_node.authentication import WITHOUT_TOKEN
 from sage_cluster.on_node.protocol import Dashboard
@@ -23,6 +23,7 @@ from sage_cluster.operations.operations import Work
 from sage_cluster.options import check_options
 from sage_cluster.state.auth_token import read
 from sage_cluster.steps.head import checked_dashboard, start_head
+from sage_cluster.steps.restart_check import check_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 
@@ -64,28 +65,26 @@ class HeadManager:
         return self._operate("stop", wait, stop)
 
     @formerly_positional("wait")
-    def restart(self, *, wait: float = 0.0) -> OperationResult:
+    def restart(self, *, wait: float = 0.0, check: bool = True) -> OperationResult:
         """Stop the head, then start it: a new session, which the workers have to join.
 
-        One that could not start again, by the checks of a start, is not stopped.
+        With ``check``, nothing is stopped unless `check_restart` passes.
         """
-        check_options(wait=wait)
+        check_options(wait=wait, check=check)
 
         def restart() -> list[NodeResult | OperationResult]:
-            self.check_restart()
+            self._config.check()
+            if check:
+                self.check_restart()
             stopped = self._stop(force=False)  # it stays wanted: where it does not start again, the supervisor goes on
             return [start_head(self._context, StartRequest()).result if stopped.success else stopped]
 
         return self._operate("restart", wait, restart)
 
     def check_restart(self) -> None:
-        """Raise NodeError unless the head could be stopped and started now, by the checks of a start."""
+        """Raise NodeError unless the head and the running workers could start again, by the checks of a start."""
         config = self._config.load()
-        try:
-            self._nodes.fetch_token(head_node(config))
-            self._nodes.plan_start(head_node(config), StartRequest(fence=True, peers=peers_of(config)))
-        except (NodeError, SshError) as error:
-            raise NodeError(f"{error}\nnothing was stopped") from error
+        check_restart(self._context, head_node(config), worker_nodes(config), "nothing was stopped")
 
     def status(self) -> NodeStatus:
         """The head's state, from its own view and from Ray's. Raises ConfigError."""

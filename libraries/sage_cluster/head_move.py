@@ -8,9 +8,9 @@ from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import head_node, peers_of, worker_nodes
+from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.on_node.intent import FINISHED
+from sage_cluster.steps.restart_check import check_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 SEE_STATUS = "see 'sage-cluster status', then try again"
@@ -43,16 +43,10 @@ class HeadMove:
 
     def check(self) -> None:
         """Raise NodeError unless the new head could start, by the checks of a start. Raises ConfigError too."""
-        self._coordinator.check_head()
         head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
         new = head_node(self._config.model_copy(update={"head": head}))
-        try:
-            raylet = self._nodes.probe(new)["raylet"]
-            self._nodes.plan_start(
-                new, StartRequest(session=raylet["session"] if raylet else "", fence=True, peers=peers_of(self._config))
-            )
-        except (NodeError, SshError) as error:
-            raise NodeError(f"{error}\nthe head was not moved") from error
+        workers = [node for node in worker_nodes(self._config) if node.name != new.name]
+        check_restart(self._context, new, workers, "the head was not moved")
 
     def run(self) -> list[str]:
         """End the old session wherever it can be reached, and configure the new head.

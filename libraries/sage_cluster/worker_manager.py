@@ -69,30 +69,33 @@ class WorkerManager:
 
     @formerly_positional("names", "wait")
     def restart_workers(
-        self, *, names: Sequence[str] | None = None, wait: float = 0.0, rolling: bool = False
+        self, *, names: Sequence[str] | None = None, wait: float = 0.0, rolling: bool = False, check: bool = True
     ) -> OperationResult:
         """Stop, then start all workers, or the named ones; a worker that could not be stopped is not started.
 
         ``rolling``: one after another, each drained first, at most one being away at a time (see `RollingRestart`).
-        A worker that would not start again, as its Ray is no longer the head's, is not stopped; rolling, none is then.
+        With ``check``, a worker that would not start again is not stopped; in a rolling restart none is then.
+        Without it, a rolling restart also leaves out the workers that are down.
         """
-        check_options(names=names, wait=wait, rolling=rolling)
+        check_options(names=names, wait=wait, rolling=rolling, check=check)
         plans = Plans(self._context)
 
         def roll(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
-            planned = plans.roll(nodes)
+            self._config.check()
+            planned = plans.roll(nodes) if check else ()
             if not all(result.success for result in planned):
                 return planned
             wanted = self._membership.wanted() | {node.name for node in nodes}
-            results = RollingRestart(self._context).run(nodes, wanted & set(self.list_workers()))
+            results = RollingRestart(self._context).run(nodes, wanted & set(self.list_workers()), skips_down=not check)
             self._membership.want(result.name for result in results if result.phase != WAITING)
             return results
 
         def restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
-            results = {result.name: result for result in plans.join(nodes, restart=True)}
+            self._config.check()
+            results = {result.name: result for result in plans.join(nodes, restart=True)} if check else {}
 
             def ready() -> list[RayNode]:
-                return [node for node in nodes if results[node.name].success]
+                return [node for node in nodes if node.name not in results or results[node.name].success]
 
             # They stay wanted: one that is cut off now is brought back by the supervisor.
             results |= {result.name: result for result in self._steps.stop(ready(), False)}

@@ -89,6 +89,7 @@ WAIT: dict[str, Any] = {"type": Seconds(), "metavar": "SECONDS", "help": "How lo
 
 
 yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
+no_check_option = click.option("--no-check", is_flag=True, help="Go ahead even if nodes could not start again.")
 
 
 def sure(question: str, yes: bool) -> None:

@@ -11,7 +11,7 @@ import click
 
 from sage_cli import CommandLine, json_option, log_options, print_json, quiet_option, wants_json
 from sage_cluster.cli.access import dashboard, submit
-from sage_cluster.cli.call import WAIT, Call, operate, operation, query, sure, yes_option
+from sage_cluster.cli.call import WAIT, Call, no_check_option, operate, operation, query, sure, yes_option
 from sage_cluster.cli.config import config as config_group
 from sage_cluster.cli.deploy import deploy
 from sage_cluster.cli.former_names import add_former_names
@@ -102,15 +102,19 @@ def stop(call: Call, force: bool, yes: bool, dry_run: bool) -> None:
 @main.command()
 @click.option("--rolling", is_flag=True, help="Drain and restart the workers one at a time; jobs keep running.")
 @click.option("--auth", is_flag=True, help="Turn on token authentication (sets cluster.auth_token_path).")
+@no_check_option
 @yes_option
 @dry_run_option
 @operation
-def restart(call: Call, rolling: bool, auth: bool, yes: bool, dry_run: bool) -> None:
+def restart(call: Call, rolling: bool, auth: bool, no_check: bool, yes: bool, dry_run: bool) -> None:
     """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
         raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
     sure("Restart the cluster, and end its jobs?", yes or rolling or dry_run)
-    operate(call, lambda m: m.restart_cluster(wait=call.wait, rolling=rolling, dry_run=dry_run, auth=auth))
+    operate(
+        call,
+        lambda m: m.restart_cluster(wait=call.wait, rolling=rolling, dry_run=dry_run, auth=auth, check=not no_check),
+    )
 
 
 @main.command()

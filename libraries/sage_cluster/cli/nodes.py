@@ -6,7 +6,7 @@ import click
 
 from sage_cli import json_option
 from sage_cli.command import Group
-from sage_cluster.cli.call import Call, operate, operation, print_value, show_nodes, sure, yes_option
+from sage_cluster.cli.call import Call, no_check_option, operate, operation, print_value, show_nodes, sure, yes_option
 
 
 @click.group(cls=Group)
@@ -35,26 +35,28 @@ def head_stop(call: Call, force: bool, yes: bool) -> None:
 
 
 @head.command("restart")
+@no_check_option
 @yes_option
 @operation
-def head_restart(call: Call, yes: bool) -> None:
+def head_restart(call: Call, no_check: bool, yes: bool) -> None:
     """Restart the head; the workers have to join the new session."""
     sure("Restart the head, and end the cluster's jobs?", yes)
-    operate(call, lambda manager: manager.head.restart(wait=call.wait))
+    operate(call, lambda manager: manager.head.restart(wait=call.wait, check=not no_check))
 
 
 @head.command("move")
 @click.argument("address", metavar="HOST[:PORT]")
+@no_check_option
 @yes_option
 @operation
-def head_move(call: Call, address: str, yes: bool) -> None:
+def head_move(call: Call, address: str, no_check: bool, yes: bool) -> None:
     """Move the head to another machine.
 
     The workers rejoin and the declared work is restored. The old head is stopped now or, if it is unreachable, by the
     supervisor when it comes back.
     """
     sure(f"Move the head to {address}, and end the cluster's jobs?", yes)
-    operate(call, lambda manager: manager.move_head(address, wait=call.wait))
+    operate(call, lambda manager: manager.move_head(address, wait=call.wait, check=not no_check))
 
 
 @head.command("status")
@@ -104,12 +106,18 @@ def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> N
 @worker.command("restart")
 @click.argument("names", nargs=-1)
 @click.option("--rolling", is_flag=True, help="Drain and restart one worker at a time; jobs keep running.")
+@no_check_option
 @yes_option
 @operation
-def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, yes: bool) -> None:
+def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
     """Restart all workers, or those named."""
     sure(f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling)
-    operate(call, lambda manager: manager.workers.restart_workers(names=names or None, wait=call.wait, rolling=rolling))
+    operate(
+        call,
+        lambda manager: manager.workers.restart_workers(
+            names=names or None, wait=call.wait, rolling=rolling, check=not no_check
+        ),
+    )
 
 
 @worker.command("status")

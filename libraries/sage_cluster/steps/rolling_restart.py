@@ -25,16 +25,21 @@ class RollingRestart:
         self._context = context
         self._steps = WorkerSteps(context)
 
-    def run(self, chosen: Sequence[RayNode], needed: Collection[str]) -> tuple[NodeResult, ...]:
+    def run(
+        self, chosen: Sequence[RayNode], needed: Collection[str], *, skips_down: bool = False
+    ) -> tuple[NodeResult, ...]:
         """Drain, stop and start one worker after another; the next one begins when Ray calls it ALIVE.
 
         A worker that is away already is only started, before all others. No worker is taken down while
         another of those ``needed`` (names) is away: the remaining ones are left alone, and their results say why.
+        ``skips_down`` leaves out the workers that are away at the beginning.
         """
         try:
             alive = {row["node_name"] for row in self._view()[1]}
         except SageError as error:
             return tuple(NodeResult(node.name, False, WAITING, error=str(error)) for node in chosen)
+        if skips_down:
+            chosen, needed = [node for node in chosen if node.name in alive], alive.intersection(needed)
         results: dict[str, NodeResult] = {}
         held_up = ""
         for node in sorted(chosen, key=lambda one: one.name in alive):
@@ -80,5 +85,5 @@ class RollingRestart:
 
 def left_alone(node: str, why: str) -> NodeResult:
     """The result of a worker that is not restarted, because something is wrong with others."""
-    error = f"{node}: not restarted, because {why}\n  -> see to that first, then restart again"
+    error = f"{node}: not restarted, because {why}\n  -> see to that first, then restart again, or add --no-check"
     return NodeResult(node, False, WAITING, error=error)

@@ -1,0 +1,65 @@
+"""The check before a session ends: could the head and the running workers start again?"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import (
+    AuthenticationError,
+    ConnectionRefusedByHostError,
+    HostKeyChangedError,
+    HostKeyUnknownError,
+    NodeError,
+    SageError,
+    SshError,
+)
+from sage_cluster.nodes.agent import StartRequest
+from sage_cluster.nodes.spec import RayNode, head_node, peers_of
+from sage_cluster.ssh.pool import fan_out
+
+LOCKED_OUT = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChangedError, HostKeyUnknownError, NodeError)
+"""The errors of a machine that is up, and may run Ray, but cannot be managed."""
+
+
+def check_restart(context: ClusterContext, head: RayNode, workers: Sequence[RayNode], outcome: str) -> None:
+    """Plan the start of a new session on ``head``, as a dry run does. Workers that are down do not count.
+
+    Raises NodeError with every reason and the ``outcome``, or ConfigError.
+    """
+    context.config.check()
+    config, nodes = context.config.load(), context.nodes
+
+    def refusal(reasons: Sequence[SageError]) -> NodeError:
+        override = "to go ahead anyway, add --no-check (check=False in Python)"
+        return NodeError("\n".join([*map(str, reasons), override, outcome]))
+
+    try:
+        own = nodes.probe(head)["raylet"]
+        nodes.fetch_token(head)
+        plan = nodes.plan_start(head, StartRequest(True, session=own["session"] if own else "", peers=peers_of(config)))
+    except (NodeError, SshError) as error:
+        raise refusal([error]) from error
+    request = StartRequest(fence=True, head_address=plan["address"], head_versions=plan.get("versions"))
+
+    def check(worker: RayNode) -> None:
+        try:
+            raylet = nodes.probe(worker)["raylet"]
+        except (NodeError, SshError) as error:
+            if isinstance(error, LOCKED_OUT) and _is_alive(context, worker):
+                raise
+            return
+        if raylet:
+            nodes.plan_start(worker, replace(request, session=raylet["session"]))
+
+    if reasons := [error for _, error in fan_out(workers, check, config.ssh.max_connections) if error]:
+        raise refusal(reasons)
+
+
+def _is_alive(context: ClusterContext, worker: RayNode) -> bool:
+    with suppress(NodeError, SshError):
+        rows = context.nodes.probe(head_node(context.config.load())).get("nodes", [])
+        return any(row["node_name"] == worker.name and row["state"] == "ALIVE" for row in rows)
+    return False
