@@ -152,6 +152,8 @@ The Team Gets In Without Handling The Token
     Given Configure    cluster.auth_token_path    ${TEAM}/token
     And Everything Runs
     And Remove File    ${TEAM}/token
+    And Command Should End With    0    start --dry-run
+    And File Should Not Exist    ${TEAM}/token
     And Create File    ${TEAM}/job/job.py    import ray; print("answer", ray.get(ray.put(6 * 7)))
     ${output}=    You Run    submit -- python job.py    ${TEAM}/job
     Should Contain    ${output}    answer 42

@@ -29,7 +29,7 @@ from sage_cluster.nodes.program import ANSWER, command_line
 from sage_cluster.nodes.prompted import PromptedCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node import private_input, protocol, ray_view
-from sage_cluster.on_node.authentication import client_environ
+from sage_cluster.on_node.authentication import NONE_YET, client_environ
 from sage_cluster.on_node.held_start import held_start
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
@@ -41,8 +41,6 @@ from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.text import printable
 from sage_cluster.state.auth_token import read, read_or_make
 
-NONE_YET = "none yet"
-"""Sent instead of a token that the first start is going to make."""
 Spec = TypeVar("Spec", bound=protocol.NodeSpec)
 Answer = TypeVar("Answer")
 log = logging.getLogger(__name__)

@@ -23,6 +23,8 @@ FILE = "sage_cluster_auth_token"
 MODE = "RAY_AUTH_MODE"
 WITHOUT_TOKEN = {MODE: "disabled"}
 KEY = "cluster.auth_token_path"
+NONE_YET = "none yet"
+"""A dry run sends this if the token file is missing. A start would fetch the token, or make one."""
 DEFAULT_SINCE = (2, 61)
 """From this release on, Ray's programs expect a token unless they are told otherwise."""
 

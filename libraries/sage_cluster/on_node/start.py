@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import agent_ports, default_address, head_directory, member_mark, preflight
 from sage_cluster.on_node.authentication import (
+    NONE_YET,
     driver_advice,
     keep_token,
     kept_token,
@@ -182,6 +183,8 @@ def plan_start(spec: StartSpec) -> StartPlan:
     several nodes share a machine, the ports in the command may be others then.
     """
     token = receive_token() if spec["token_authentication"] else ""
+    if token == NONE_YET:
+        token = kept_token(spec["temp_dir"]) or token
     found = preflight.look(spec, token)
     if found.raylet:
         return {"already_running": True, "address": found.raylet.address, "ends": [], "command": []}
