@@ -285,13 +285,15 @@ class Supervisor:
             if head_is_away and settings.keep_workers and record.role == "worker":
                 record.rejoin_by = now + REJOIN_SECONDS
             verdict = judge(record, ray, now, settings)
+            if self._awaits_head(record, verdict, settings):
+                verdict = Verdict(Health.RECOVERING, "it restarts with its head")
             self._note(record, verdict, now, settings)
             if verdict.repair is Repair.DASHBOARD:
                 self._respawn_dashboard(record, now, settings)
             elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_attempt:
                 due[record.name] = verdict.repair
 
-        for record in records:
+        for record in sorted(records, key=lambda record: record.role != "head"):  # the workers depend on its state
             if record.name in under_repair or record.is_new(now, settings):
                 continue
             if not self._attempt(f"judging {record.name}", partial(judge_one, record)):
@@ -307,6 +309,18 @@ class Supervisor:
             self._begin_repair({head: due[head]}, settings)  # it restarts the workers too
         elif due and not self._head_is_away():
             self._begin_repair(due, settings)
+
+    def _awaits_head(self, record: NodeRecord, verdict: Verdict, settings: RecoveryConfig) -> bool:
+        """Whether a worker that still answers is unwell because its head is, so that it has no incident of its own."""
+        if (
+            record.role == "head"
+            or verdict.state is Health.RUNNING
+            or record.state in (Health.LOST, Health.QUARANTINED)
+        ):
+            return False
+        head, answers = self._head(), time.monotonic() - record.heartbeat_at <= settings.suspect_after
+        is_restarted = bool(verdict.repair) or not settings.keep_workers
+        return answers and is_restarted and head is not None and head.state in (Health.LOST, Health.RECOVERING)
 
     def _head_is_away(self) -> bool:
         """Whether the head is known not to work. A worker cannot start without it, so each has to wait for it."""
@@ -393,6 +407,8 @@ class Supervisor:
         now = time.monotonic()
         if outcome.deferred:
             self._team.repair_was_deferred()
+        for name in (outcome.details.keys() & self._records.keys()) - done.keys():  # restarted with their head
+            self._records[name].forget_signals(now)
         for name, how in done.items():
             record = self._records.get(name)
             if record is None:

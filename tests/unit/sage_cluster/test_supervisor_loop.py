@@ -25,6 +25,7 @@ from sage_cluster.operations.journal import Journal
 from sage_cluster.ssh.connection import Target
 from sage_cluster.supervision import supervisor as supervisor_module
 from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.incidents import last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.supervision.repair import Outcome
 from sage_cluster.supervision.supervisor import Supervisor
@@ -606,3 +607,16 @@ def test_sshd_is_checked_less_often_in_a_large_cluster(monkeypatch, size, second
         now[0] += 1
         listeners[0]()
     assert checks == [seconds, 2 * seconds]
+
+
+def test_workers_that_restart_with_their_head_have_no_incident(running, monkeypatch):
+    release, ended = threading.Event(), {"heartbeat": {**RUNS, "running": []}}
+    monkeypatch.setattr(Repairer, "repair", lambda *_: release.wait(30) and Outcome(dict.fromkeys(running.views, "ok")))
+    Watcher.says = {"head": ended}
+    wait_for(lambda: running.states()["head"], "recovering")
+    Watcher.says = {"head": ended, "w1": ended, "w2": {"contact_error": "no route"}}
+    wait_for(running.states, {"head": "recovering", "w1": "recovering", "w2": "lost"})
+    Watcher.says = {}
+    release.set()
+    wait_for(lambda: set(running.states().values()), {"running"})
+    assert set(last_incidents(Journal(running.path).last(1000))) == {"head", "w2"}
