@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from sage_cli.deprecation import former_arguments, formerly_positional
@@ -21,13 +21,14 @@ from sage_cluster.head_manager import HeadManager
 from sage_cluster.head_move import HeadMove
 from sage_cluster.model import ClusterStatus, NodeResult, OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import RayNode, worker_nodes
+from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.ports import with_port
-from sage_cluster.operation import Kind, Operation, kind_of
+from sage_cluster.operation import Kind, Operation, flags, kind_of
 from sage_cluster.operations.operations import Work, result_of
 from sage_cluster.options import check_options
 from sage_cluster.progress import Report, log_progress
 from sage_cluster.state.holder import now
+from sage_cluster.steps.addresses import nodes_to_remove, scaling
 from sage_cluster.steps.former_heads import FormerHeads
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.start import ClusterStart
@@ -83,7 +84,7 @@ class ClusterManager:
         declaration(self._shared)  # a wrong Serve config is reported before anything starts
         if dry_run:
             return self._planned("start cluster", self._plans.start)
-        return self._operate(Operation(Kind.CLUSTER, "start cluster"), wait, self._start)
+        return self._operate(_on_cluster("start"), wait, self._start)
 
     @formerly_positional("force", "wait")
     def stop_cluster(self, *, force: bool = False, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
@@ -98,7 +99,7 @@ class ClusterManager:
         holder = self.operations.current()
         if holder is not None and kind_of(holder) is Kind.REPAIR:  # one that hangs would not give way
             _tried("end the supervisor", self.supervision.end)
-        return self._operate(Operation(Kind.CLUSTER, "stop cluster"), wait, lambda: self._stop(force))
+        return self._operate(_on_cluster("stop", force=force), wait, lambda: self._stop(force))
 
     @formerly_positional("wait")
     def restart_cluster(
@@ -122,7 +123,9 @@ class ClusterManager:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
         if rolling:
-            return self.supervised(self.workers.restart_workers(wait=wait, rolling=True, check=check))
+            operation = Operation(Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)))
+            roll_workers = partial(self.workers.restart_workers, rolling=True, check=check)
+            return self.supervised(self._operate(operation, wait, lambda: [roll_workers()]))
 
         def restart() -> list[OperationResult]:
             self._shared.check()
@@ -140,7 +143,7 @@ class ClusterManager:
             self._context.membership.want(wanted)  # what does not start again is left to the supervisor
             return self._start() if stopped[-1].success else [*stopped, self._supervise()]
 
-        return self._operate(Operation(Kind.CLUSTER, "restart cluster"), wait, restart)
+        return self._operate(_on_cluster("restart", auth=auth, no_check=not check), wait, restart)
 
     def reconcile_cluster(
         self, *, wait: float = 0.0, dry_run: bool = False, from_file: bool = False
@@ -170,7 +173,7 @@ class ClusterManager:
             started[0] = _with_warnings(started[0], warnings)
             return [*started, self.workers.drain_unknown()] if _on_any(started[0]) else started
 
-        return self._operate(Operation(Kind.CLUSTER, "reconcile cluster"), wait, reconcile)
+        return self._operate(_on_cluster("reconcile", from_file=from_file), wait, reconcile)
 
     def status_cluster(self) -> ClusterStatus:
         """Query every node at once, and Ray on the head; takes no lock and changes nothing."""
@@ -187,8 +190,8 @@ class ClusterManager:
     def move_head(self, address: str, *, wait: float = 0.0, check: bool = True) -> OperationResult:
         """Make "host:port" the head: workers rejoin, declared work is restored, other work is lost.
 
-        The old head is stopped now, or by the supervisor when it answers again. Nothing is changed unless the new one
-        could start. After another operator's move to that host, it only updates this configuration.
+        The old head is stopped now, or by the supervisor when it answers again. ``check`` as in `restart_cluster`.
+        After another operator's move to that host, it completes that move or only updates this configuration.
         """
         check_options(wait=wait, check=check)
         target = parse_worker(address)
@@ -196,20 +199,22 @@ class ClusterManager:
 
         def move() -> list[OperationResult]:
             steps = HeadMove(self._context, target)
-            if steps.is_recorded:
-                steps.follow()
-                return [self._supervise()]
             if target.host == self._shared.load().head.host:
                 self._coordinator.check_head()
                 return self._start()
-            self._coordinator.check_head()
-            if check:
-                steps.check()
-            ended, warnings = self._end_supervisor(), steps.run()
+            if is_new := not steps.is_recorded:
+                steps.record(check=check)
+            ended = []
+            if is_new or steps.awaits_handover():
+                ended.append(self._end_supervisor())
+                steps.end_session()
+            if not steps.hand_over():
+                return [*ended, self._supervise()]
             head, *others = self._start()
-            return [ended, _with_warnings(head, warnings), *others]
+            return [*ended, _with_warnings(head, steps.warnings), *others]
 
-        return self._operate(Operation(Kind.MOVE, f"move head to {target.host}"), wait, move)
+        arguments = ("head", "move", address, *flags(no_check=not check))
+        return self._operate(Operation(Kind.MOVE, f"move head to {target.host}", arguments), wait, move)
 
     def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
         """Set the supervisor up as a systemd service, on this machine or ``on_head``; again to upgrade it.
@@ -230,7 +235,8 @@ class ClusterManager:
                 return [*LocalService(self._context).install()]
             return [*_head_service(self._context).install(), self._end_supervisor()]  # which would keep the lease
 
-        return self.operations.run(Operation(Kind.INSTALL, "install supervisor"), install, wait=wait)
+        arguments = ("supervisor", "install", *(("--on", "head") if on_head else ()))
+        return self.operations.run(Operation(Kind.INSTALL, "install supervisor", arguments), install, wait=wait)
 
     def uninstall_supervisor(self, *, wait: float = 0.0) -> OperationResult:
         """Remove the service from this machine and from the head, and revoke the head's key. The cluster runs on."""
@@ -244,7 +250,9 @@ class ClusterManager:
             was_only_here = local and not any(key.startswith((SERVICE, FORMER_HEAD)) for key in intent.entries)
             return local if was_only_here else [*local, *_head_service(self._context).uninstall()]
 
-        return self.operations.run(Operation(Kind.UNINSTALL, "uninstall supervisor"), uninstall, wait=wait)
+        return self.operations.run(
+            Operation(Kind.UNINSTALL, "uninstall supervisor", ("supervisor", "uninstall")), uninstall, wait=wait
+        )
 
     @formerly_positional("wait")
     def deploy_cluster(self, *, wait: float = 0.0) -> OperationResult:
@@ -259,7 +267,10 @@ class ClusterManager:
         An added worker gets the configured project first; a removed one is drained first. The configuration changes
         only when the node joined or left. Raises ValueError for another action.
         """
-        actions = {"add": self._add_worker, "remove": self.workers.remove_worker}
+        actions: dict[str, Callable[[str], OperationResult]] = {
+            "add": self._add_worker,
+            "remove": self.workers.remove_worker,
+        }
         if action not in actions:
             raise ValueError(f"scale_cluster: action was {action!r}, should be 'add' or 'remove'")
         check_options(wait=wait, dry_run=dry_run)
@@ -268,13 +279,15 @@ class ClusterManager:
             return self._planned(f"{action} workers", lambda: plan(address))
         if action == "remove" and self._is_former_head(address):
             return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
-        before = worker_nodes(self._shared.load())
-        result = actions[action](address, wait=wait)
-        if _on_any(result) and self._coordinator.intent.value(SERVICE):
-            left = [node for node in before if node.name not in self.workers.list_workers()]
-            patience = max(wait, self._shared.load().cluster.lease_timeout)
-            updated = self._operate("update supervisor", patience, lambda: [self._update_service(left)])
-            result = replace(result, error="\n".join(filter(None, (result.error, updated.error))))
+
+        def scale() -> list[OperationResult]:
+            named = nodes_to_remove(self._shared, address) if action == "remove" else []
+            result = actions[action](address)
+            members = set(self.workers.list_workers())
+            left = [node for node in named if node.name not in members]
+            return [result, self._update_service(left)] if _on_any(result) else [result]
+
+        result = self._operate(scaling(self._shared, action, address), wait, scale)
         return self.supervised(result) if self.supervision.died() else result
 
     def supervised(self, result: OperationResult) -> OperationResult:
@@ -324,9 +337,9 @@ class ClusterManager:
         self._shared.load()  # a wrong configuration is reported at once, not after the wait
         return self.operations.run(operation, work, wait=wait)
 
-    def _add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
+    def _add_worker(self, address: str) -> OperationResult:
         if not self._shared.load().deploy.content:
-            return self.workers.add_worker(address, wait=wait)
+            return self.workers.add_worker(address)
         workers = parse_workers(address)
 
         def work() -> list[NodeResult | OperationResult]:
@@ -336,7 +349,7 @@ class ClusterManager:
                 return [deployed]
             return [*deployed.failed, self.workers.add_worker(",".join(ready))]
 
-        return self.operations.run(Operation(Kind.SCALE, f"add worker {address}"), work, wait=wait)
+        return result_of("add workers", work)
 
     def _is_former_head(self, host: str) -> bool:
         """Whether it was replaced and has not returned."""
@@ -425,6 +438,10 @@ class ClusterManager:
         self._context.membership.unwant_all()
         workers, head = self.workers.stop_workers(force), self.head.stop(force=force)
         return [supervisor, workers, _with_warnings(head, FormerHeads(self._context).retire_all())]
+
+
+def _on_cluster(action: str, **options: bool) -> Operation:
+    return Operation(Kind.CLUSTER, f"{action} cluster", (action, *flags(**options)))
 
 
 def _head_service(context: ClusterContext) -> HeadService:

@@ -12,6 +12,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, WORK, Intent
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, controller_of, has_ended, this_author
 from sage_cluster.coordination.lease import describe as describe_holder
+from sage_cluster.coordination.unfinished import unfinished_in
 from sage_cluster.coordination.witnesses import entries_in, latest_lease
 from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
@@ -112,22 +113,34 @@ class ClusterReport:
         return ()
 
     def _warnings(self, stopped: set[str]) -> Iterator[str]:
-        """What is wrong with the managing itself. Nothing while an operation of this controller runs."""
+        """Problems of the management itself. An operation of this controller may be resolving them."""
         operations = self._context.operations
         holder = operations.current()
         if holder and is_here(holder):
+            yield from self._about_interrupted() if kind_of(holder) is Kind.REPAIR else ()
             return
         if holder:
             yield f"{describe(holder)} counts as running, as far as can be seen from here"
         elif (running := self._lease(OPERATION)) and self._is_of_another(running):
-            yield f"'{running['holder']['operation']}' by {describe_holder(running['holder'])} is under way"
-        if interrupted := operations.interrupted():
-            by = f"'{interrupted['operation']}' of process {interrupted['pid']}, begun {interrupted['since']}"
-            yield f"{by}, did not end: start or stop again"
+            holder = running["holder"]
+            yield f"'{holder['operation']}' by {describe_holder(running['holder'])} is under way"
+        if not holder or kind_of(holder) is Kind.REPAIR:
+            yield from self._about_interrupted()
         yield from self._about_supervisor()
         yield from self._about_intent(stopped)
         yield from self._context.config.warnings()
         yield from self._about_drift()
+
+    def _about_interrupted(self) -> Iterator[str]:
+        unfinished = unfinished_in(self._intent)
+        for entry in unfinished:
+            # Either of these two commands settles an interruption of both.
+            either = ": start or stop again" if entry.command in ("sage-cluster start", "sage-cluster stop") else ""
+            yield printable(f"an operation of {entry.author} did not end{either}; to complete it: {entry.command}")
+        holder = None if unfinished else self._context.operations.interrupted()
+        if holder and kind_of(holder) in (Kind.REPAIR, Kind.OTHER):  # the record does not list these
+            by = f"'{holder['operation']}' of process {holder['pid']}, begun {holder['since']}"
+            yield f"{by}, did not end: start or stop again"
 
     def _about_supervisor(self) -> Iterator[str]:
         if self._leader and self._is_of_another(self._leader) and is_of_earlier_release(self._leader["holder"]):

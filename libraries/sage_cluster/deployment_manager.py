@@ -91,7 +91,7 @@ class DeploymentManager:
         """
         check_options(names=names, wait=wait, dry_run=dry_run)
         self._chosen(names)  # a wrong name is reported at once, not after the wait
-        return self._deploy(lambda: self._chosen(names), project, dry_run, wait)
+        return self._deploy(lambda: self._chosen(names), project, dry_run, wait, names or ())
 
     @formerly_positional("wait")
     def deploy_to_worker(self, host: str, port: int = 22, *, wait: float = 0.0) -> bool:
@@ -119,28 +119,37 @@ class DeploymentManager:
         """Let all nodes, or the named ones, go back to the release before, if it still works there.
 
         Each goes back by one: name those that have the last release where a deployment failed on others.
+        The repetition of an interrupted rollback skips the nodes that have gone back already.
         """
         check_options(names=names, wait=wait)
         self._chosen(names)
-        switch = partial(self._nodes.rollback, timeout=self._context.config.load().deploy.timeout)
 
         def work() -> list[OperationResult]:
+            timeout = self._context.config.load().deploy.timeout
+            switch = partial(self._nodes.rollback, timeout=timeout, operation_id=self._context.coordinator.operation_id)
             results = on_all(self._context, self._chosen(names), switch, doing="rolling back", done="rolled back")
             failed = [node.name for node in results if not node.success]
             again = f"to try again, name only {', '.join(failed)}: the others would roll back one more release"
             return [OperationResult("roll back", results, error=again if 0 < len(failed) < len(results) else "")]
 
-        return self._context.operations.run(Operation(Kind.DEPLOY, "roll back"), work, wait=wait)
+        operation = Operation(Kind.DEPLOY, "roll back", ("deploy", "--rollback", *sorted(names or ())))
+        return self._context.operations.run(operation, work, wait=wait)
 
     def close(self) -> None:
         self._context.close()
 
     def _deploy(
-        self, nodes: Callable[[], list[RayNode]], project: str | Path | None, dry_run: bool, wait: float
+        self,
+        nodes: Callable[[], list[RayNode]],
+        project: str | Path | None,
+        dry_run: bool,
+        wait: float,
+        names: Sequence[str] = (),
     ) -> OperationResult:
         if dry_run:
             self._context.coordinator.refresh()
-        operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy")
+        arguments = ("deploy", *(("--project", str(Path(project).absolute())) if project else ()), *names)
+        operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy", arguments)
         return self._context.operations.run(
             operation, lambda: self._deploy_all(nodes(), project, dry_run), wait=wait, dry_run=dry_run
         )

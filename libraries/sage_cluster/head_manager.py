@@ -18,7 +18,7 @@ from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.nodes.status import head_status, probe_or_error
 from sage_cluster.on_node.authentication import WITHOUT_TOKEN
 from sage_cluster.on_node.protocol import Dashboard
-from sage_cluster.operation import Kind, Operation
+from sage_cluster.operation import Kind, Operation, flags
 from sage_cluster.operations.operations import Work
 from sage_cluster.options import check_options
 from sage_cluster.state.auth_token import read
@@ -62,7 +62,7 @@ class HeadManager:
             self._context.membership.unwant([self._config.load().head.host])
             return [self._stop(force)]
 
-        return self._operate("stop", wait, stop)
+        return self._operate("stop", wait, stop, force=force)
 
     @formerly_positional("wait")
     def restart(self, *, wait: float = 0.0, check: bool = True) -> OperationResult:
@@ -79,7 +79,7 @@ class HeadManager:
             stopped = self._stop(force=False)  # it stays wanted: where it does not start again, the supervisor goes on
             return [start_head(self._context, StartRequest()).result if stopped.success else stopped]
 
-        return self._operate("restart", wait, restart)
+        return self._operate("restart", wait, restart, no_check=not check)
 
     def check_restart(self) -> None:
         """Raise NodeError unless the head and the running workers could start again, by the checks of a start."""
@@ -148,9 +148,10 @@ class HeadManager:
         """Pass on the last ``lines`` of a log of the head, as `log`, then the log as it grows, for ``seconds``."""
         self._nodes.follow_log(head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
-    def _operate(self, action: str, wait: float, work: Work) -> OperationResult:
+    def _operate(self, action: str, wait: float, work: Work, **options: bool) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
-        return self._context.operations.run(Operation(Kind.NODES, f"{action} head"), work, wait=wait)
+        operation = Operation(Kind.NODES, f"{action} head", ("head", action, *flags(**options)))
+        return self._context.operations.run(operation, work, wait=wait)
 
     def _stop(self, force: bool) -> NodeResult:
         return WorkerSteps(self._context).stop([head_node(self._config.load())], force)[0]

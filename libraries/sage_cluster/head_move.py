@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 
+from sage_cluster.config.definition import MEMBER, Key, overridden
+from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE
+from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE, WORK, Intent
+from sage_cluster.coordination.unfinished import unfinished_in
+from sage_cluster.coordination.witnesses import entries_in, is_majority, witnesses_of
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.intent import FINISHED
+from sage_cluster.operation import Kind
 from sage_cluster.steps.restart_check import check_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -19,11 +25,12 @@ SEE_STATUS = "see 'sage-cluster status', then try again"
 class HeadMove:
     """The steps between the old head and the start of the new one, within an operation.
 
-    The old head's cluster is recorded as stopped and moved. The configuration changes last, so that a move which was
-    interrupted can be followed like another operator's.
+    The old cluster is recorded as moved, then stopped. The new cluster then takes its record over, and lists the move
+    as unfinished until its start. The file changes last. Any controller can go on from each of these points.
     """
 
     def __init__(self, context: ClusterContext, target: Worker) -> None:
+        self.warnings: list[str] = []
         self._context = context
         self._target = target
         self._coordinator = context.coordinator
@@ -35,60 +42,84 @@ class HeadMove:
             self._settings["ssh_port"] = target.port
         if self._config.head.dashboard_host == self._old.name:
             self._settings["dashboard_host"] = target.host
+        self._moved = self._moved_config()
+        self._former = f"{FORMER_HEAD}{self._old.name}"
+        self._is_old_stopped = False
 
     @property
     def is_recorded(self) -> bool:
         """Whether the nodes know of this move, and only this configuration does not."""
         return self._coordinator.intent.value(MOVED) == self._target.host
 
-    def check(self) -> None:
-        """Raise NodeError unless the new head could start, by the checks of a start. Raises ConfigError too."""
-        head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
-        new = head_node(self._config.model_copy(update={"head": head}))
-        workers = [node for node in worker_nodes(self._config) if node.name != new.name]
-        check_restart(self._context, new, workers, "the head was not moved")
+    def awaits_handover(self) -> bool:
+        """Whether most witnesses of the new cluster confirm that it has not taken the recorded move over."""
+        witnesses = witnesses_of(self._moved)
+        records = self._coordinator.read_records(self._moved, witnesses)
+        handover = Intent(entries_in(records.values())).version(self._former)
+        return is_majority(witnesses, records) and handover < self._coordinator.intent.version(MOVED)
 
-    def run(self) -> list[str]:
-        """End the old session wherever it can be reached, and configure the new head.
-
-        Returns warnings. Raises NodeError.
-        """
-        before, old = self._coordinator.intent, self._old
+    def record(self, *, check: bool) -> None:
+        """Record the move, with ``check`` only if the new session could start. Raises NodeError, ConfigError."""
+        self._coordinator.check_head()
+        self._context.config.check()
+        if self._old.name in self._coordinator.answering:
+            self._nodes.fetch_token(self._old)
+        if check:
+            workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
+            check_restart(self._context, head_node(self._moved), workers, "the head was not moved")
         has_witness = bool(self._coordinator.answering)
         if not self._coordinator.decide({MOVED: self._target.host}, at_once=True) and has_witness:
             self._coordinator.decide({MOVED: ""})
-            raise NodeError("no node has recorded the move, so it was not made", where=old.name, fix=SEE_STATUS)
-        self._context.membership.unwant_all()
-        reachable = [old] if old.name in self._coordinator.answering else []
-        stopped = WorkerSteps(self._context).stop([*worker_nodes(self._config), *reachable], force=True)
-        is_old_stopped = any(result.success and result.name == old.name for result in stopped)
-        self._coordinator.confirm()
-        if not self.follow(is_old_stopped=is_old_stopped):
-            raise NodeError("another controller has completed this move meanwhile", where=old.name, fix=SEE_STATUS)
-        with suppress(NodeError, SshError):  # the start reports it
-            self._nodes.stop(head_node(self._context.config.load()), grace=0.0)  # as a former head it may still run
-        warnings = [] if is_old_stopped else [f"{old.name} may still run its jobs; it is stopped when it answers again"]
-        if before.value(SERVICE):
-            warnings.append("the supervisor was installed on the old head: sage-cluster supervisor install --on head")
-        return warnings
+            raise NodeError("no node has recorded the move, so it was not made", where=self._old.name, fix=SEE_STATUS)
 
-    def follow(self, *, is_old_stopped: bool = False) -> bool:
-        """Configure the new head, in place of a worker of its name. True if this carried the intent over."""
-        manager, target, before = self._context.config.file, self._target, self._coordinator.intent
-        for worker in worker_nodes(self._config):
-            if worker.name == target.host:
-                manager.remove_worker_ssh_host(worker.target.host, worker.target.port, name=worker.name)
-        config = manager.load()
-        head = config.head.model_copy(update={**self._settings, "bind_host": None})
-        self._coordinator.follow_head(config.model_copy(update={"head": head}))
-        former = f"{FORMER_HEAD}{self._old.name}"
-        if is_first := self._coordinator.intent.version(former) < before.version(MOVED):
-            kept = {key: before.value(key) for key in before.entries if key.startswith((FINISHED, FORMER_HEAD))}
-            kept |= {PAUSED: before.value(PAUSED), former: "" if is_old_stopped else str(self._old.target.port)}
-            cleared = dict.fromkeys((MOVED, f"{FORMER_HEAD}{target.host}"), "")
-            self._coordinator.decide(kept | cleared, at_once=True)
-        data = manager.load_config()
+    def end_session(self) -> None:
+        """Stop the old cluster wherever it can be reached. Raises NodeError."""
+        old = self._old
+        self._context.membership.unwant_all()
+        nodes = [*worker_nodes(self._config), *([old] if old.name in self._coordinator.answering else [])]
+        stopped = WorkerSteps(self._context).stop([self._leaving(node) for node in nodes], force=True)
+        self._is_old_stopped = any(result.success and result.name == old.name for result in stopped)
+        self._coordinator.confirm()
+        changes: dict[Key, object] = {(MEMBER, self._target.host): None, ("head", "bind_host"): None}
+        if "dashboard_host" in self._settings:
+            changes["head", "dashboard_host"] = self._target.host
+        self._coordinator.define(changes)
+
+    def hand_over(self) -> bool:
+        """Go on in the new cluster, and update the file. Returns whether the cluster still has to be started."""
+        coordinator, before = self._coordinator, self._coordinator.intent
+        coordinator.follow_head(self._moved)
+        if coordinator.intent.version(self._former) < before.version(MOVED):
+            with suppress(NodeError, SshError):  # the start reports it
+                self._nodes.stop(self._leaving(head_node(self._moved)), grace=0.0)  # it may run as a former head
+            carried = (key for key in before.entries if key.startswith((FINISHED, FORMER_HEAD)))
+            kept = {key: before.value(key) for key in (*carried, PAUSED, WORK)}
+            kept[self._former] = "" if self._is_old_stopped else str(self._old.target.port)
+            coordinator.list_as_unfinished(kept | dict.fromkeys((MOVED, f"{FORMER_HEAD}{self._target.host}"), ""))
+        self._update_file()
+        now = coordinator.intent
+        self._context.membership.adopt(now.wanted, lambda _: True)
+        if now.value(self._former):
+            self.warnings.append(f"{self._old.name} may still run its jobs; it is stopped when it answers again")
+        if before.value(SERVICE):
+            self.warnings.append(
+                "the supervisor was installed on the old head: sage-cluster supervisor install --on head"
+            )
+        return not now.value(MOVED) and any(entry.kind == Kind.MOVE for entry in unfinished_in(now))
+
+    def _moved_config(self) -> Config:
+        data = overridden(self._config, {}, {(MEMBER, self._target.host): None}, flags=False)
+        head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
+        return Config.model_validate(data).model_copy(update={"head": head})
+
+    def _leaving(self, node: RayNode) -> RayNode:
+        return replace(node, spec={**node.spec, "next_cluster": self._target.host})
+
+    def _update_file(self) -> None:
+        file = self._context.config.file
+        for worker in worker_nodes(file.load()):
+            if worker.name == self._target.host:
+                file.remove_worker_ssh_host(worker.target.host, worker.target.port, name=worker.name)
+        data = file.load_config()
         section = {key: value for key, value in (data.get("head") or {}).items() if key != "bind_host"}
-        manager.save_config({**data, "head": section | self._settings})
-        self._context.membership.adopt(self._coordinator.intent.wanted, lambda _: True)
-        return is_first
+        file.save_config({**data, "head": section | self._settings})

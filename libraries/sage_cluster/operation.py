@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
@@ -24,10 +25,18 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True)
 class Operation:
-    """An operation. Earlier releases recognise a repair and a service by the ``label``, so those labels must stay."""
+    """An operation. Earlier releases recognise a repair and a service by the ``label``, so those labels must stay.
+
+    ``arguments`` are those of the `sage-cluster` command that completes it after an interruption.
+    """
 
     kind: Kind
     label: str
+    arguments: tuple[str, ...] = ()
+
+    @property
+    def command(self) -> str:
+        return shlex.join(("sage-cluster", *self.arguments))
 
     @classmethod
     def of(cls, operation: Operation | str) -> Operation:
@@ -37,6 +46,11 @@ class Operation:
 
 SUPERVISE = Operation(Kind.OTHER, "supervise")
 SUPERVISE_AS_SERVICE = Operation(Kind.SERVICE, "supervise as a service")
+
+
+def flags(**options: bool) -> list[str]:
+    """The command-line flags for the options that are true."""
+    return [f"--{name.replace('_', '-')}" for name, is_set in options.items() if is_set]
 
 
 def kind_of(holder: Mapping[str, object]) -> Kind:

@@ -12,12 +12,13 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
-from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.nodes.status import statuses_of
-from sage_cluster.operation import Kind, Operation
+from sage_cluster.operation import Kind, Operation, flags
 from sage_cluster.options import check_options
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
+from sage_cluster.steps.addresses import nodes_to_add, nodes_to_remove, scaling
 from sage_cluster.steps.parallel import on_all
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.rolling_restart import WAITING, RollingRestart
@@ -52,7 +53,7 @@ class WorkerManager:
         ``wait``: seconds for another operation to end. Raises ClusterBusyError, ConfigError, NodeError.
         """
         check_options(names=names, wait=wait, fence=fence)
-        return self._operate_on(names, "start workers", lambda nodes: self._start(nodes, fence), wait)
+        return self._operate_on(names, "start", lambda nodes: self._start(nodes, fence), wait)
 
     def start_held(self, *, names: Sequence[str], held: object) -> OperationResult:  # noqa: ARG002 - only saved time
         """Deprecated: use `start_workers`."""
@@ -65,7 +66,7 @@ class WorkerManager:
     ) -> OperationResult:
         """Stop all workers or the named ones, with ``force`` by SIGKILL at once; an unreachable one is a failure."""
         check_options(names=names, wait=wait, force=force)
-        return self._operate_on(names, "stop workers", lambda nodes: self._stop(nodes, force), wait)
+        return self._operate_on(names, "stop", lambda nodes: self._stop(nodes, force), wait, force=force)
 
     @formerly_positional("names", "wait")
     def restart_workers(
@@ -102,7 +103,9 @@ class WorkerManager:
             results |= {result.name: result for result in self._start(ready(), False)}
             return tuple(results.values())
 
-        return self._operate_on(names, "restart workers", roll if rolling else restart, wait)
+        return self._operate_on(
+            names, "restart", roll if rolling else restart, wait, rolling=rolling, no_check=not check
+        )
 
     def status_workers(self) -> list[NodeStatus]:
         """Every worker's status, from its own view and Ray's; all nodes are queried at once."""
@@ -116,12 +119,14 @@ class WorkerManager:
         at once, and each is added that joined. One that is configured or runs already is not an error.
         """
         check_options(wait=wait)
-        added, operation = parse_workers(address), _doing("add", self._to_add(address))
+        added, operation = parse_workers(address), scaling(self._config, "add", address)
 
         def add() -> tuple[NodeResult, ...]:
             members = set(self.list_workers())
-            self._config.claim((MEMBER, node.name) for node in self._to_add(address) if node.name not in members)
-            nodes = self._to_add(address)  # their names may have been taken during the wait
+            self._config.claim(
+                (MEMBER, node.name) for node in nodes_to_add(self._config, address) if node.name not in members
+            )
+            nodes = nodes_to_add(self._config, address)  # their names may have been taken during the wait
             results = self._steps.start(nodes)
             started = {result.name for result in results if result.details.get("already_running") is False}
             try:
@@ -146,10 +151,12 @@ class WorkerManager:
         Raises ClusterBusyError, ConfigError.
         """
         check_options(wait=wait)
-        operation = _doing("remove", self._to_remove(address))
+        operation = scaling(self._config, "remove", address)
 
         def remove() -> tuple[NodeResult, ...]:
-            nodes, configured = self._to_remove(address), self._removable()  # others may be, after the wait
+            nodes, configured = nodes_to_remove(self._config, address), self._removable()
+            if self._context.coordinator.is_repeat:  # the interrupted attempt may have removed some already
+                configured |= {key[1] for key in self._config.compare().recorded if key[0] == MEMBER}
             wanted = self._membership.wanted()
             self._membership.unwant(node.name for node in nodes)
             results = on_all(
@@ -187,11 +194,11 @@ class WorkerManager:
 
     def plan_to_add(self, address: str) -> tuple[NodeResult, ...]:
         """What `add_worker` would do; nothing is changed. Raises NodeError, SshError when no head runs."""
-        return Plans(self._context).add(self._to_add(address), self.list_workers())
+        return Plans(self._context).add(nodes_to_add(self._config, address), self.list_workers())
 
     def plan_to_remove(self, address: str) -> tuple[NodeResult, ...]:
         """What `remove_worker` would do; nothing is changed."""
-        return Plans(self._context).remove(self._to_remove(address), self._removable())
+        return Plans(self._context).remove(nodes_to_remove(self._config, address), self._removable())
 
     def execute_remote_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> bool:
         """Run a shell command on a node; True when it ended with status 0 within ``timeout`` seconds.
@@ -247,13 +254,15 @@ class WorkerManager:
     def _operate_on(
         self,
         names: Sequence[str] | None,
-        operation: str,
+        action: str,
         work: Callable[[Sequence[RayNode]], tuple[NodeResult, ...]],
         wait: float,
+        **options: bool,
     ) -> OperationResult:
         """Work on the named workers, or all, as they are when it begins: others may come or go until then."""
         self._chosen(names)  # a wrong name is reported at once, not after the wait
-        return self._operate(Operation(Kind.NODES, operation), lambda: work(self._chosen(names)), wait=wait)
+        operation = Operation(Kind.NODES, f"{action} workers", ("worker", action, *flags(**options), *(names or ())))
+        return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
 
     def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
         """A worker that does not start now is still wanted: it may only be cut off for a while."""
@@ -277,22 +286,6 @@ class WorkerManager:
         """The members, and the workers that a colleague has removed but the file still names."""
         return {*self.list_workers(), *self._config.file.load().names_by_place.values()}
 
-    def _to_add(self, address: str) -> list[RayNode]:
-        added = parse_workers(address)
-        config = self._config.load()
-        nodes = [worker_node(config, worker, beside=added) for worker in added]
-        for node in nodes:
-            node.spec.pop("needs_mark", None)  # the operator has named this machine
-        return nodes
-
-    def _to_remove(self, address: str) -> list[RayNode]:
-        config = self._config.load()
-        named = [(one.names_by_place[w.place], w) for one in (self._config.file.load(), config) for w in one.workers]
-        known = {name: f"{name}={worker}" for name, worker in named}
-        addresses = ",".join(dict.fromkeys(known.get(part.strip(), part.strip()) for part in address.split(",")))
-        nodes = [worker_node(config, worker) for worker in parse_workers(addresses)]
-        return list({node.name: node for node in nodes}.values())  # once each, as in `_chosen`
-
     def _chosen(self, names: Sequence[str] | None) -> list[RayNode]:
         """The workers of these names, or all. Raises NodeError for a name that is not configured."""
         if names and not set(names) <= set(self.list_workers()):
@@ -310,7 +303,3 @@ class WorkerManager:
                 fix=f"the workers are: {', '.join(known) or 'none'}",
             )
         return [known[name] for name in names]
-
-
-def _doing(action: str, nodes: Sequence[RayNode]) -> Operation:
-    return Operation(Kind.SCALE, f"{action} worker{'s' if len(nodes) > 1 else ''} {', '.join(n.name for n in nodes)}")

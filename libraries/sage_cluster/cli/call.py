@@ -148,6 +148,7 @@ def operate(
         click.echo(f"interrupted. {reached}", err=True)
         if phases.keys() - {"cluster"}:  # the wait for another operation, which touches no node
             click.echo("Steps already begun on a node run to completion: see 'sage-cluster status'", err=True)
+            click.echo("Repeat the command to complete the operation.", err=True)
         sys.exit(INTERRUPTED)
     if wants_json():
         print_json(result.to_dict())

@@ -13,9 +13,10 @@ from contextlib import contextmanager, suppress
 from sage_cluster.config.definition import Key
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.intent import MOVED, PAUSED, Intent, IntentCache
+from sage_cluster.coordination.intent import MOVED, PAUSED, UNFINISHED, Intent, IntentCache
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, Lease, describe, this_author
 from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.coordination.unfinished import first_attempt, with_begun, with_ended
 from sage_cluster.coordination.witnesses import Rounds, entries_in, latest_lease, witnesses_of
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
@@ -45,6 +46,8 @@ class Coordinator:
         self.give_way: Callable[[], None] = lambda: None
         """Called when a repair has to end for another controller."""
         self.config = SharedConfig(config)
+        self.is_repeat = False
+        """Whether the running operation repeats one that was interrupted."""
         self._report = report
         self._cache = IntentCache(config.path)
         self._lease: Lease | None = None
@@ -80,15 +83,36 @@ class Coordinator:
     @contextmanager
     def hold(self, operation: Operation, wait: float) -> Iterator[None]:
         """Exclude other controllers, waiting up to ``wait`` seconds. Raises ClusterBusyError."""
+        first, listed = None, ""
         try:
             self._begin(operation, wait)
+            first, listed = self._lease, self.intent.value(UNFINISHED)
+            self.is_repeat = bool(first_attempt(self.intent, operation))
+            self.list_as_unfinished({})
             yield
+            self._list_at_release(with_ended(self.intent, operation))
+        except SageError:  # it was refused, not interrupted
+            if self._lease is first:
+                self._list_at_release(listed)
+            raise
         finally:
             self._end()
+
+    def list_as_unfinished(self, decisions: Mapping[str, str]) -> None:
+        """Tell the witnesses that the running operation has begun, atomically with these decisions."""
+        if (lease := self._lease) and lease.operation.arguments:
+            self.decide({**decisions, UNFINISHED: with_begun(self.intent, lease.operation, lease.clock)}, at_once=True)
+
+    @property
+    def operation_id(self) -> str:
+        """An id that the running operation shares with its interrupted attempts; empty if it is not listed."""
+        attempt = first_attempt(self.intent, self._lease.operation) if self._lease else None
+        return str(attempt.clock) if attempt else ""
 
     def follow_head(self, config: Config) -> None:
         """Go on with the running operation under the lease of this configuration's head. Raises ClusterBusyError."""
         if lease := self._lease:
+            self._list_at_release("")
             self._end()
             self.config.carry_over(lease.config.head.host, config.head.host)
             self._begin(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
@@ -136,18 +160,18 @@ class Coordinator:
         if not self._repairs:
             self.define(self.config.compare().edits(select))
 
-    def refresh(self, witnesses: Sequence[RayNode] | None = None) -> dict[str, Record]:
-        """Fetch the cluster's definition without taking the lease or changing a node. Returns the records."""
-        config, nodes = self.config.load(), RayNodes(self.pool, self)
-        tag, timeout = self.config.copy.read(config.head.host).tag, config.cluster.answer_timeout
-        records = Rounds().ask(
-            witnesses_of(config) if witnesses is None else witnesses,
-            lambda node: nodes.exchange(node, packed({}), None, timeout, tag),
-            config.ssh.connect_timeout + timeout,
-        )
-        self.config.copy.add(config.head.host, entries_in(records.values(), "definition"))
-        self.config.remember(Intent(merged(self.intent.entries, entries_in(records.values()))).stopped_at)
-        return records
+    def refresh(self, witnesses: Sequence[RayNode] | None = None) -> None:
+        """Fetch the cluster's definition, by default from all witnesses."""
+        config = self.config.load()
+        records = self.read_records(config, witnesses_of(config) if witnesses is None else witnesses).values()
+        self.config.copy.add(config.head.host, entries_in(records, "definition"))
+        self.config.remember(Intent(merged(self.intent.entries, entries_in(records))).stopped_at)
+
+    def read_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
+        """Read the records of witnesses, by name, without taking the lease or changing a node."""
+        nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
+        tag, seconds = self.config.copy.read(config.head.host).tag, config.ssh.connect_timeout + timeout
+        return Rounds().ask(witnesses, lambda node: nodes.exchange(node, packed({}), None, timeout, tag), seconds)
 
     def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
         """Record that nodes are to RUN or be STOPPED. A repair decides nothing: it follows earlier decisions."""
@@ -183,6 +207,10 @@ class Coordinator:
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
         self._ended = threading.Event()
         threading.Thread(target=self._keep, args=(lease, self._ended), name="lease", daemon=True).start()
+
+    def _list_at_release(self, unfinished: str) -> None:
+        if (lease := self._lease) and lease.operation.arguments and not self._lost:
+            lease.last_entries = {UNFINISHED: (lease.clock, next(self._steps), unfinished, this_author())}
 
     def _end(self) -> None:
         lease, self._lease = self._lease, None

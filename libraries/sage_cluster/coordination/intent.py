@@ -24,6 +24,8 @@ MOVED = "moved to"
 """The host that has replaced this cluster's head."""
 FORMER_HEAD = "former head "
 """With a host: the SSH port of a replaced head that has not been stopped yet."""
+UNFINISHED = "unfinished"
+"""The operations that have not ended; see `sage_cluster.coordination.unfinished`."""
 WORK = "work"
 SERVICE = "service"
 """The digests of the declared work, and of the configuration that the supervisor on the head has."""
@@ -61,8 +63,8 @@ class Intent:
 
     @property
     def stopped_at(self) -> int:
-        """The clock of the stop of the whole cluster; 0 if a node has been started since."""
-        return 0 if self.wanted else self.version(ALL)[0]
+        """The clock of the stop of the whole cluster; 0 after a start, and within a restart or a move."""
+        return 0 if self.wanted or self.value(MOVED) or self.value(UNFINISHED) else self.version(ALL)[0]
 
     @cached_property
     def tag(self) -> str:

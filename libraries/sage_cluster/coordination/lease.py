@@ -14,13 +14,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from sage_cluster.config.schema import Config
-from sage_cluster.coordination.intent import IntentCache
+from sage_cluster.coordination.intent import Entry, IntentCache
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.witnesses import Rounds, entries_in, is_majority, weight, witnesses_of
 from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.on_node.intent import packed
+from sage_cluster.on_node.intent import merged, packed
 from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
 from sage_cluster.operation import Operation
 from sage_cluster.state.holder import myself, start_of
@@ -95,6 +95,8 @@ class Lease:
         """Shown to whoever reads the lease."""
         self.records: dict[str, Record] = {}
         """The last answers, by witness."""
+        self.last_entries: dict[str, Entry] = {}
+        """Entries that take effect with the release, and not at all if this process dies before it."""
         self._name = name
         self._nodes = nodes
         self._cache = cache
@@ -156,13 +158,14 @@ class Lease:
         """Give the lease up. On a witness that does not hear this, it runs out."""
         self._is_released = True
         self._ask(awaited=self._granted & set(self.records), releases=True)
+        self._cache.add(self.config.head.host, self.last_entries)
         self._granted = set()
 
     def _ask(
         self, *, awaited: Collection[str] | None = None, releases: bool = False, replaces: str = "", waits: bool = False
     ) -> None:
         config, cluster = self.config, self.config.head.host
-        entries = packed(self._cache.read(cluster).entries)
+        entries = packed(merged(self._cache.read(cluster).entries, self.last_entries))
         definition, witnesses = self._shared.copy.read(cluster), witnesses_of(config)
         if releases and (added := self._added_witnesses()):
             witnesses, awaited = [*witnesses, *added], {*(awaited or ()), *(node.name for node in added)}

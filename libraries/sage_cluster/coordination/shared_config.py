@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from sage_cluster.config.definition import OF_WORK, Key, definition_of, describe, overridden
+from sage_cluster.config.definition import MEMBER, OF_WORK, Key, definition_of, describe, overridden
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
@@ -30,7 +30,8 @@ class Comparison:
     """A file's ``own`` definition against the ``recorded`` one. ``saved`` is the file's time, in milliseconds.
 
     The file predates the ``outdated`` keys; the ``uncertain`` ones among them may also have been removed on purpose.
-    ``bases`` are the digests to remember for the next comparison. With a ``conflict``, ``config`` is the file's.
+    ``bases`` are the digests to remember for the next comparison.
+    With a ``conflict``, ``config`` has the file's own settings.
     """
 
     config: Config
@@ -168,13 +169,15 @@ class SharedConfig:
                 now.uncertain.append(key)
             elif own != base and (key in now.outdated or own == entry.history[-1]):
                 now.bases[key] = own
-        try:
-            if now.outdated:
-                now.config = Config.model_validate(overridden(config, now.own, now.outdated, flags=True))
-        except ValidationError as error:
-            now.conflict = ascii(error.errors()[0]["msg"].replace("Value error, ", "expected "))[1:-1]
-        except (AttributeError, LookupError, TypeError):
-            now.conflict = "the cluster's record is damaged"
+        members = {key: value for key, value in now.outdated.items() if key[0] == MEMBER}
+        for changes in filter(None, (now.outdated, members)):  # after a conflict, a stop still reaches every member
+            try:
+                now.config = Config.model_validate(overridden(config, now.own, changes, flags=True))
+                break
+            except ValidationError as error:
+                now.conflict = ascii(error.errors()[0]["msg"].replace("Value error, ", "expected "))[1:-1]
+            except (AttributeError, LookupError, TypeError):
+                now.conflict = "the cluster's record is damaged"
         return now
 
 

@@ -18,7 +18,14 @@ from sage_cluster.nodes.answers import answer_of, checked, find_answer, new_nonc
 from sage_cluster.nodes.program import ANSWER, command_line
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
-from sage_cluster.on_node.protocol import Deployed, DeployMessage, DeployOrder, DeploySpec, Facts, TimedSpec
+from sage_cluster.on_node.protocol import (
+    Deployed,
+    DeployMessage,
+    DeployOrder,
+    DeploySpec,
+    Facts,
+    RollbackSpec,
+)
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.waiting import Deadline
 
@@ -54,9 +61,9 @@ class DeploymentNodes:
             failing.pop_all()
         return session
 
-    def rollback(self, node: RayNode, timeout: float) -> Deployed:
-        """Switch to the release before the current one."""
-        spec: TimedSpec = {**node.spec, "timeout": timeout}
+    def rollback(self, node: RayNode, timeout: float, operation_id: str) -> Deployed:
+        """Switch to the release before the current one, once for each ``operation_id``."""
+        spec: RollbackSpec = {**node.spec, "timeout": timeout, "operation_id": operation_id}
         with NodeSession(self._pool, node, rollback, spec, timeout) as session:
             return session.switch()
 

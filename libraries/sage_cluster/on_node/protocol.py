@@ -158,6 +158,12 @@ class TimedSpec(NodeSpec):
     timeout: float
 
 
+class RollbackSpec(TimedSpec):
+    """A node goes back only once for one ``operation_id``, however often it is asked."""
+
+    operation_id: str
+
+
 class WatchSpec(NodeSpec):
     """What begins each message. After ``silence`` seconds without a ping the controller is considered gone."""
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import default_address, member_mark, stop_mark
+from sage_cluster.on_node import cluster_files, default_address, member_mark, stop_mark
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
@@ -43,6 +45,9 @@ def stop(spec: StopSpec) -> Stopped:
     stop_mark.mark(spec)
     if "next_cluster" in spec and spec["role"] == "worker":
         member_mark.mark(spec)
+    elif "next_cluster" in spec:  # the stored work would be outdated if this machine became the head again
+        with suppress(OSError):
+            os.unlink(f"{cluster_files.directory_of(spec)}/work.json")
     adopt_sessions(temp_dir, before)
     orphans = {p.pid for p in before if p.role == "raylet" and _gcs_is_gone(p)}
     for process in before:

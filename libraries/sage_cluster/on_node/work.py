@@ -61,7 +61,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
     with _locked(spec) as stored:
         if stored.get("declared") != declared:  # this call's controller is gone, and another has taken over
             return {"work": rows}
-        if not failed:
+        if not (failed and working):
             if all(row["state"] not in UNSETTLED for row in rows):
                 _store(spec, ray, declared, runs)
             return {"work": rows}

@@ -84,6 +84,8 @@ class Operations:
             self._owners.add(thread)
             try:
                 if interrupted:
+                    # A process that was killed after releasing the lease has not shown its result either.
+                    self.coordination.is_repeat |= kind_of(interrupted) is operation.kind
                     reason = f"an operation of process {interrupted['pid']} did not end"
                     last, since = interrupted["operation"], interrupted["since"]
                     self.journal.record("interrupted", operation=last, since=since, reason=reason)

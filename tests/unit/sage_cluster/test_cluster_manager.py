@@ -130,8 +130,8 @@ def test_nothing_is_stopped_where_the_head_could_not_start_again(cluster: Cluste
     """As after a mistake in the configuration."""
     nodes.running = {"head", "a", "b"}
     nodes.will_not_start.add("head")
-    assert cluster.restart_cluster().message.endswith("head: no room\nnothing was stopped")
-    assert cluster.head.restart().message.endswith("head: no room\nnothing was stopped")
+    assert cluster.restart_cluster().message.splitlines()[::2] == ["head: no room", "nothing was stopped"]
+    assert cluster.head.restart().message.splitlines()[::2] == ["head: no room", "nothing was stopped"]
     assert nodes.running == {"head", "a", "b"}
 
 

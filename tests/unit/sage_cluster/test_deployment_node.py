@@ -64,13 +64,13 @@ def test_a_plan_changes_nothing(node: Node, package: Make) -> None:
 def test_rollback_goes_back_one_release_after_another(node: Node, package: Make) -> None:
     for word in ("one", "two", "three"):
         node.deploy(package(word))
-    answer = node.nodes.rollback(node.node, 60.0)
+    answer = node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "two"
     assert answer["previous"].startswith("0003-")
-    node.nodes.rollback(node.node, 60.0)
+    node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "one"
     with pytest.raises(NodeError, match="no release before 0001-"):
-        node.nodes.rollback(node.node, 60.0)
+        node.nodes.rollback(node.node, 60.0, "")
     node.deploy(package("four"))
     assert node.store.current().startswith("0004-"), "a new release comes after all others"
 
@@ -78,9 +78,9 @@ def test_rollback_goes_back_one_release_after_another(node: Node, package: Make)
 def test_a_rollback_never_leads_to_what_was_rolled_back_from(node: Node, package: Make) -> None:
     for word in ("good", "bad"):
         node.deploy(package(word), keep=2)
-    node.nodes.rollback(node.node, 60.0)
+    node.nodes.rollback(node.node, 60.0, "")
     node.deploy(package("bad as well"), keep=2)
-    node.nodes.rollback(node.node, 60.0)
+    node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "good"
 
 
@@ -88,7 +88,7 @@ def test_a_rollback_changes_more_than_the_configuration(node: Node, package: Mak
     """Each worker that is added changes the configuration, which the next deployment sends."""
     for word, text in (("good", "workers: 1"), ("bad", "workers: 1"), ("bad", "workers: 2")):
         node.deploy(package(word).with_text("config.yaml", text))
-    node.nodes.rollback(node.node, 60.0)
+    node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "good"
 
 
@@ -98,14 +98,14 @@ def test_nodes_that_share_a_home_do_not_go_back_to_the_same_project(node: Node, 
             node.node.spec["name"] = name
             node.deploy(package(word).with_text("config.yaml", f"node: {name}\n"))
     with pytest.raises(NodeError, match="is shared by here and there"):
-        node.nodes.rollback(node.node, 60.0)
+        node.nodes.rollback(node.node, 60.0, "")
 
 
 def test_a_node_that_was_renamed_goes_back(node: Node, package: Make) -> None:
     node.deploy(package("good"))
     node.node.spec["name"] = "renamed"
     node.deploy(package("bad"))
-    node.nodes.rollback(node.node, 60.0)
+    node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "good"
 
 
@@ -270,3 +270,11 @@ def test_who_leaves_before_there_is_a_package_has_changed_nothing(node: Node) ->
 def test_without_a_deployment_the_environment_is_as_it_was(tmp_path: Path) -> None:
     assert deployed_environ(str(tmp_path), {"PATH": "/bin"}) == {}
     assert deployed_environ("", {}) == {}
+
+
+def test_a_repeated_rollback_goes_back_once(node, package):
+    for word in ("one", "two", "three"):
+        node.deploy(package(word))
+    for operation_id, word in (("1", "two"), ("1", "two"), ("2", "one")):
+        node.nodes.rollback(node.node, 60.0, operation_id)
+        assert node.greeting() == word

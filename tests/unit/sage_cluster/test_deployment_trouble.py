@@ -126,7 +126,7 @@ def test_what_is_no_release_breaks_no_deployment_and_stays(node: Node, package: 
     node.deploy(package("goodbye"), keep=1)
     assert node.greeting() == "goodbye"
     node.deploy(package("hello"), keep=2)
-    node.nodes.rollback(node.node, 60.0)
+    node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "goodbye"
     for place in (node.store.releases, node.store.blobs):
         assert (place / stray).read_text() == "somebody's"
@@ -176,7 +176,7 @@ def test_a_node_that_is_lost_during_a_rollback_keeps_its_release(
 
     monkeypatch.setattr(session.NodeSession, "is_ready", lose)
     with pytest.raises(ConnectionLostError):
-        node.nodes.rollback(node.node, 60.0)
+        node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "two"
 
 

@@ -19,7 +19,7 @@ from sage_cluster.on_node.deploy.store import BEFORE, NODE, DeployError, Store
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import Deployed, DeploySpec, Manifest, NodeSpec, OptionalDeployed, TimedSpec
+    from sage_cluster.on_node.protocol import Deployed, DeploySpec, Manifest, NodeSpec, OptionalDeployed, RollbackSpec
 
 LOCK_SECONDS = 30.0
 RAW_DEFLATE = -15
@@ -44,7 +44,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> Deployed:
 
 
 @with_channel
-def rollback(spec: TimedSpec, channel: Channel) -> Deployed:
+def rollback(spec: RollbackSpec, channel: Channel) -> Deployed:
     """Switch to the release before the current one, if it still works. Answers as `deploy`. Raises DeployError.
 
     The messages: ready out, switch in. Without a controller it would go back unseen, and once more at the next try.
@@ -52,7 +52,7 @@ def rollback(spec: TimedSpec, channel: Channel) -> Deployed:
     store = Store(spec["sage_home"])
     environment = _environment(spec, store)
     with store.locked(LOCK_SECONDS):
-        current = store.current()
+        current = store.rollback_origin(spec["operation_id"])
         before = store.before(current)
         if not before:
             known = ", ".join(store.complete()) or "none"

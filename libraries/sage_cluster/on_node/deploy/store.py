@@ -108,6 +108,21 @@ class Store:
                 return replaced
         return max((name for name in complete if name < release), default="")
 
+    def rollback_origin(self, operation_id: str) -> str:
+        """The release that was current when this rollback was first asked for.
+
+        The note is a link, which a full disk can take as long as it can take the switch.
+        """
+        note, current = self.root / ".rollback", self.current()
+        with suppress(OSError):
+            noted_id, _, origin = os.readlink(note).partition(" ")
+            if operation_id and noted_id == operation_id and current == self.before(origin):
+                return origin
+        with suppress(OSError):
+            note.unlink(missing_ok=True)
+            note.symlink_to(f"{operation_id} {current}")
+        return current
+
     def nodes_of(self, *releases: str) -> set[str]:
         """The nodes that these releases were sent to."""
         files = [self.releases / release / NODE for release in releases if release]

@@ -1,0 +1,33 @@
+"""The workers that the addresses of `scale add` and `scale remove` stand for."""
+
+from __future__ import annotations
+
+from sage_cluster.config.schema import parse_workers
+from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.nodes.spec import RayNode, worker_node
+from sage_cluster.operation import Kind, Operation
+
+
+def nodes_to_add(shared: SharedConfig, address: str) -> list[RayNode]:
+    added = parse_workers(address)
+    config = shared.load()
+    nodes = [worker_node(config, worker, beside=added) for worker in added]
+    for node in nodes:
+        node.spec.pop("needs_mark", None)  # the operator has named this machine
+    return nodes
+
+
+def nodes_to_remove(shared: SharedConfig, address: str) -> list[RayNode]:
+    config = shared.load()
+    named = [(one.names_by_place[w.place], w) for one in (shared.file.load(), config) for w in one.workers]
+    known = {name: f"{name}={worker}" for name, worker in named}
+    addresses = ",".join(dict.fromkeys(known.get(part.strip(), part.strip()) for part in address.split(",")))
+    nodes = [worker_node(config, worker) for worker in parse_workers(addresses)]
+    return list({node.name: node for node in nodes}.values())  # once each
+
+
+def scaling(shared: SharedConfig, action: str, address: str) -> Operation:
+    """The operation that adds or removes these workers. Raises ConfigError for a wrong address."""
+    names = [node.name for node in (nodes_to_add if action == "add" else nodes_to_remove)(shared, address)]
+    label = f"{action} worker{'s' if len(names) > 1 else ''} {', '.join(names)}"
+    return Operation(Kind.SCALE, label, ("scale", action, *address.split(",")))
