@@ -194,7 +194,7 @@ Each Node Gets What It Lacks
     Then The Operation Should Succeed
 
 A Damaged Archive Is Refused
-    [Documentation]    The project's command does not work, its archive is damaged, or there is no project.
+    [Documentation]    The project's command does not work, its wheel is corrupt or altered, or there is no project.
     Given The Greeting Is Deployed    Hello
     And Write Into The Project    src/greeting/__init__.py    """Its command is gone."""
     When Deploy The Project
@@ -202,6 +202,9 @@ A Damaged Archive Is Refused
     When The Project Is A Damaged Wheel Of    isage
     And Deploy The Project
     Then The Operation Should Fail    damaged    isage
+    When The Project Is A Damaged Wheel Of    isage    path=sage/_version.py
+    And Deploy The Project
+    Then The Operation Should Fail    sage/_version.py    does not match its RECORD
     And Command Should End With    1    deploy --project /etc    not a Python project
     And Every Node Should Greet    Hello
 

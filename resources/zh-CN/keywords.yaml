@@ -116,7 +116,7 @@ Writers At Once Should Lose Nothing: [同时写入不应丢失, 多个线程同�
 # 部署
 Fetch Wheels: [下载wheel包, 在本机下载这些包及其依赖；之后的部署只使用这些 wheel 包。pip 无法下载则失败。]
 The Project Is The Wheel Of: [项目是wheel包, 选择一个 wheel 包作为要部署的项目。“下载wheel包”没有恰好下载一个这个名称的包则失败。]
-The Project Is A Damaged Wheel Of: [项目是损坏的wheel包, 选择损坏了一个字节的 wheel 包副本作为要部署的项目。“下载wheel包”没有恰好下载一个这个名称的包则失败。]
+The Project Is A Damaged Wheel Of: [项目是损坏的wheel包, 选择损坏了一个字节的 wheel 包副本作为要部署的项目；给出路径时改为修改包内的这个文件，使其与 RECORD 不符。“下载wheel包”没有恰好下载一个这个名称的包，或包内没有这个文件，则失败。]
 The Project Is A Copy Of: [项目是副本, 选择 resources/projects 中（或某个路径下）一个项目的全新副本作为要部署的项目。项目不存在则失败。]
 Write Into The Project: [写入项目, 在“项目是副本”的项目里创建或覆盖一个文件。无法写入则失败。]
 Put Random Files Into The Project: [向项目放入随机文件, 向“项目是副本”的项目添加若干无法压缩的 1 MB 文件。项目没有 src/名称 目录或已有这样的文件则失败。]

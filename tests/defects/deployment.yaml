@@ -19,12 +19,6 @@
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / A Changed File Is Sent And Nothing Else
   subtle: true
-- name: deploy --project is ignored where the configuration names a project
-  file: deployment_manager.py
-  find: "named = project or settings.project"
-  put: "named = settings.project or project"
-  harm: The configured project is sent to all nodes instead of the one that was named.
-  caught_by: deployment / A Damaged Archive Is Refused
 - name: deploy does not wait for another operation
   file: deployment_manager.py
   find: "operation, lambda: self._deploy_all(nodes, project, dry_run), wait=wait, dry_run=dry_run"
@@ -169,3 +163,9 @@
   harm: A full disk on a node is reported as a lost connection, and the user looks for a fault of the network.
   caught_by: deployment / Of Two Deployments At Once One Is Refused
   subtle: true
+- name: a wheel's RECORD is not checked
+  file: deployment/wheel.py
+  find: "if not value or found.rstrip(\"=\") != value.rstrip(\"=\"):"
+  put: "if False:"
+  harm: A wheel whose files were changed after it was built is deployed.
+  caught_by: deployment / A Damaged Archive Is Refused

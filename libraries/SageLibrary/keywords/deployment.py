@@ -7,6 +7,7 @@ import shlex
 import shutil
 from functools import partial
 from pathlib import Path
+from zipfile import ZipFile
 
 from robot.api import logger
 from robot.api.deco import keyword
@@ -66,18 +67,26 @@ class DeploymentKeywords(Component):
         self._use(self._wheel(name))
 
     @keyword
-    def the_project_is_a_damaged_wheel_of(self, name: str) -> None:
+    def the_project_is_a_damaged_wheel_of(self, name: str, path: str = "") -> None:
         """Selects a copy of a wheel, with one corrupted byte, as the project to deploy.
 
-        Fails unless `Fetch Wheels` fetched exactly one wheel of this name.
+        With ``path``, appends a newline to that file instead: the archive is valid, but does not match its RECORD.
+        Fails unless `Fetch Wheels` fetched exactly one wheel of this name, or if the wheel has no such file.
 
         | The Project Is A Damaged Wheel Of | isage |
         """
         wheel = self._wheel(name)
         damaged = self._new_directory() / wheel.name
-        data = bytearray(wheel.read_bytes())
-        data[len(data) // 2] ^= 0xFF
-        damaged.write_bytes(data)
+        if path:
+            with ZipFile(wheel) as source, ZipFile(damaged, "w") as copy:
+                if path not in source.namelist():
+                    raise ValueError(f"{wheel.name} has no file '{path}'")
+                for entry in source.infolist():
+                    copy.writestr(entry, source.read(entry) + (b"\n" if entry.filename == path else b""))
+        else:
+            data = bytearray(wheel.read_bytes())
+            data[len(data) // 2] ^= 0xFF
+            damaged.write_bytes(data)
         self._use(damaged)
 
     @keyword

@@ -54,7 +54,7 @@ ARGUMENTS = {
     "output": "The exact expected output.",
     "over": "The time limit for all nodes to run again, from the end of the fault.",
     "parts": "Texts that must all occur in the message or output.",
-    "path": "The path of a file in the project, or of the new key.",
+    "path": "The path of a file in the project or wheel, or of the new key.",
     "paths": "File paths in a release or a home directory.",
     "port": "A TCP port.",
     "ports": "A TCP port, or a range such as 10002-19999.",
