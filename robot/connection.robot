@@ -38,6 +38,29 @@ Changed Host Key Is Refused
     ${revoked}=    Known Hosts With Every Key Revoked
     Connecting Should Fail    changed host key    worker-1    known_hosts=${revoked}
 
+Host Key Of Another Type Is Refused
+    [Documentation]    The known hosts have only an ECDSA key for the server, which offers only an Ed25519 key.
+    VAR    ${file}=    ${OUTPUT DIR}/other_key_type
+    Given Run On Node    worker-1    rm -f /run/new-key* && ssh-keygen -q -t ed25519 -N '' -f /run/new-key
+    And Run On Node    worker-1    ssh-keygen -q -t ecdsa -N '' -f /run/new-key-2
+    ${known}=    Run On Node    worker-1    sed 's/^/[worker-1]:2223 /' /run/new-key-2.pub
+    And Evaluate    pathlib.Path($file).write_text($known)
+    And Run On Node    worker-1    /usr/sbin/sshd -f /dev/null -p 2223 -h /run/new-key -o PidFile=/run/sshd-2223.pid
+    Then Connecting Should Fail    changed host key    worker-1    port=2223    known_hosts=${file}
+    And Connecting Should Fail    changed host key    worker-1    port=2223    known_hosts=${file}
+    ...    host_keys=accept-new
+    [Teardown]    Only The Usual Ssh Server Runs On    worker-1    2223
+
+Connection Times Out If A Firewall Drops Its Packets
+    [Documentation]    Unlike an unplugged node, this one answers ARP, so the kernel would keep trying for two minutes.
+    [Tags]    destructive
+    Given Configure    ssh.connect_timeout    2
+    And Inject Fault    isolated    worker-2
+    When Begin Operation    logs    worker-2
+    Then Operation Should End    within=20 s
+    And The Operation Should Fail    worker-2    does not answer
+    [Teardown]    End The Story
+
 Node Without A Cable Does Not Answer
     [Tags]    destructive
     Given Unplug    worker-2

@@ -196,3 +196,17 @@
   harm: Nobody is told that other users can log in to all nodes.
   caught_by: connection / A Key That Others Can Read Is Refused
   subtle: true
+- name: a host key of another type is accepted
+  file: ssh/host_keys.py
+  find: "_Status.OK if entry.blob == key.blob else"
+  put: "_Status.OK if entry.blob == key.blob or entry.type != key.type else"
+  harm: Any machine can pose as a known node by offering a host key of another type.
+  caught_by: connection / Host Key Of Another Type Is Refused
+  subtle: true
+- name: the TCP connect has no timeout
+  file: ssh/handshake.py
+  find: "            sock.settimeout(left / (len(addresses) - number))\n"
+  put: ""
+  harm: A node behind a silent firewall blocks a command for two minutes, despite ssh.connect_timeout.
+  caught_by: connection / Connection Times Out If A Firewall Drops Its Packets
+  subtle: true
