@@ -20,10 +20,24 @@ A Failed Worker Is Back Without Help
     When Simulate Failure    worker-1
     Then Node Should Be Supervised As    worker-1    recovering    within=5 s
     And Worker Should Be Back Without Help    worker-1    within=30 s
+    And Supervisor Should Record    worker-1    repaired    within=30 s
     And Answer In Json Should Have    status    incidents.worker-1.action    start
     And Node Should Be Supervised As    worker-1    running    within=10 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
     ...    Answer In Json Should Have    status    supervisor.worker-1.tried    []
+
+Repair Count Is Reset Once A Worker Is Stable
+    [Documentation]    Only one repair is allowed, so the second failure would otherwise quarantine the worker.
+    Given Repairs Are Given Up After    1
+    And Configure    recovery.stable_after    0.1
+    And Start Workers    worker-1
+    When Simulate Failure    worker-1
+    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    And Everything Should Run    within=30 s
+    And Wait Until Keyword Succeeds    20 s    0.5 s
+    ...    Answer In Json Should Have    status    supervisor.worker-1.tried    []
+    When Simulate Failure    worker-1
+    Then Worker Should Be Back Without Help    worker-1    within=30 s
 
 A Worker That Fails Again Soon Is Left To A Person
     [Documentation]    Repairs of one worker are minutes apart here. After an operator's start the next is due at once.
@@ -65,6 +79,19 @@ The Cluster Forms Anew When Its Head Dies
     Then Everything Should Run    within=90 s
     And Session Should Have Changed From    ${before}
     And Repairs Should Have Been At Most    2
+
+Start Replaces A Worker Of An Earlier Session
+    [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
+    ...    Recovery is off, because the supervisor would fence the worker first.
+    Given Configure    recovery.enabled    false
+    And End The Supervisor
+    ${before}=    The Raylet Of    worker-1
+    And Restart The Head
+    And The Operation Should Succeed
+    When Start Workers
+    Then The Operation Should Succeed
+    And Raylet Should Have Changed From    worker-1    ${before}
+    And A Task Should Run On Nodes    @{NODES}
 
 The Head Dies While A Worker Is Repaired
     [Documentation]    The worker cannot start without the head, so the head is repaired first.

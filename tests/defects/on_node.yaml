@@ -374,3 +374,10 @@
   harm: A stopped worker does not unregister, and Ray sends it work until its own timeout.
   caught_by: status / A Slow Stop Ends At Its Own Timeout
   subtle: true
+- name: a worker of an earlier session counts as running
+  file: on_node/preflight.py
+  find: "return raylet if not spec[\"session\"] or raylet.session == spec[\"session\"] else None"
+  put: "return raylet"
+  harm: After a restart of the head, a start leaves the workers outside the new cluster.
+  caught_by: recovery / Start Replaces A Worker Of An Earlier Session
+  subtle: true

@@ -174,7 +174,7 @@
   find: "if now - record.running_since >= settings.stable_after:"
   put: "if now - record.running_since >= settings.backoff_limit:"
   harm: recovery.stable_after has no effect; the defaults of both are the same, so only who changes one meets it.
-  caught_by: recovery / A Failed Worker Is Back Without Help
+  caught_by: recovery / Repair Count Is Reset Once A Worker Is Stable
   subtle: true
 - name: workers are ended where Ray cannot be queried
   file: supervision/health.py
@@ -196,4 +196,18 @@
   put: "replace(self, pool=SshPool(lambda: self.config.load().ssh.model_copy(update={\"known_hosts\": \"/dev/null\", \"host_keys\": \"accept-new\"})))"
   harm: A repair sends the cluster's token to any machine that answers at the node's address.
   caught_by: failure / Repairs While SSH Is Broken
+  subtle: true
+- name: a repair's success is not journalled
+  file: supervision/repair.py
+  find: "                event = \"repaired\" if node.success else failure\n"
+  put: "                if node.success:\n                    continue\n                event = failure\n"
+  harm: Neither the journal nor the status shows that a repair has ended.
+  caught_by: recovery / A Failed Worker Is Back Without Help
+  subtle: true
+- name: repairs are never forgotten
+  file: supervision/supervisor.py
+  find: "record.attempts, record.respawns, record.tried = 0, 0, []"
+  put: "record.respawns, record.tried = 0, []"
+  harm: A node that crashes once a week is quarantined in the sixth week.
+  caught_by: recovery / Repair Count Is Reset Once A Worker Is Stable
   subtle: true
