@@ -41,7 +41,7 @@ Eight Callers At Once
     Callers At Once Should Agree With The Model    8    ${ROUNDS}    ${SEED}
 
 Two Controllers, Killed And Cut Off At Random
-    [Documentation]    No stop is undone, and no two heads stay up.
+    [Documentation]    No stop and no change of the workers or jobs is undone, and no two heads stay up.
     [Setup]    The Cluster Has Ten Workers And Is Stopped
     Two Controllers Should Agree With The Model    ${STEPS}    ${SEED}
 

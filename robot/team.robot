@@ -28,6 +28,53 @@ A Removal Binds Your Supervisor, Also After A Reboot
     And Cut The Power    worker-2
     And Restore The Power    worker-2
     Then Node Should Stay Without Ray    worker-2    15 s
+    When Command Should End With    0    start    this file predates    worker-2
+    Then Node Should Stay Without Ray    worker-2    1 s
+    [Teardown]    Undo The Colleague's Changes And Clean Up
+
+Your Supervisor Repairs A Colleague's Worker
+    [Tags]    smoke
+    When The Colleague Runs    scale add new-worker
+    Then Command Should End With    0    wait new-worker running
+    When Simulate Failure    new-worker
+    Then Command Should End With    0    wait new-worker running
+    When Command Should End With    0    --wait 60 scale remove new-worker
+    Then The Active Workers Should Be    @{WORKERS}
+    [Teardown]    Undo The Colleague's Changes And Clean Up
+
+A Restart From An Outdated File Keeps Settings And Work
+    Given The Colleague Runs    status
+    And The Jobs Are Declared
+    And Configure    worker.env.PASSWORD    hunter2
+    And Command Should End With    0    restart
+    When The Colleague Runs    --wait 60 restart    this file predates    job endless    worker.env.PASSWORD
+    Then Runs Of Job Should Be    endless    head    2
+    And Run On Node    worker-1    grep -qa PASSWORD\=hunter2 /proc/$(pgrep -x raylet)/environ    user=sage
+
+A Refused Job Does Not Replace The Working One
+    Given The Jobs Are Declared
+    And Command Should End With    0    reconcile
+    When Configure    work.jobs.endless    {entrypoint: sleep 9, runtime_env: {env_vars: [wrong]}}
+    Then Command Should End With    1    --wait 60 reconcile    stays in effect
+    And Copies Of The Endless Job Should Be    head    1
+    When Inject Fault    gcs killed    the head
+    Then Runs Of Job Should Be    endless    head    3
+
+A Restart Is Refused If Running Workers Could Not Start Again
+    ${raylet}=    The Raylet Of    worker-1
+    Given Configure    worker.ray_command    /nowhere/ray
+    When Command Should End With    1    restart    /nowhere/ray    nothing was stopped    --no-check
+    Then Raylet Should Be The One Before    worker-1    ${raylet}
+
+A Colleague Completes Interrupted Operations
+    [Template]    The Colleague Should Complete
+    # COMMAND                ENDED AT              BY
+    restart                  worker-1: stopping    Interrupt The Operation
+    restart                  head: starting        Kill The Operation
+    scale remove worker-2    worker-2: draining    Kill The Operation
+    scale add worker-2       worker-2: starting    Interrupt The Operation
+    head move new-worker     worker-1: stopping    Interrupt The Operation
+    head move head           head: starting        Kill The Operation
 
 A Stop Works While The Head Is Down, And Holds When It Returns
     Given Cut The Power    head

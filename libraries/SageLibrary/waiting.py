@@ -28,14 +28,6 @@ def scaled(duration: timedelta | float) -> float:
     return (duration.total_seconds() if isinstance(duration, timedelta) else duration) * _slowdown
 
 
-# Only stress/team.py still uses these two names.
-patient = scaled
-
-
-def stretched(duration: timedelta) -> timedelta:
-    return duration * _slowdown
-
-
 def as_text(value: object) -> str:
     """A value as text for a message: "head running, worker-1 lost", "worker-1, worker-2", "none"."""
     if isinstance(value, Mapping):

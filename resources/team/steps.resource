@@ -221,6 +221,25 @@ The Head Is Off For
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
     Command Should End With    0    resume
 
+The Colleague Should Complete
+    [Documentation]    Ends your command at this progress message. The colleague is told to repeat it, and does.
+    [Arguments]    ${command}    ${progress}    ${ending}
+    Begin Operation    --wait    60    @{{ $command.split() }}
+    Operation Should Say    ${progress}
+    Run Keyword    ${ending}
+    ${status}=    Run Process    ${{ sys.executable }}    -m    sage_cluster.cli    --config    ${COLLEAGUE}    status
+    Should Contain    ${status.stdout}    sage-cluster ${command}
+    The Colleague Runs    --wait 60 ${command}
+    The Colleague Runs    status
+    IF    $command.startswith("head move")    You Run    --wait 60 ${command}
+    ${status}=    You Run    status
+    Should Not Contain    ${status}    did not end
+
+Undo The Colleague's Changes And Clean Up
+    [Documentation]    Test teardown for tests in which the colleague adds or removes workers.
+    Command Should End With    0    --wait 60 reconcile --from-file
+    End The Team's Story
+
 End The Team's Story
     [Documentation]    Test teardown: heals all faults, resumes and stops the cluster, and restores the configuration.
     [Timeout]    4 minutes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import secrets
 import time
 from functools import partial
 
@@ -98,8 +99,8 @@ class StressKeywords(Component):
     def two_controllers_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
         """Runs ``number`` random steps in which two controllers operate one cluster and are killed or cut off.
 
-        Fails if a stop is undone or two heads stay up. Needs a stopped cluster and five workers, two of which act as
-        the controllers.
+        Both also add and remove workers and jobs. Fails if a stop or such a change is undone, or two heads stay up.
+        Needs a stopped cluster and five workers, two of which act as the controllers.
 
         | Two Controllers Should Agree With The Model | 20 |
         """
@@ -114,6 +115,8 @@ class StressKeywords(Component):
             "start_timeout": scaled(60),
         }
         config["recovery"] = {**config.get("recovery", {}), "enabled": True}
+        directory = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # noqa: S108 - a cluster apart from the suite's
+        config |= {role: config.get(role, {}) | directory for role in ("head", "worker")}
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
         run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated
         platform = next(iter(self.context.deployment.platforms()))

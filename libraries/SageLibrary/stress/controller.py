@@ -47,8 +47,9 @@ class Controller:
         self._shell(f"cat > {CONFIG}", yaml.safe_dump({**self._config, "ssh": {**ssh, **own}}))
 
     def remove(self) -> None:
-        """Remove its files, at which its supervisor ends."""
+        """Stop its cluster, and remove its files."""
         self.kill()
+        self._shell(f"PYTHONPATH={DIRECTORY}/site timeout {SECONDS - 10:g} {self._program} stop --force || true")
         self._shell(f"rm -rf {DIRECTORY}")
 
     @property
@@ -61,6 +62,10 @@ class Controller:
         run = f"PYTHONPATH={DIRECTORY}/site {self._program} --json --wait {wait:g} {command}"
         run += " & echo $! > pid; wait; rm pid"
         self._shell(f"touch pid; setsid sh -c {shlex.quote(run)} < /dev/null > result 2> progress &")
+
+    def configure(self, *arguments: str) -> None:
+        """Run `sage-cluster config` with these arguments."""
+        self._shell(f"PYTHONPATH={DIRECTORY}/site {self._program} config {shlex.join(arguments)}")
 
     def is_busy(self) -> bool:
         return bool(self._shell("test -e pid && echo busy || true"))

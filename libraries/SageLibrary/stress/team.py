@@ -11,11 +11,12 @@ from datetime import timedelta
 
 from sage_lab import Lab
 from SageLibrary.stress.controller import Controller
-from SageLibrary.waiting import patient, stays, stretched, wait_until
+from SageLibrary.waiting import scaled, stays, wait_until
 
 HEADS = ("head", "worker-3")
 WORKERS = ("worker-1", "worker-2")
 CONTROLLERS = ("worker-4", "worker-5")
+JOB = "sleep 86400."
 LEASE_SECONDS = 6.0
 LATEST_DISTURBANCE_SECONDS = 8.0
 OPERATION = timedelta(minutes=5)
@@ -26,10 +27,15 @@ AT_WORK = re.compile(r": (starting|stopping)")
 
 @dataclass
 class TeamModel:
-    """``stopped`` are the nodes on which a stop has succeeded since the last start was begun."""
+    """``stopped`` are the nodes on which a stop has succeeded since the last start was begun.
+
+    ``jobs`` has the command of the job that each controller has declared.
+    """
 
     stopped: set[str] = field(default_factory=set)
     head: str = HEADS[0]
+    members: set[str] = field(default_factory=lambda: set(WORKERS))
+    jobs: dict[str, str] = field(default_factory=dict)
 
     def begin(self, command: str) -> None:
         if "stop" not in command:
@@ -42,7 +48,7 @@ class TeamModel:
 
 
 class TeamRun:
-    """The steps follow from ``rng``. After each, everything is healed and the model's two promises are checked."""
+    """The steps follow from ``rng``. After each, everything is healed and the model's promises are checked."""
 
     def __init__(self, lab: Lab, controllers: Sequence[Controller], rng: random.Random) -> None:
         self._lab = lab
@@ -51,20 +57,62 @@ class TeamRun:
         self._model = TeamModel()
 
     def step(self) -> str:
-        """Do one, and describe it. Raises AssertionError when a stop is undone or two heads stay up."""
+        """Do one, and describe it. Raises AssertionError when a stop or a change is undone, or two heads stay up."""
         first, second = self._rng.sample(list(self._controllers), 2)
         if not self._running("gcs_server"):
             self._operate(first, "start")
         steps: list[Callable[[Controller, Controller], str]] = [self._overtake] * 3
         steps += [self._stop_during_a_repair] * 2 + [self._stop_behind_a_cut, self._move_from_a_lost_head]
+        steps += [self._scale, self._change_work] * 2
         return f"{self._rng.choice(steps)(first, second)}; {self._settle()}"
 
     def finish(self) -> None:
         """Whatever happened, one start makes the cluster whole, and one stop ends it. Raises AssertionError."""
-        for command, wanted in (("start", {*WORKERS}), ("stop", set())):
+        for command, wanted in (("start", self._model.members), ("stop", set())):
             outcome = self._operate(self._controllers[0], command)
             if not self._controllers[0].result().get("success") or self._running("raylet") - {*HEADS} != wanted:
                 raise AssertionError(f"the last {outcome}, should succeed: {self._controllers[0].result()}")
+
+    def _scale(self, first: Controller, second: Controller) -> str:
+        """One controller adds or removes a worker, and the other operates from its outdated file."""
+        self._operate(first, "start")
+        worker = self._rng.choice(WORKERS)
+        done = self._succeed(first, f"scale {'remove' if worker in self._model.members else 'add'} {worker}")
+        self._model.members ^= {worker}
+        if worker in self._model.members:
+            self._lab.run(worker, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
+            self._await_definition()
+        return f"{done}; {self._operate_from_outdated_file(second)}"
+
+    def _change_work(self, first: Controller, second: Controller) -> str:
+        """One controller declares, changes or removes its job, and the other operates from its outdated file."""
+        if self._model.jobs.pop(first.node, "") and self._rng.choice([True, False]):
+            first.configure("unset", f"work.jobs.{first.node}")
+        else:
+            self._model.jobs[first.node] = f"{JOB}{self._rng.randrange(10**4)}"
+            first.configure("set", f"work.jobs.{first.node}", self._model.jobs[first.node])
+        done = self._succeed(first, "reconcile")
+        return f"jobs of {', '.join(self._model.jobs) or 'nobody'}; {done}; {self._operate_from_outdated_file(second)}"
+
+    def _operate_from_outdated_file(self, controller: Controller) -> str:
+        self._operate(controller, "start")  # follows earlier moves
+        done = self._succeed(controller, self._rng.choice(["restart", "reconcile", f"head move {self._other_head()}"]))
+        self._await_definition()
+        return done
+
+    def _await_definition(self) -> None:
+        def observed() -> tuple[list[str], list[str]]:
+            sleeping = self._lab.run(self._model.head, ["ps", "-C", "sleep", "-o", "args="]).stdout.splitlines()
+            return sorted(self._running("raylet") - {*HEADS}), sorted(line for line in sleeping if line.startswith(JOB))
+
+        expected = sorted(self._model.members), sorted(self._model.jobs.values())
+        wait_until("the workers and jobs", observed, lambda seen: seen == expected, SETTLING, str(expected))
+
+    def _succeed(self, controller: Controller, command: str) -> str:
+        outcome = self._operate(controller, command)
+        if not controller.result().get("success"):
+            raise AssertionError(f"{outcome}, should succeed: {controller.result()}")
+        return outcome
 
     def _overtake(self, first: Controller, second: Controller) -> str:
         """One controller fails in the middle of an operation, and the other carries out its own."""
@@ -77,7 +125,7 @@ class TeamRun:
             OPERATION,
             "True",
         )
-        delay = self._rng.uniform(0, patient(LATEST_DISTURBANCE_SECONDS))
+        delay = self._rng.uniform(0, scaled(LATEST_DISTURBANCE_SECONDS))
         time.sleep(delay)  # the moment of the fault, not a wait
         failures = {"killed": first.kill, "cut off": first.machine.unplug, "without power": first.power_cycle}
         failure = self._rng.choice(sorted(failures))
@@ -89,7 +137,7 @@ class TeamRun:
         self._operate(first, "start")
         victim = self._rng.choice([self._model.head, *WORKERS])
         self._lab.run(victim, ["sh", "-c", "kill -KILL $(ps -C raylet,gcs_server -o pid=)"])
-        delay = self._rng.uniform(0, patient(LATEST_DISTURBANCE_SECONDS))
+        delay = self._rng.uniform(0, scaled(LATEST_DISTURBANCE_SECONDS))
         time.sleep(delay)  # as above
         if is_cut := self._rng.choice([True, False]):
             first.machine.unplug()
@@ -114,7 +162,7 @@ class TeamRun:
 
     def _begin(self, controller: Controller, command: str) -> None:
         self._model.begin(command)
-        controller.begin(command, stretched(OPERATION).total_seconds() / 2)
+        controller.begin(command, scaled(OPERATION) / 2)
 
     def _operate(self, controller: Controller, command: str) -> str:
         """Run an operation to its end. A controller that is told of a move follows it first, as an operator would."""
@@ -123,7 +171,7 @@ class TeamRun:
             self._await_end(controller)
             if not (moved := re.search(r"head move (\S+)$", controller.result().get("fix", ""))):
                 break
-            controller.begin(f"head move {moved[1]}", stretched(OPERATION).total_seconds() / 2)
+            controller.begin(f"head move {moved[1]}", scaled(OPERATION) / 2)
             self._await_end(controller)
         result = controller.result()
         if not result.get("nodes"):
@@ -148,7 +196,7 @@ class TeamRun:
 
         wait_until("all operations ended", is_quiet, bool, OPERATION, "True")
         if self._model.stopped:  # long enough for any lease to run out, and for a repair to begin
-            stays("the stopped nodes that run Ray", undone, [], stretched(timedelta(seconds=2.5 * LEASE_SECONDS)))
+            stays("the stopped nodes that run Ray", undone, [], timedelta(seconds=scaled(2.5 * LEASE_SECONDS)))
         heads = wait_until(
             "the heads", lambda: sorted(self._running("gcs_server")), lambda up: len(up) <= 1, SETTLING, "one at most"
         )
