@@ -115,7 +115,7 @@ class StressKeywords(Component):
             "start_timeout": scaled(60),
         }
         config["recovery"] = {**config.get("recovery", {}), "enabled": True}
-        directory = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # noqa: S108 - a cluster apart from the suite's
+        directory = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # a cluster apart from the suite's
         config |= {role: config.get(role, {}) | directory for role in ("head", "worker")}
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
         run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -115,6 +116,7 @@ class EntryCache:
             return {**stored, cluster: now}
 
         with self._guard:
+            self._prepare()
             try:
                 self._file.change(change)
             except NewerFormatError:
@@ -123,6 +125,22 @@ class EntryCache:
                 log.debug("the intent is not saved: %s", error)
                 self._unsaved[cluster] = merged(self._unsaved.get(cluster, {}), entries)
             self._changes += 1
+
+    def _prepare(self) -> None:
+        """Prepare the directory for a write."""
+
+
+class DefinitionCache(EntryCache):
+    """The controller's copy of the definition. It may hold secrets, so git and Ray's uploads ignore its directory."""
+
+    def __init__(self, config_path: Path) -> None:
+        super().__init__(StatePaths.beside(config_path).definition)
+
+    def _prepare(self) -> None:
+        with suppress(OSError):  # it exists, or the write that follows fails too
+            self._file.path.parent.mkdir(mode=0o700, exist_ok=True)
+            with self._file.path.with_name(".gitignore").open("x") as file:
+                file.write("*\n")
 
 
 class IntentCache(EntryCache):

@@ -15,10 +15,9 @@ from sage_cluster.config.definition import MEMBER, OF_WORK, Key, definition_of, 
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.intent import EntryCache
+from sage_cluster.coordination.intent import DefinitionCache
 from sage_cluster.coordination.three_way import ABSENT, Recorded, decoded, digest, encoded
 from sage_cluster.errors import ConfigError
-from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import identity
 
 FROM_FILE = "get a current copy, or make this file count with 'sage-cluster reconcile --from-file'"
@@ -56,7 +55,7 @@ class SharedConfig:
     def __init__(self, file: ConfigManager) -> None:
         self.file = file
         self.path = file.path
-        self.copy = EntryCache(StatePaths.beside(file.path).definition)
+        self.copy = DefinitionCache(file.path)
         self._assumed: frozenset[Key] = frozenset()
         self._last: tuple[object, Comparison] | None = None
 

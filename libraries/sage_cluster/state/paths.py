@@ -45,7 +45,7 @@ class StatePaths:
             journal_lock=config.with_name(f".{config.name}.journal"),
             wanted=config.with_name(f".{config.name}.wanted"),
             intent=config.with_name(f".{config.name}.intent"),
-            definition=config.with_name(f".{config.name}.definition"),
+            definition=config.with_name(f".{config.name}.private") / "definition.secret",
             operation_lock=config.with_name(f".{config.name}.operation"),
             supervisor_lock=config.with_name(f".{config.name}.supervisor"),
             supervisor_states=config.with_name(f"{base}.supervisor.json"),
@@ -58,7 +58,7 @@ class StatePaths:
 
     def files(self) -> list[Path]:
         """All paths, whether or not a file is there."""
-        return [self.older_journal, *filter(None, vars(self).values())]
+        return [self.older_journal, self.definition.parent, *filter(None, vars(self).values())]
 
     def _has_journal(self) -> bool:
         return os.path.lexists(self.journal) or os.path.lexists(self.older_journal)

@@ -182,7 +182,8 @@ def test_secrets_are_only_in_private_files(cluster, alice, bob):
     assert "hunter2" not in str(shown)
     files = [path for name in ("bob", "homes") for path in (cluster.directory / name).rglob("*") if path.is_file()]
     holding = {(path.name, path.stat().st_mode & 0o777) for path in files if "hunter2" in path.read_text()}
-    assert holding == {("definition.json", 0o600), (".config.yaml.definition", 0o600)}
+    assert holding == {("definition.json", 0o600), ("definition.secret", 0o600)}
+    assert (cluster.directory / "bob/.config.yaml.private/.gitignore").read_text() == "*\n"
 
 
 def test_a_forged_record_reaches_neither_the_controller_nor_another_machine(cluster, alice, bob):
