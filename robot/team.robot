@@ -91,6 +91,16 @@ Operations Of Two Operators Exclude Each Other
     And Operation Should End
     And The Operation Should Succeed
 
+A Start That Slept Through A Stop Is Refused
+    [Documentation]    Your controller loses its lease unnoticed, so only the mark on the node can refuse its start.
+    Given Command Should End With    0    worker stop worker-2
+    And Configure    cluster.lease_timeout    600
+    ${process}=    You Hold The Lease Before Starting    worker-2
+    When The Witnesses Lose The Lease
+    And The Colleague Runs    --wait 60 worker stop worker-2
+    Then Your Start Should Be Refused    ${process}
+    And Node Should Stay Without Ray    worker-2    1 s
+
 One Supervisor Repairs, And Another Takes Over
     Given The Colleague Runs    start
     And The Colleague Runs    status    supervisor: process

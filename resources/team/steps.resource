@@ -221,6 +221,28 @@ The Head Is Off For
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
     Command Should End With    0    resume
 
+You Hold The Lease Before Starting
+    [Documentation]    Returns a process that holds the lease and has not started this worker yet.
+    [Arguments]    ${worker}
+    ${path}=    You Run    config path
+    ${process}=    Start Process    ${{ sys.executable }}    ${CURDIR}/../jobs/late_start.py    ${path}    ${worker}
+    ...    stdin=PIPE
+    Should Be True    $process.stdout.readline().startswith(b"holding")
+    RETURN    ${process}
+
+The Witnesses Lose The Lease
+    [Documentation]    Deletes the leases on every node, as a reboot would end them.
+    FOR    ${node}    IN    @{NODES}
+        Run On Node    ${node}    for d in ~/.sage/state/*-cluster-*; do flock $d/lock rm -f $d/leases.json; done
+        ...    user=sage
+    END
+
+Your Start Should Be Refused
+    [Documentation]    Lets the process of `You Hold The Lease Before Starting` go on.
+    [Arguments]    ${process}
+    ${output}=    Evaluate    $process.communicate(timeout=120)[0].decode()
+    Should Contain    ${output}    an operator stopped this node
+
 The Colleague Should Complete
     [Documentation]    Ends your command at this progress message. The colleague is told to repeat it, and does.
     [Arguments]    ${command}    ${progress}    ${ending}

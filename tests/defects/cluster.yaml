@@ -6,7 +6,7 @@
   harm: A cluster that was stopped, or never came up, is shown as healthy.
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a stop leaves the workers
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: "lambda node: self._nodes.stop(node, grace=grace), doing=\"stopping\""
   put: "lambda node: {}, doing=\"stopping\""
   harm: Ray goes on on every worker after a stop that says it worked.
@@ -19,8 +19,8 @@
   caught_by: lifecycle / Restart Changes The Session And Keeps The Members
 - name: a removal adds
   file: cluster_manager.py
-  find: "\"remove\": self.workers.remove_worker}"
-  put: "\"remove\": self.workers.add_worker}"
+  find: '"remove": self.workers.remove_worker'
+  put: '"remove": self.workers.add_worker'
   harm: Workers never leave.
   caught_by: scaling / One Joins And Leaves While A Job Runs
 - name: the address of the GCS has the port of SSH
@@ -32,15 +32,15 @@
   subtle: true
 - name: a stopped head stays wanted
   file: head_manager.py
-  find: "        self._context.membership.unwant([head.name])"
-  put: "        pass"
+  find: self._context.membership.unwant([self._config.load().head.host])
+  put: pass
   harm: The supervisor starts the head that a person has just stopped.
   caught_by: lifecycle / The Head Starts And Stops Alone
   subtle: true
 - name: a worker that did not join is configured
   file: worker_manager.py
-  find: "if result.success:\n                        self._config.add_worker_ssh_host("
-  put: "if result:\n                        self._config.add_worker_ssh_host("
+  find: "if result.success:\n                        self._configure("
+  put: "if result:\n                        self._configure("
   harm: Every later start fails for a worker that never was there.
   caught_by: scaling / One That Cannot Join Stays Out
 - name: a worker whose removal failed is given up
@@ -144,8 +144,10 @@
   subtle: true
 - name: an added worker is not watched
   file: worker_manager.py
-  find: "user=worker.user)\n                        self._membership.want([node.name])\n"
-  put: "user=worker.user)\n"
+  find: "in members)\n                        self._membership.want([node.name])\n"
+  put: 'in members)
+
+    '
   harm: When it dies it stays dead, unlike all workers that were there before.
   caught_by: scaling / One Joins And Leaves While A Job Runs
   subtle: true
@@ -164,16 +166,16 @@
   caught_by: connection / A Person Logs In As The Managers Do
   subtle: true
 - name: a head that is localhost does not look for the address that leads to its workers
-  file: head_manager.py
-  find: "keep_workers, peers_of(config), on_stage)"
-  put: "keep_workers, [], on_stage)"
-  harm: "Started on the head itself, without a way to the internet, the cluster has an address that no worker reaches."
+  file: steps/head.py
+  find: peers=peers_of(config)
+  put: peers=[]
+  harm: Started on the head itself, without a way to the internet, the cluster has an address that no worker reaches.
   caught_by: field / The Controller May Be The Head Itself
   subtle: true
 - name: a supervisor that hangs in a repair keeps the cluster from being stopped
   file: cluster_manager.py
-  find: "            _tried(\"end the supervisor\", self.supervision.end)\n        return self._operate(\"stop cluster\""
-  put: "            pass\n        return self._operate(\"stop cluster\""
+  find: _tried("end the supervisor", self.supervision.end)
+  put: pass
   harm: Whoever wants to stop the cluster is told that it is busy, until that process is killed by hand.
   caught_by: recovery / A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
   subtle: true
@@ -185,9 +187,9 @@
   caught_by: command-line / The Log Of A Worker Is Its Own
   subtle: true
 - name: the head has twenty seconds to stop, whatever is configured
-  file: head_manager.py
-  find: "grace=0.0 if force else config.cluster.stop_timeout"
-  put: "grace=0.0 if force else 20.0"
+  file: steps/worker_steps.py
+  find: 0.0 if force else self._context.config.load().cluster.stop_timeout
+  put: 0.0 if force else 20.0
   harm: A short cluster.stop_timeout does not hold for the head, and a long one kills its work.
   caught_by: command-line / Logs Of Earlier Sessions Are Kept
   subtle: true
@@ -205,15 +207,15 @@
   caught_by: recovery / A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
 - name: the status has one warning at a time
   file: cluster_report.py
-  find: "        yield from self._about_supervisor()\n"
-  put: "        yield from () if interrupted else self._about_supervisor()\n"
+  find: yield from self._about_supervisor()
+  put: yield from () if operations.interrupted() else self._about_supervisor()
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
   caught_by: recovery / A New Controller Carries On With A Start
   subtle: true
 - name: a dead dashboard keeps the workers out
-  file: overlapped_start.py
-  find: "return any(node.success for node in self._head.result().nodes)"
-  put: "return self._head.result().success"
+  file: steps/head.py
+  find: result.success, is_new)
+  put: result.success and not problem, is_new)
   harm: The head runs, and the work of the whole cluster waits for a page that nobody looks at.
   caught_by: status / A Dead Dashboard Keeps No Worker Out
 - name: an added worker that does not join runs on

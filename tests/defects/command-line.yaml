@@ -48,8 +48,8 @@
   subtle: true
 - name: reconcile --dry-run drains
   file: cli/main.py
-  find: "manager.reconcile_cluster(wait=call.wait, dry_run=dry_run)"
-  put: "manager.reconcile_cluster(wait=call.wait)"
+  find: dry_run=dry_run, from_file
+  put: from_file
   harm: Who only wants to see which workers would leave loses them, without being asked.
   caught_by: command-line / A Foreign Worker Is Named And Drained
 - name: status --watch shows its first answer again and again

@@ -38,12 +38,6 @@
   put: "                try:"
   harm: One misspelt value, and no command works any more.
   caught_by: configuration / Wrong Settings Leave The File As It Was
-- name: a key that is there twice is accepted, and the last one counts
-  file: config/document.py
-  find: "        _refuse_unusable_keys(where, node)\n        children"
-  put: "        children"
-  harm: "A second 'worker:' section further down silently replaces the first one: nodes start with other settings than the file seems to say."
-  caught_by: configuration / Bad Files Are Refused With A Reason
 - name: $SAGE_CONFIG goes before --config
   file: config_manager.py
   find: "config_path or os.environ.get(\"SAGE_CONFIG\") or _default_path()"

@@ -21,9 +21,9 @@
   subtle: true
 - name: deploy does not wait for another operation
   file: deployment_manager.py
-  find: "operation, lambda: self._deploy_all(nodes, project, dry_run), wait=wait, dry_run=dry_run"
-  put: "operation, lambda: self._deploy_all(nodes, project, dry_run), dry_run=dry_run"
-  harm: "`sage-cluster deploy --wait 60` refuses at once while another operation runs."
+  find: 'project, dry_run), wait=wait, '
+  put: 'project, dry_run), '
+  harm: '`sage-cluster deploy --wait 60` refuses at once while another operation runs.'
   caught_by: configuration / Every Operation Waits When It Is Told To
 - name: secrets whose names have capitals are packaged
   file: deployment/never_packaged.py
@@ -109,8 +109,8 @@
   caught_by: deployment / A Damaged Archive Is Refused
 - name: every node gets the package that suits the head
   file: deployment_manager.py
-  find: "            package = packages[here]"
-  put: "            package = packages[there if isinstance(there, NodePlatform) else here]"
+  find: package = packages[here]
+  put: package = packages[here if isinstance(heads, SageError) else heads[1]]
   harm: A node that lacks what is installed on the head does not get it.
   caught_by: deployment / Each Node Gets What It Lacks
   subtle: true

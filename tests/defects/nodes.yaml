@@ -1,25 +1,25 @@
 # Queries to nodes, and how their answers are combined.
 - name: one node's error is the last word
-  file: nodes/parallel.py
+  file: steps/parallel.py
   find: "            return NodeResult(node.name, False, doing, time.monotonic() - began, str(foreseen))"
   put: "            raise"
   harm: The result does not say what became of the other nodes.
   caught_by: lifecycle / One Unreachable Worker Holds Up No Other
 - name: the worker's versions are not compared
-  file: nodes/worker_steps.py
-  find: "                    head_versions=view.get(\"versions\"),"
-  put: "                    head_versions=None,"
+  file: steps/worker_steps.py
+  find: head_versions=view.get("versions"),
+  put: head_versions=None,
   harm: A worker with another Ray fails late, and with a message that is no help.
   caught_by: scaling / Another Ray Is Refused Before Anything Starts
 - name: a worker without power can be removed while Ray counts on it
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: "isinstance(probe, SageError) and status.ray_state == \"ALIVE\":"
   put: "isinstance(probe, SageError) and not configured:"
   harm: A worker that is only cut off runs on, unknown to everybody.
   caught_by: scaling / A Worker Without Power Is Removed When Ray Has Given It Up
   subtle: true
 - name: who was never there can leave
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: "        if not configured and not status.processes:"
   put: "        if not configured and status.processes is None:"
   harm: A misspelt name in a removal seems to have worked.
@@ -51,14 +51,14 @@
   caught_by: lifecycle / Status Tells The Truth
   subtle: true
 - name: a rolling restart begins with the workers that run, not with those that are away
-  file: nodes/rolling_restart.py
+  file: steps/rolling_restart.py
   find: "key=lambda one: one.name in alive"
   put: "key=lambda one: one.name not in alive"
   harm: With one worker down, the rolling restart refuses all others and does not bring back the one that is away.
   caught_by: command-line / Operations Touch What They Name
   subtle: true
 - name: a drained worker gets the time of a stop for its work, not that of a drain
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: "drained = self._nodes.await_raylet_end(node, timeout)"
   put: "drained = self._nodes.await_raylet_end(node, config.cluster.stop_timeout)"
   harm: Tasks that had been promised minutes to end are killed after seconds.
@@ -79,7 +79,7 @@
   caught_by: field / Login Scripts Do No Harm
   subtle: true
 - name: cluster.start_concurrency is ignored
-  file: nodes/parallel.py
+  file: steps/parallel.py
   find: "limit or context.config.load().ssh.max_connections"
   put: "context.config.load().ssh.max_connections"
   harm: On a busy machine or a slow file server all workers start at once, and some give up, as before the key was set.
@@ -92,14 +92,14 @@
   harm: On machines with two networks Ray's traffic takes the slow one, whatever the configuration says.
   caught_by: command-line / What Is Configured Reaches Ray
 - name: a rolling restart takes a worker down while another one is away
-  file: nodes/rolling_restart.py
+  file: steps/rolling_restart.py
   find: "if name != node.name and name not in by_name]"
   put: "if name == node.name and name not in by_name]"
   harm: With one of two workers dead, the restart takes the other one too, and all jobs stand still.
   caught_by: command-line / A Foreign Worker Is Named And Drained
   subtle: true
 - name: a start that Ray gave up is not tried again
-  file: nodes/parallel.py
+  file: steps/parallel.py
   find: "        if deadline.passed():\n"
   put: "        if not deadline.passed():\n"
   harm: On a busy machine a start fails now and then, and each time somebody has to type it again.
@@ -113,41 +113,41 @@
   caught_by: status / Further Failures Are Distinguished
   subtle: true
 - name: of several workers a wrong one is called cut off
-  file: nodes/worker_steps.py
-  find: blocked.get(result.details["node_id"])
+  file: steps/worker_steps.py
+  find: blocked.get(answer["node_id"])
   put: next(iter(blocked.values()), "")
   harm: One worker behind a firewall, and the start calls all of them failed.
   caught_by: field / A Firewall That Is Closed Later Ends No Work
 - name: a worker that runs is ended when the head does not reach it for a moment
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: '[node for node in cut_off if not started[node.name]["already_running"]]'
   put: cut_off
   harm: Somebody types `start` during a disturbance of the network, and the jobs of workers that ran for days are gone.
   caught_by: field / A Firewall That Is Closed Later Ends No Work
   subtle: true
 - name: a worker is removed although Ray does not say whether it counts on it
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: view.get("ray_problem")
   put: '""'
   harm: While the head is too busy to answer, a worker that is cut off leaves the configuration, and works on unseen.
   caught_by: command-line / Nothing Is Taken Away While The Head Does Not Answer
   subtle: true
 - name: the dry run of a restart spares the workers
-  file: nodes/plan.py
-  find: "            fence=restart,\n            head_address"
-  put: "            head_address"
-  harm: "The plan says that nothing would be done to the workers; the restart then ends all jobs there."
+  file: steps/plan.py
+  find: restart, session=session,
+  put: False, session=session,
+  harm: The plan says that nothing would be done to the workers; the restart then ends all jobs there.
   caught_by: command-line / A Plan Names Every Step
   subtle: true
 - name: before a restart the versions of the workers are not compared
-  file: nodes/plan.py
-  find: "            head_versions=view.get(\"versions\"),\n"
-  put: ""
+  file: steps/plan.py
+  find: self._steps.join_request(fence=restart)
+  put: replace(self._steps.join_request(fence=restart), head_versions=None)
   harm: A worker that was upgraded too early is stopped, and cannot join again.
   caught_by: upgrade / A Worker That Was Upgraded Too Early Is Not Stopped
   subtle: true
 - name: drained work has half a minute, whatever is configured
-  file: nodes/worker_steps.py
+  file: steps/worker_steps.py
   find: "        timeout = config.cluster.drain_timeout\n        self._nodes.drain(head_node(config)"
   put: "        timeout = 30.0\n        self._nodes.drain(head_node(config)"
   harm: Work that was given an hour to end is killed, and an idle daemon on a worker holds up every removal.
@@ -155,15 +155,15 @@
   subtle: true
 - name: workers are told the head's name, not its address
   file: nodes/agent.py
-  find: "head_raylet[\"address\"] if head_raylet else node.spec[\"head_host\"]"
-  put: "node.spec[\"head_host\"]"
-  harm: "With `head.host: localhost` every worker looks for the head on its own machine."
+  find: request.head_address or node.spec["head_host"]
+  put: node.spec["head_host"]
+  harm: 'With `head.host: localhost` every worker looks for the head on its own machine.'
   caught_by: field / The Head's Own Name May Lead To Itself
   subtle: true
 - name: cluster.version_check cannot be turned off
-  file: nodes/worker_steps.py
-  find: "self.running_head(versions=config.cluster.version_check)"
-  put: "self.running_head(versions=True)"
+  file: steps/worker_steps.py
+  find: versions=head.spec["version_check"]
+  put: versions=True
   harm: Who knows that two builds of Ray work together cannot use them.
   caught_by: scaling / Whether Another Ray May Join Can Be Left To Ray
   subtle: true
@@ -188,21 +188,21 @@
   caught_by: command-line / The Log Of A Worker Is Its Own
   subtle: true
 - name: a rolling restart blames the wrong worker
-  file: nodes/rolling_restart.py
+  file: steps/rolling_restart.py
   find: "left_alone(node.name, f\"{held_up} is away\")"
   put: "left_alone(node.name, f\"{node.name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
   caught_by: recovery / A Person Goes Before A Repair
   subtle: true
 - name: the dry run of a first start compares no versions
-  file: nodes/plan.py
-  find: "head_versions=first.details[\"versions\"],"
-  put: "head_versions={},"
+  file: steps/plan.py
+  find: head_versions=plan.get("versions")
+  put: head_versions={}
   harm: The dry run says that a worker with another Ray would start, and the start then refuses it.
   caught_by: field / A Worker With Another Python Is Refused
   subtle: true
 - name: a rolling restart only says that it drains
-  file: nodes/rolling_restart.py
+  file: steps/rolling_restart.py
   find: "stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row[\"node_id\"])"
   put: "stop = partial(self._steps._nodes.stop, grace=self._context.config.load().cluster.stop_timeout)"
   harm: Running tasks are lost in a rolling restart, unless they may be retried.

@@ -14,15 +14,15 @@
   subtle: true
 - name: the journal ends an operation before its result
   file: operations/operations.py
-  find: "                self.journal.record(\"begin\", operation=operation)"
-  put: "                self.journal.record(\"end\", operation=operation)"
+  find: record("begin",
+  put: record("end",
   harm: Reports show operations that end before they begin.
   caught_by: lifecycle / Stopping Twice Is No Error
   subtle: true
 - name: every operation took no time
   file: operations/operations.py
-  find: "OperationResult(operation, tuple(nodes), time.monotonic() - began, "
-  put: "OperationResult(operation, tuple(nodes), began - began, "
+  find: elapsed=time.monotonic() - began
+  put: elapsed=0.0
   harm: Starts take longer each week, unnoticed.
   caught_by: lifecycle / The Head Starts And Stops Alone
   subtle: true
@@ -48,9 +48,9 @@
   caught_by: command-line / A Cluster Whose Head Does Not Answer Is Left Alone
 - name: errors that belong to no node are lost
   file: operations/operations.py
-  find: "                    errors += [part.error] if isinstance(part, OperationResult) and part.error else []\n"
-  put: ""
-  harm: "A restart that did nothing, as the head did not answer, and a start without its supervisor are called done."
+  find: errors.append(str(error))
+  put: pass
+  harm: A restart that did nothing, as the head did not answer, and a start without its supervisor are called done.
   caught_by: command-line / A Cluster Whose Head Does Not Answer Is Left Alone
   subtle: true
 - name: what a killed writer left keeps the configuration from ever being changed
@@ -102,9 +102,9 @@
   harm: After a full disk the cluster can be neither started nor stopped.
   caught_by: configuration / A Person At A Terminal Is Asked First
 - name: SSH settings are read once
-  file: context.py
-  find: "    return SshPool(lambda: config.load().ssh)"
-  put: "    return SshPool(lambda ssh=config.load().ssh: ssh)"
+  file: coordination/coordinator.py
+  find: 'lambda: config.load().ssh'
+  put: 'lambda ssh=config.load().ssh: ssh'
   harm: Who corrects ssh.user or ssh.key_path while a supervisor or a manager runs sees it fail on with the old value.
   caught_by: connection / A Node Is Known By One Of Its Keys
   subtle: true

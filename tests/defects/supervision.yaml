@@ -20,14 +20,14 @@
   caught_by: recovery / A Lost Login Is Reported And Nothing Is Restarted
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
-  find: "OverlappedStart(self.context, set(workers))"
-  put: "OverlappedStart(self.context, set())"
+  find: ClusterStart(self.context, self._membership.wanted(),
+  put: ClusterStart(self.context, set(),
   harm: After a crash of the head the cluster is one node.
   caught_by: recovery / The Cluster Forms Anew When Its Head Dies
 - name: the new head forgets its workers
   file: supervision/repair.py
-  find: "self._head.start(fence=fence, recover=True)"
-  put: "self._head.start(fence=fence, recover=False)"
+  find: recover=True
+  put: recover=False
   harm: Actors do not outlive the head, though they are configured to.
   caught_by: recovery / Workers Outlive A Crash Of The Head Where It Is Asked For
   subtle: true
@@ -40,15 +40,15 @@
   subtle: true
 - name: two supervisors watch one cluster
   file: supervision/process.py
-  find: "held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else \"supervise\"))"
-  put: "held.enter_context(self._lock.held(SERVICE_OPERATION if is_service else \"supervise\")) if not self.is_running() else None"
+  find: if is_service else SUPERVISE))
+  put: if is_service else SUPERVISE)) if not self.is_running() else None
   harm: A node is started twice at once.
   caught_by: recovery / A Second Supervisor Is Refused
   subtle: true
 - name: workers that were stopped come back with the head
   file: supervision/repair.py
-  find: "workers = [name for name in self._workers.list_workers() if name in wanted]"
-  put: "workers = self._workers.list_workers()"
+  find: ClusterStart(self.context, self._membership.wanted(),
+  put: ClusterStart(self.context, self._workers.list_workers(),
   harm: A worker that an operator took out of service runs again after the head has been repaired.
   caught_by: recovery / What A Person Stopped Stays Stopped
   subtle: true
@@ -192,8 +192,8 @@
   subtle: true
 - name: repairs do not check host keys
   file: context.py
-  find: "replace(self, pool=new_pool(self.config))"
-  put: "replace(self, pool=SshPool(lambda: self.config.load().ssh.model_copy(update={\"known_hosts\": \"/dev/null\", \"host_keys\": \"accept-new\"})))"
+  find: self.config.load().ssh
+  put: 'self.config.load().ssh.model_copy(update={"known_hosts": "/dev/null", "host_keys": "accept-new"})'
   harm: A repair sends the cluster's token to any machine that answers at the node's address.
   caught_by: failure / Repairs While SSH Is Broken
   subtle: true

@@ -1,0 +1,94 @@
+- name: a witness grants a lease that is held
+  file: on_node/record.py
+  find: '            return "refused"
+
+    '
+  put: ''
+  harm: two operators change the cluster at once
+  caught_by: team / Operations Of Two Operators Exclude Each Other
+  subtle: false
+- name: a standby never takes over
+  file: supervision/leadership.py
+  find: '        if not self.is_leader:
+
+    '
+  put: '        if not self.is_leader and not self._standing:
+
+    '
+  harm: nothing is repaired once the active supervisor has died
+  caught_by: team / One Supervisor Repairs, And Another Takes Over
+  subtle: true
+- name: the stop of a worker is not shared
+  file: coordination/shared_membership.py
+  find: self._coordinator.decide_for_nodes(names, STOPPED)
+  put: pass
+  harm: a colleague's supervisor restarts a stopped worker
+  caught_by: team / A Colleague's Stop Is Not Undone By Your Supervisor
+  subtle: false
+- name: only the head is a witness
+  file: coordination/witnesses.py
+  find: WORKERS = 2
+  put: WORKERS = 0
+  harm: a stop is forgotten if the head was down
+  caught_by: team / A Stop Works While The Head Is Down, And Holds When It Returns
+  subtle: true
+- name: a node ignores its stop mark
+  file: on_node/stop_mark.py
+  find: any(stop > version for stop in versions(spec))
+  put: 'False'
+  harm: a controller that slept through a stop starts the node again
+  caught_by: team / A Start That Slept Through A Stop Is Refused
+  subtle: true
+- name: a pause is not shared
+  file: coordination/lease.py
+  find: self._cache.learn(cluster, entries_in(self.records.values()))
+  put: 'self._cache.learn(cluster, {k: e for k, e in entries_in(self.records.values()).items() if k != "paused"})'
+  harm: a supervisor repairs during a colleague's maintenance
+  caught_by: team / A Pause Holds Repairs Until Someone Resumes
+  subtle: false
+- name: an added worker is not recorded
+  file: worker_manager.py
+  find: '        elif not is_member:'
+  put: '        elif False:'
+  harm: nobody repairs a colleague's worker
+  caught_by: team / Your Supervisor Repairs A Colleague's Worker
+  subtle: true
+- name: a removal is not recorded
+  file: worker_manager.py
+  find: 'self._context.coordinator.define({(MEMBER, node.name): None})'
+  put: pass
+  harm: a start from an outdated file brings a removed worker back
+  caught_by: team / A Removal Binds Your Supervisor, Also After A Reboot
+  subtle: true
+- name: an outdated file counts as edited
+  file: coordination/three_way.py
+  find: 'if self.history[-1] in (own, base):'
+  put: 'if True:'
+  harm: a restart drops a colleague's settings and work
+  caught_by: team / A Restart From An Outdated File Keeps Settings And Work
+  subtle: false
+- name: refused work is not rolled back
+  file: on_node/work.py
+  find: 'if ray.was_changed or (previous and not is_applied):'
+  put: 'if False:'
+  harm: a working job stays stopped for a successor that Ray refused
+  caught_by: team / A Refused Job Does Not Replace The Working One
+  subtle: true
+- name: a restart checks only the head
+  file: steps/restart_check.py
+  find: '        if raylet:
+
+    '
+  put: '        if False:
+
+    '
+  harm: workers are stopped and do not come back
+  caught_by: team / A Restart Is Refused If Running Workers Could Not Start Again
+  subtle: false
+- name: ctrl-c counts as the end of an operation
+  file: coordination/coordinator.py
+  find: 'except SageError:  # it was refused'
+  put: 'except BaseException:  # it was refused'
+  harm: nobody is told that an operation is half done
+  caught_by: team / A Colleague Completes Interrupted Operations
+  subtle: true
