@@ -113,7 +113,7 @@ A Worker Whose Ray Died Is Removed
     ${session}=    The Session
     ${logs}=    The Configured    worker.log_dir
     Given Run On Node    worker-2
-    ...    for n in 1 2 3 4 5; do mkdir -p ${logs}/worker-2/session_2020-01-01_00-00-00_000000_$n; done    user=sage
+    ...    for n in $(seq 50); do mkdir -p ${logs}/worker-2/session_2020-01-01_00-00-00_000000_$n; done    user=sage
     When Simulate Failure    worker-2
     And Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed

@@ -47,7 +47,7 @@
   file: on_node/session_files.py
   find: "saved[: max(0, len(saved) - keep)]"
   put: "saved[keep:]"
-  harm: From the sixth session on the logs of the one that just failed are gone, those of long ago are kept.
+  harm: After many sessions, the logs of the one that just failed are deleted and the oldest are kept.
   caught_by: scaling / A Worker Whose Ray Died Is Removed
   subtle: true
 - name: an amount of 0 is taken for none configured
