@@ -2,6 +2,7 @@
 Documentation     Layer B: SSH to the nodes. What works, and which error each problem gives, with its fix.
 
 Resource          ../resources/cluster.resource
+Resource          ../resources/firewall.resource
 Resource          ../resources/ssh.resource
 
 Suite Setup       Bring The Lab Up
@@ -60,6 +61,16 @@ Connection Times Out If A Firewall Drops Its Packets
     Then Operation Should End    within=20 s
     And The Operation Should Fail    worker-2    does not answer
     [Teardown]    End The Story
+
+Connection Survives A Few Lost Packets
+    [Documentation]    The node drops the first four large packets, which TCP must resend. The login is not retried.
+    [Tags]    destructive
+    Given Configure    ssh.retries    0
+    And Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid
+    And Firewall Closes    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
+    Then Execute Remote Command Should Be    worker-1    true    yes    port=2222
+    [Teardown]    Run Keywords    No Firewall Is On    worker-1
+    ...    AND    Only The Usual Ssh Server Runs On    worker-1
 
 Node Without A Cable Does Not Answer
     [Tags]    destructive

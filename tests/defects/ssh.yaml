@@ -152,7 +152,7 @@
   find: "int(timeout * 1000)"
   put: "int(timeout)"
   harm: On a link that loses packets now and then no command comes through.
-  caught_by: deployment / Of Two Deployments At Once One Is Refused
+  caught_by: connection / Connection Survives A Few Lost Packets
   subtle: true
 - name: of several nodes one gets the answer of another
   file: ssh/pool.py
