@@ -69,8 +69,8 @@
   subtle: false
 - name: refused work is not rolled back
   file: on_node/work.py
-  find: 'if ray.was_changed or (previous and not is_applied):'
-  put: 'if False:'
+  find: 'if not (failed and working):'
+  put: 'if True:'
   harm: a working job stays stopped for a successor that Ray refused
   caught_by: team / A Refused Job Does Not Replace The Working One
   subtle: true

@@ -41,7 +41,7 @@ POLL_SECONDS = 0.25
 def apply_work(spec: WorkSpec) -> WorkState:
     """Bring the work to its declared state, and wait for it unless this ``restores`` it after a repair.
 
-    What runs as declared is left alone. If Ray refuses the work, or a changed application fails to deploy, the
+    What runs as declared is left alone. If Ray refuses the work, or cannot start a changed part, the
     previous work is put back. Raises WorkError.
     """
     raylet = next((p for p in session_processes(spec["temp_dir"]) if p.role == "raylet"), None)
@@ -57,7 +57,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
         working = (stored.get("working") if is_applied else None) or previous
         runs = _change_or_revert(spec, ray, declared, previous, working, is_applied=is_applied)
     rows = _settled(spec, ray, declared, runs)
-    failed = _broken_by_change(rows, declared, working)
+    failed = _failed_change(ray, rows, runs, declared, working) if working and any(working.values()) else None
     with _locked(spec) as stored:
         if stored.get("declared") != declared:  # this call's controller is gone, and another has taken over
             return {"work": rows}
@@ -67,7 +67,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
             return {"work": rows}
         runs = _change(spec, ray, working, declared)
     _settled(spec, ray, working, runs)
-    raise WorkError(f"Ray calls application {failed['name']} DEPLOY_FAILED: {failed['message']}\ncorrect it; {KEPT}")
+    raise WorkError("Ray calls {kind} {name} {state}: {message}".format(**failed) + f"\ncorrect it; {KEPT}")
 
 
 def _change_or_revert(
@@ -121,13 +121,15 @@ def _settled(spec: WorkSpec, ray: RestApi, declared: Work, runs: list[str]) -> l
     return wait_until(lambda: _rows(spec, ray, declared, runs), deadline, is_settled, every=POLL_SECONDS)
 
 
-def _broken_by_change(rows: list[WorkRow], declared: Work, working: Work | None) -> WorkRow | None:
-    """A new or changed application that failed to deploy, if there is an earlier Serve config to return to."""
-    if not (declared["serve"] and working and working["serve"]):
-        return None
-    earlier = working["serve"]["applications"]
-    changed = {app.get("name", "default") for app in declared["serve"]["applications"] if app not in earlier}
-    return next((row for row in rows if row["state"] == "DEPLOY_FAILED" and row["name"] in changed), None)
+def _failed_change(ray: RestApi, rows: list[WorkRow], runs: list[str], declared: Work, working: Work) -> WorkRow | None:
+    """A new or changed part that Ray could not start. It answers such a request with 200, and fails the part later."""
+    now, before = ((work["serve"] or {}).get("applications", ()) for work in (declared, working))
+    failed = {("DEPLOY_FAILED", app.get("name", "default")) for app in now if app not in before}
+    latest = ray.latest_runs(runs)
+    for name, job in declared["jobs"].items():
+        if job != working["jobs"].get(name) and latest.get(_identity(name, job), {}).get("driver_exit_code") is None:
+            failed.add(("FAILED", name))
+    return next((row for row in rows if (row["state"], row["name"]) in failed), None)
 
 
 @contextmanager
@@ -206,7 +208,8 @@ def _rows(spec: NodeSpec, ray: RestApi | None, declared: dict[str, Any], runs: l
 
 
 def _row(kind: str, name: str, state: str, message: str | None) -> WorkRow:
-    detail = "" if state in ("RUNNING", "SUCCEEDED") else (message or "").strip()[-MESSAGE_CHARACTERS:]
+    reason = (message or "").partition(" Full traceback:")[0]  # of Ray's own job manager
+    detail = "" if state in ("RUNNING", "SUCCEEDED") else reason.strip()[-MESSAGE_CHARACTERS:]
     return {"kind": kind, "name": name, "state": state, "message": detail}
 
 

@@ -35,7 +35,9 @@ class Head(BaseHTTPRequestHandler):
         elif self.path.endswith("/stop"):
             next(job for job in ray.jobs if job["submission_id"] in self.path)["status"] = "STOPPED"
         elif self.command == "POST":
-            ray.jobs.append({**given, "status": "RUNNING"})
+            status_of_job = "FAILED" if "fails" in given["entrypoint"] else "RUNNING"
+            exit_code = 1 if "itself" in given["entrypoint"] else None
+            ray.jobs.append({**given, "status": status_of_job, "driver_exit_code": exit_code})
         elif self.path == work.SERVE:
             content = {"applications": ray.applications, **ray.options}
         elif self.path == work.JOBS:
@@ -179,7 +181,8 @@ def replace_head(ray):
 
 @pytest.mark.parametrize("is_new_head", [False, True])
 @pytest.mark.parametrize(
-    ("import_path", "command"), [("refused", "sleep 9"), ("typo:app", "sleep 9"), ("shop:app", "refused")]
+    ("import_path", "command"),
+    [("refused", "sleep 9"), ("typo:app", "sleep 9"), ("shop:app", "refused"), ("shop:app", "setup fails")],
 )
 def test_work_that_ray_rejects_does_not_replace_the_working_one(ray, import_path, command, is_new_head):
     ray.apply(serve=SERVE, ingest="sleep 9")
@@ -190,6 +193,11 @@ def test_work_that_ray_rejects_does_not_replace_the_working_one(ray, import_path
     assert (reported(ray), list(ray.applications)) == (["RUNNING", "RUNNING"], ["shop"])
     replace_head(ray)
     assert ray.apply(restores=True) == {"shop": "RUNNING", "ingest": "RUNNING"}
+
+
+def test_a_job_whose_own_command_fails_was_accepted(ray):
+    ray.apply(ingest="sleep 9")
+    assert ray.apply(ingest="fails by itself") == {"ingest": "FAILED"}
 
 
 def test_a_first_declaration_that_is_refused_in_part_leaves_nothing(ray):
