@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+
 import psutil
 import pytest
 
@@ -80,4 +82,39 @@ def test_stop_alone_ends_ray_and_the_supervisor(lab, cluster_manager, old_superv
     result = cluster_manager.stop_cluster()
     assert result.success, result.message
     assert has_ended(old_supervisor)
+    wait_for(lambda: [found for node in NODES for found in cluster_processes(lab, node)], [], 30)
+
+
+@pytest.mark.skipif(not is_in_history("91d74fc"), reason="the commit is not in this clone: git fetch --unshallow")
+def test_a_colleague_still_uses_release_0_2(lab, cluster_manager, tmp_path):
+    cluster, release = cluster_manager, Checkout("91d74fc", tmp_path / "release")
+    assert cluster.stop_cluster().success
+    cluster.config.set("recovery.enabled", True)
+    cluster.config.set("work.jobs.endless", "sleep 86398")
+    colleague = [
+        *release.command("sage-cluster"),
+        "--wait",
+        "60",
+        "--config",
+        shutil.copy(cluster.config.path, tmp_path),
+    ]
+    release.run(*colleague, "start")
+    try:
+        before = raylets(cluster)
+        assert cluster.start_cluster(wait=60).message == ""
+        assert raylets(cluster) == before
+        wait_for(lambda: "repairs only workers in its file" in " ".join(cluster.status_cluster().warnings), True, 30)
+        release.run(*colleague, "status")
+
+        assert cluster.workers.stop_workers(names=["worker-2"], wait=60).success
+        lab.run("head", ["sh", "-c", "kill -KILL $(ps -C gcs_server -o pid=)"])
+        wait_for(lambda: raylets(cluster).get("worker-1") not in {None, before["worker-1"]}, True, 120)
+        wait_for(lambda: [part.state for part in cluster.status_cluster().work], ["RUNNING"], 60)
+        assert "worker-2" not in raylets(cluster), "the colleague's supervisor respects the stop"
+
+        assert cluster.restart_cluster(wait=60).message == ""
+        release.run(*colleague, "status")
+    finally:
+        release.run(*colleague, "stop")
+    wait_for(cluster.supervision.is_running, False, 30)
     wait_for(lambda: [found for node in NODES for found in cluster_processes(lab, node)], [], 30)
