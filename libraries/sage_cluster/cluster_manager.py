@@ -132,8 +132,7 @@ class ClusterManager:
             self._shared.claim([TOKEN] if auth else [])
             is_closing = auth and self.config.require_token()
             try:
-                if check:
-                    self.head.check_restart()
+                self.head.check_restart(nodes=check)
             except NodeError:
                 if is_closing:
                     self.config.unset("cluster.auth_token_path")

@@ -23,7 +23,7 @@ from sage_cluster.operations.operations import Work
 from sage_cluster.options import check_options
 from sage_cluster.state.auth_token import read
 from sage_cluster.steps.head import checked_dashboard, start_head
-from sage_cluster.steps.restart_check import check_restart
+from sage_cluster.steps.restart_check import prepare_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 
@@ -73,18 +73,19 @@ class HeadManager:
         check_options(wait=wait, check=check)
 
         def restart() -> list[NodeResult | OperationResult]:
-            self._config.check()
-            if check:
-                self.check_restart()
+            self.check_restart(nodes=check)
             stopped = self._stop(force=False)  # it stays wanted: where it does not start again, the supervisor goes on
             return [start_head(self._context, StartRequest()).result if stopped.success else stopped]
 
         return self._operate("restart", wait, restart, no_check=not check)
 
-    def check_restart(self) -> None:
-        """Raise NodeError unless the head and the running workers could start again, by the checks of a start."""
+    def check_restart(self, *, nodes: bool = True) -> None:
+        """Raise NodeError unless the head and the running workers could start again.
+
+        Without ``nodes`` only the configuration is checked, which raises ConfigError.
+        """
         config = self._config.load()
-        check_restart(self._context, head_node(config), worker_nodes(config), "nothing was stopped")
+        prepare_restart(self._context, head_node(config), worker_nodes(config), "nothing was stopped", check=nodes)
 
     def status(self) -> NodeStatus:
         """The head's state, from its own view and from Ray's. Raises ConfigError."""
@@ -120,6 +121,7 @@ class HeadManager:
         """A local port that leads to the dashboard over SSH, for a `with`; see `tunnel`. Raises NodeError, SshError."""
         from sage_cluster.ssh.tunnel import tunnel  # noqa: PLC0415 - few commands need one
 
+        self._context.coordinator.refresh()  # a colleague may have changed the port, or added a token
         url, head = urlsplit(self.dashboard()["url"]), head_node(self._config.load())
         return tunnel(self._context.pool, head.target, (str(url.hostname), head.spec["dashboard_port"]), port, answer)
 

@@ -16,7 +16,7 @@ from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.intent import FINISHED
 from sage_cluster.operation import Kind
-from sage_cluster.steps.restart_check import check_restart
+from sage_cluster.steps.restart_check import prepare_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 SEE_STATUS = "see 'sage-cluster status', then try again"
@@ -61,12 +61,8 @@ class HeadMove:
     def record(self, *, check: bool) -> None:
         """Record the move, with ``check`` only if the new session could start. Raises NodeError, ConfigError."""
         self._coordinator.check_head()
-        self._context.config.check()
-        if self._old.name in self._coordinator.answering:
-            self._nodes.fetch_token(self._old)
-        if check:
-            workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
-            check_restart(self._context, head_node(self._moved), workers, "the head was not moved")
+        workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
+        prepare_restart(self._context, head_node(self._moved), workers, "the head was not moved", check=check)
         has_witness = bool(self._coordinator.answering)
         if not self._coordinator.decide({MOVED: self._target.host}, at_once=True) and has_witness:
             self._coordinator.decide({MOVED: ""})

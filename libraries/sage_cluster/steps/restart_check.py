@@ -1,4 +1,4 @@
-"""The check before a session ends: could the head and the running workers start again?"""
+"""The check, before a session ends, that the head and the running workers could start again."""
 
 from __future__ import annotations
 
@@ -24,13 +24,21 @@ LOCKED_OUT = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChangedE
 """The errors of a machine that is up, and may run Ray, but cannot be managed."""
 
 
-def check_restart(context: ClusterContext, head: RayNode, workers: Sequence[RayNode], outcome: str) -> None:
+def prepare_restart(
+    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], outcome: str, *, check: bool
+) -> None:
     """Plan the start of a new session on ``head``, as a dry run does. Workers that are down do not count.
 
+    Without ``check`` it only saves the token, which a stop deletes.
     Raises NodeError with every reason and the ``outcome``, or ConfigError.
     """
     context.config.check()
     config, nodes = context.config.load(), context.nodes
+    if config.head.host in context.coordinator.answering:
+        with suppress(SshError):
+            nodes.fetch_token(head_node(config))
+    if not check:
+        return
 
     def refusal(reasons: Sequence[SageError]) -> NodeError:
         override = "to go ahead anyway, add --no-check (check=False in Python)"
@@ -44,7 +52,7 @@ def check_restart(context: ClusterContext, head: RayNode, workers: Sequence[RayN
         raise refusal([error]) from error
     request = StartRequest(fence=True, head_address=plan["address"], head_versions=plan.get("versions"))
 
-    def check(worker: RayNode) -> None:
+    def check_worker(worker: RayNode) -> None:
         try:
             raylet = nodes.probe(worker)["raylet"]
         except (NodeError, SshError) as error:
@@ -54,7 +62,7 @@ def check_restart(context: ClusterContext, head: RayNode, workers: Sequence[RayN
         if raylet:
             nodes.plan_start(worker, replace(request, session=raylet["session"]))
 
-    if reasons := [error for _, error in fan_out(workers, check, config.ssh.max_connections) if error]:
+    if reasons := [error for _, error in fan_out(workers, check_worker, config.ssh.max_connections) if error]:
         raise refusal(reasons)
 
 
