@@ -6,6 +6,7 @@ import os
 import stat
 import subprocess
 import tempfile
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -167,10 +168,14 @@ def address_here(spec: StartSpec) -> str:
     return address if ports.is_for_others(address) or not ports.is_for_others(spec["head_host"]) else own
 
 
-def check_ports(spec: StartSpec, environment: RayEnvironment) -> None:
-    """Raise StartError for a port that Ray cannot have: Ray's own message says neither who holds it nor what to do."""
+def check_ports(spec: StartSpec, environment: RayEnvironment, ending: Sequence[Process] = ()) -> None:
+    """Raise StartError for a port that Ray cannot have: Ray's own message says neither who holds it nor what to do.
+
+    The ports of processes that are ``ending`` count as free.
+    """
     given = ((f"{option} in {spec['role']}.ray_args", given_port(spec["ray_args"], option)) for option in ALL_PORTS)
     wanted = {key: port for key, port in given if port}
+    freed = ports.listening_ports(process.pid for process in ending) if ending else {}
     if spec["role"] == "head":
         wanted["head.head_port"] = spec["head_port"]
         if spec["dashboard"]:
@@ -178,7 +183,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment) -> None:
         if argument(spec["ray_args"], CLIENT_PORT) is None:
             configured = spec["ray_client_server_port"]
             client = configured or RAYS_PORTS[CLIENT_PORT]
-            if (configured or not _is_free(client)) and _has_client(environment):
+            if (configured or not (client in freed or _is_free(client))) and _has_client(environment):
                 wanted["head.ray_client_server_port"] = client
             elif configured:
                 raise StartError(
@@ -187,7 +192,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment) -> None:
                 )
     for key, port in wanted.items():
         try:
-            owner = ports.port_owner(port)
+            owner = "" if port in freed else ports.port_owner(port)
         except PermissionError as error:
             raise StartError(f"port {port} ({key}) is for root alone; configure one from 1024") from error
         if owner:

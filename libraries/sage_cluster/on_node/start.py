@@ -179,8 +179,8 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
 def plan_start(spec: StartSpec) -> StartPlan:
     """What `start` would do here now, found by the same checks; nothing is changed. Raises what it raises.
 
-    The route to the head is checked when the head runs, and ports when no leftover may hold them. Where
-    several nodes share a machine, the ports in the command may be others then.
+    The route to the head is checked when the head runs. Where several nodes share a machine,
+    the ports in the command may be others then.
     """
     token = receive_token() if spec["token_authentication"] else ""
     if token == NONE_YET:
@@ -193,8 +193,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
         head_directory.check(imposed)
     if spec["head_raylet"]:
         preflight.check_route_to_head(spec)
-    if not found.running:
-        preflight.check_ports(spec, found.environment)
+    preflight.check_ports(spec, found.environment, found.running)
     address = preflight.address_here(spec)
     command = _command(spec, found, address, {process.pid for process in found.running})
     ends = named(found.running)

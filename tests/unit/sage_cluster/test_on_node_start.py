@@ -117,6 +117,7 @@ def test_a_head_starts_and_answers_with_its_raylets_identity(tmp_path: Path, tem
         "gcs_address": "",
         "ports": [],
         "raylet_pid": raylet.pid,
+        "fingerprint": "",
         "warnings": [],
     }
     assert (temp_dir / SESSION / "logs/arguments").read_text().splitlines() == answer["command"][1:]
@@ -363,3 +364,11 @@ def test_a_raylet_that_ray_gave_up_is_ended_before_a_new_one_starts(tmp_path: Pa
 def test_a_configured_bind_host_is_the_workers_address(tmp_path: Path, temp_dir: Path, head: socket.socket) -> None:
     spec = worker_spec(temp_dir, fake_ray(tmp_path, "raylet"), head.getsockname()[1], bind_host="127.0.0.7")
     assert "--node-ip-address=127.0.0.7" in start(spec)["command"]
+
+
+def test_the_plan_of_a_restart_finds_a_port_that_another_program_holds(tmp_path, temp_dir, head):
+    spec = head_spec(temp_dir, fake_ray(tmp_path, "raylet; gcs"))
+    start(spec)
+    assert plan_start({**spec, "fence": True})["ends"]
+    with pytest.raises(StartError, match=r"head\.head_port\) is taken"):
+        plan_start({**spec, "fence": True, "head_port": head.getsockname()[1]})
