@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import asdict
 from itertools import takewhile
 from pathlib import Path
@@ -130,13 +131,14 @@ def config_set(call: Call, key: str, value: str, force: bool) -> None:
     VALUE is parsed as YAML. Example: `sage-cluster config set head.head_port 6380`.
     """
     from sage_cluster.config.document import parse_value
+    from sage_cluster.coordination.explicit_edits import explicit_edit
 
     if not force and not is_known(key) and is_near_miss(key):
         raise unknown_key(key, "; --force writes it anyway")
     manager = call.config
     before = _before(manager, key)
-    manager.set(key, parse_value(key, value))
-    _claim(manager, key)
+    with explicit_edit(manager, key):
+        manager.set(key, parse_value(key, value))
     _print_change(key, before, manager.get(key))
 
 
@@ -145,10 +147,13 @@ def config_set(call: Call, key: str, value: str, force: bool) -> None:
 @click.pass_obj
 def config_unset(call: Call, key: str) -> None:
     """Remove a key from the file, so that its default applies."""
+    from sage_cluster.coordination.explicit_edits import explicit_edit
+
     manager = call.config
     before = _before(manager, key)
-    was_in_file = manager.unset(key)
-    if not _claim(manager, key) and not was_in_file:
+    with explicit_edit(manager, key) as overridden:
+        was_in_file = manager.unset(key)
+    if not overridden and not was_in_file:
         raise ConfigError(f"{key} is not in the file", where=str(manager.path), fix="see 'sage-cluster config list'")
     _print_change(key, before, manager.get(key))
 
@@ -261,16 +266,6 @@ def unknown_key(key: str, more: str = "") -> ConfigError:
     return ConfigError(f"{key} is not a known key", fix=f"correct it: {hint}{more}")
 
 
-def _claim(manager: ConfigManager, key: str) -> bool:
-    """Let a key that the operator has named override a colleague's change of it. Returns whether there was one."""
-    from sage_cluster.config.definition import JOB
-    from sage_cluster.coordination.shared_config import SharedConfig
-
-    shared, name = SharedConfig(manager), key.replace("work.jobs.", f"{JOB}.", 1)
-    shared.claim(keys := [outdated for outdated in shared.compare().outdated if ".".join(outdated) == name])
-    return bool(keys)
-
-
 def _before(manager: ConfigManager, key: str) -> object:
     """The value that is about to be replaced. An invalid one must not prevent its own correction."""
     try:
@@ -287,4 +282,8 @@ def _print_change(key: str, before: object, now: object) -> None:
     when = "when Ray starts again" if by_ray else "from now on"
     if (key == "recovery.enabled" and now) or key.partition(".")[0] == "work":
         when = "from the next 'sage-cluster start' on"
-    click.echo(f"{key}: {_shown(before)} -> {_shown(now)}, {when}")
+    may_be_secret = re.search(
+        r"\b(env|env_vars)\b", f"{key} {[v for v in (before, now) if isinstance(v, dict | list)]}"
+    )
+    change = "changed" if may_be_secret else f"{_shown(before)} -> {_shown(now)}"
+    click.echo(f"{key}: {change}, {when}")

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -113,6 +114,13 @@ class SharedConfig:
         recorded = self.compare().recorded
         self._set_bases({key: recorded[key].history[-1] for key in keys if key in recorded})
 
+    def note_edits(self, keys: Collection[Key]) -> None:
+        """Claim keys that a command has just edited, also in a file that has not been compared with the record yet."""
+        self.claim(keys)
+        now, clock = self.compare(), time.time_ns() // 1_000_000
+        edits = {json.dumps(key): (clock, 0, digest(now.own.get(key)), "") for key in keys}
+        self.copy.add(_edits_of(now.config.head.host), edits)
+
     def disclaim(self, keys: Iterable[Key]) -> None:
         """Treat the file's values of these keys as no edits."""
         own = self.compare().own
@@ -159,10 +167,14 @@ class SharedConfig:
             with suppress(OSError):
                 saved = max(saved, file.stat().st_mtime_ns // 1_000_000)
         now = Comparison(config, definition_of(config, serve), recorded, saved)
-        bases = self.copy.read(_bases_of(config.head.host))
+        bases, edits = self.copy.read(_bases_of(config.head.host)), self.copy.read(_edits_of(config.head.host))
         for key, entry in recorded.items():
-            own, base = digest(now.own.get(key)), bases.value(json.dumps(key))
-            if key not in self._assumed and entry.is_newer_than(own, base, saved):
+            name = json.dumps(key)
+            own, base = digest(now.own.get(key)), bases.value(name)
+            is_edit = key in self._assumed or (
+                not base and edits.value(name) == own and edits.version(name)[0] >= entry.clock
+            )
+            if not is_edit and entry.is_newer_than(own, base, saved):
                 now.outdated[key] = entry.value
             if entry.may_be_removed(own, base, saved):
                 now.uncertain.append(key)
@@ -182,3 +194,7 @@ class SharedConfig:
 
 def _bases_of(head: str) -> str:
     return f"bases of {head}"
+
+
+def _edits_of(head: str) -> str:
+    return f"edits of {head}"

@@ -136,6 +136,15 @@ def test_config_set_and_unset_override_a_colleagues_change(cluster, alice, bob):
     assert (setting(cluster, "num_cpus"), work(cluster)) == (1, set())
 
 
+def test_config_set_removes_values_in_an_unused_copy_and_prints_none(cluster, alice):
+    edit(alice, "worker.env", {"OLD": "hunter1"})
+    succeed(alice.restart_cluster())
+    bob = cluster.operator("bob", alice.config.path.read_text())
+    assert "hunter" not in call("--config", bob.config.path, "config", "set", "worker.env", "{NEW: hunter2}").output
+    succeed(bob.restart_cluster())
+    assert setting(cluster, "env") == {"NEW": "hunter2"}
+
+
 def test_from_file_undoes_changes_and_its_dry_run_does_not(cluster, alice, bob):
     succeed(alice.scale_cluster("add", "c"))
     assert bob.reconcile_cluster(dry_run=True, from_file=True).nodes[-1].details["steps"] == ["drain it"]
