@@ -57,7 +57,6 @@ fix:
   InconclusiveError: Run the test again; if it stays inconclusive, lengthen the fault or the soak (`--variable SOAK:15m`).
 
   # A node
-  "… nothing was stopped": Fix the errors printed before it, then restart.
   "the head started, but Ray does not call it ALIVE": Check the head's gcs_server.out (`sage-cluster logs head`), then restart it.
   "cannot connect: …": Check that the controller has a route to the node, then try again.
   DeployError: "Do what the message says and deploy again: what arrived is kept, and the node keeps its old release until then."
@@ -86,7 +85,6 @@ fix:
   "--auth restarts the head and changes the file: leave out --rolling and --dry-run.": Run `sage-cluster restart --auth` alone.
   "recovery.enabled is false, so nothing would be repaired": Run `sage-cluster config set recovery.enabled true`.
   "the supervisor on the head cannot repair …": Run `sage-cluster start` when that node answers; it authorises the supervisor's key there.
-  "… the head was not moved": Correct what the message says about the new head, then move it again.
   "the service would not reach …": Use a key without a passphrase; for `--on head`, name the nodes as the head knows them.
   "sage-cluster does not work as a service: …": Correct the error in the message, then install it again.
   "Ray calls it …: …": Fix the error that Ray reports for the application or job, deploy its code, and start again.
@@ -96,6 +94,8 @@ fix:
   NewerRecordError: Upgrade sage-cluster-lab on this controller.
   NotReleasedError: Start again.
   RecordError: Try again; if it persists, report it.
+  "… to go ahead anyway, add --no-check (check=False in Python) …": Fix the errors printed before it, then repeat the command.
+  NotAMemberError: If the machine belongs to the cluster, run `sage-cluster scale add` with its address; otherwise `scale remove`.
   StoppedMeanwhileError: See `sage-cluster status` for who stopped it. To start it anyway, stop it once more, then start it.
   SupervisorHomeError: Do what the message says on the head, then run the command again.
   SystemdError: Do what the message says, then run the command again.

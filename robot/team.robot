@@ -68,13 +68,13 @@ A Restart Is Refused If Running Workers Could Not Start Again
 
 A Colleague Completes Interrupted Operations
     [Template]    The Colleague Should Complete
-    # COMMAND                ENDED AT              BY
-    restart                  worker-1: stopping    Interrupt The Operation
-    restart                  head: starting        Kill The Operation
+    # COMMAND    ENDED AT    BY
+    restart    worker-1: stopping    Interrupt The Operation
+    restart    head: starting    Kill The Operation
     scale remove worker-2    worker-2: draining    Kill The Operation
-    scale add worker-2       worker-2: starting    Interrupt The Operation
-    head move new-worker     worker-1: stopping    Interrupt The Operation
-    head move head           head: starting        Kill The Operation
+    scale add worker-2    worker-2: starting    Interrupt The Operation
+    head move new-worker    worker-1: stopping    Interrupt The Operation
+    head move head    head: starting    Kill The Operation
 
 A Stop Works While The Head Is Down, And Holds When It Returns
     Given Cut The Power    head

@@ -62,7 +62,7 @@ class SimulatedCluster:
 
     def _exchange(self, _: str, spec: Spec) -> Spec:
         """There is one controller, so every lease is granted and nothing is news to it."""
-        echoed = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
+        echoed: Spec = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
         return {**echoed, "leases": {}, "outcome": "kept", "missed_stop": False}
 
     def _plan_start(self, address: str, _: Spec) -> Spec:

@@ -46,14 +46,14 @@ class YamlReader:
         return self.parse(str(path), self.read_text(path))
 
     def read_text(self, path: Path) -> str:
-        """Return a file's text, up to 1 MiB of UTF-8. Raises OSError if the file cannot be read."""
+        """Return a file's text, up to 1 MiB of UTF-8. Raises ExplainedError, or OSError if it cannot be read."""
         try:
             return _read_text(path)
         except YamlError as error:
             raise self._located(str(path), error) from error
 
     def parse(self, where: str, text: str) -> tuple[Node | None, Any]:
-        """Return the node graph, with ``<<`` keys merged, and the data. Both are None for an empty text."""
+        """Return the node graph, with ``<<`` keys merged, and the data; None if empty. Raises ExplainedError."""
         try:
             return self._parse(text)
         except YamlError as error:

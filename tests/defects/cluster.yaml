@@ -103,8 +103,8 @@
   subtle: true
 - name: a restart stops all workers though the head does not answer
   file: cluster_manager.py
-  find: "            self.head.check_restart()"
-  put: "            pass"
+  find: self.head.check_restart(nodes=check)
+  put: pass
   harm: The head cannot be restarted, and every job has lost its workers.
   caught_by: command-line / Nothing Is Taken Away While The Head Does Not Answer
 - name: a restart of workers starts those too that it did not stop

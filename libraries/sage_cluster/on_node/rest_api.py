@@ -42,6 +42,7 @@ class RestApi:
             self._headers["Authorization"] = f"Bearer {token}"
 
     def call(self, method: str, path: str, content: object = None) -> Any:  # noqa: ANN401 - Ray's JSON
+        """Send a request, and return its answer; None for a job that Ray does not know. Raises WorkError."""
         connection = HTTPConnection(*self._place, timeout=self._timeout)
         try:
             connection.request(method, path, None if content is None else json.dumps(content), self._headers)

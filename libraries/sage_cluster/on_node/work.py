@@ -67,7 +67,8 @@ def apply_work(spec: WorkSpec) -> WorkState:
             return {"work": rows}
         runs = _change(spec, ray, working, declared)
     _settled(spec, ray, working, runs)
-    raise WorkError("Ray calls {kind} {name} {state}: {message}".format(**failed) + f"\ncorrect it; {KEPT}")
+    part = f"{failed['kind']} {failed['name']}"
+    raise WorkError(f"Ray could not start {part}: {failed['message']}\ncorrect it; {KEPT}")
 
 
 def _change_or_revert(

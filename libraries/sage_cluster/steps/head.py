@@ -30,7 +30,10 @@ class HeadStart:
 
 
 def start_head(context: ClusterContext, request: StartRequest, on_stage: OnStage = None) -> HeadStart:
-    """Start the head unless it runs. ``on_stage`` is called, in another thread, with each stage that it announces."""
+    """Start the head unless it runs. A NodeError or SshError becomes its failed result.
+
+    ``on_stage`` is called, in another thread, with each stage that the head announces.
+    """
     context.config.check()
     config = context.config.load()
     request = replace(request, recover=request.recover and config.recovery.keep_workers, peers=peers_of(config))

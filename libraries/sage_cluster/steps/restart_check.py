@@ -40,16 +40,18 @@ def prepare_restart(
     if not check:
         return
 
-    def refusal(reasons: Sequence[SageError]) -> NodeError:
-        override = "to go ahead anyway, add --no-check (check=False in Python)"
-        return NodeError("\n".join([*map(str, reasons), override, outcome]))
+    if reasons := "\n".join(map(str, _obstacles(context, head, workers))):
+        raise NodeError(f"{reasons}\nto go ahead anyway, add --no-check (check=False in Python)\n{outcome}")
 
+
+def _obstacles(context: ClusterContext, head: RayNode, workers: Sequence[RayNode]) -> list[SageError]:
+    config, nodes = context.config.load(), context.nodes
     try:
         own = nodes.probe(head)["raylet"]
         nodes.fetch_token(head)
         plan = nodes.plan_start(head, StartRequest(True, session=own["session"] if own else "", peers=peers_of(config)))
     except (NodeError, SshError) as error:
-        raise refusal([error]) from error
+        return [error]
     request = StartRequest(fence=True, head_address=plan["address"], head_versions=plan.get("versions"))
 
     def check_worker(worker: RayNode) -> None:
@@ -62,8 +64,7 @@ def prepare_restart(
         if raylet:
             nodes.plan_start(worker, replace(request, session=raylet["session"]))
 
-    if reasons := [error for _, error in fan_out(workers, check_worker, config.ssh.max_connections) if error]:
-        raise refusal(reasons)
+    return [error for _, error in fan_out(workers, check_worker, config.ssh.max_connections) if error]
 
 
 def _is_alive(context: ClusterContext, worker: RayNode) -> bool:

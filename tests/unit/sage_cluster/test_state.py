@@ -335,6 +335,7 @@ STATE_FILES = [name for name in StatePaths.__dataclass_fields__ if name not in {
 @pytest.mark.parametrize("text", ["", "123", "{", '{"head": {"x": 1}}', "[" * 100_000, "\x00" * 100])
 def test_the_cluster_can_be_stopped_and_queried_whatever_is_in_its_state_files(config: Path, text: str) -> None:
     paths = StatePaths.beside(config)
+    paths.definition.parent.mkdir()
     for name in STATE_FILES:
         getattr(paths, name).write_text(text)
     manager = ClusterManager(ConfigManager(config))

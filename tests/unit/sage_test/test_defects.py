@@ -137,7 +137,7 @@ def test_the_managers_do_nothing_at_when_and_work_again_afterwards(tmp_path: Pat
     program = (
         "from pathlib import Path; from sage_cluster.operations.operations import Operations; "
         "print(Operations(Path('cluster.yaml'))"
-        ".run('stop', lambda: [__import__('sys').exit(7)], dry_run=True).success)"
+        ".run('stop', lambda: [__import__('sys').exit(7)], **{'dry_run': True}).success)"
     )
     suite = tmp_path / "control.robot"
     suite.write_text(
