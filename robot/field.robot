@@ -185,8 +185,12 @@ Another User's Ray Is Left Alone
     Then Worker Should Be Back Without Help    worker-2    within=1 minute
     And Fault Should Be Repaired    dashboard killed    the head    0 s    noticed=5 s    repaired=45 s
     When Configure    cluster.auth_token_path    ${OUTPUT DIR}/another_token
-    Then Command Should End With    1    start --dry-run    another authentication than configured
+    Then Command Should End With    0    start --dry-run
     And Should Not Be True    os.path.exists($output_dir + "/another_token")
+    When Evaluate    shutil.copy($output_dir + "/token", $output_dir + "/wrong_token")
+    And Evaluate    pathlib.Path($output_dir, "wrong_token").write_text("wrong")
+    And Configure    cluster.auth_token_path    ${OUTPUT DIR}/wrong_token
+    Then Command Should End With    1    start --dry-run    another authentication than configured
     And Wait Until Keyword Succeeds    20 s    0.5 s    The Dashboard Should Answer
     When Stop The Cluster
     Then The Operation Should Succeed
