@@ -28,6 +28,7 @@ from sage_cluster.on_node.versions import check_versions
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec, Versions
 
+MIN_STORE_BYTES = 75 * 1024 * 1024
 FREE_BYTES = 100_000_000
 OF_DASHBOARD = ("aiohttp", "aiohttp_cors", "grpc", "opencensus", "prometheus_client", "pydantic")
 """Modules that come with ``ray[default]``."""
@@ -143,6 +144,12 @@ def check_directory(temp_dir: str) -> None:
         raise StartError(
             f"the disk of temp_dir {temp_dir} is full: {free} bytes free, Ray needs {FREE_BYTES}; make room"
         )
+
+
+def check_store_size(spec: StartSpec) -> None:
+    """Raise StartError for an object store that `ray start` would refuse."""
+    if (size := spec["object_store_memory"]) and size < MIN_STORE_BYTES:
+        raise StartError(f"object_store_memory is {size} bytes, and Ray needs {MIN_STORE_BYTES}; set 75 MiB or more")
 
 
 def check_route_to_head(spec: StartSpec) -> None:

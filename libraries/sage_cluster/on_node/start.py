@@ -188,6 +188,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
     found = preflight.look(spec, token)
     if found.raylet:
         return {"already_running": True, "address": found.raylet.address, "ends": [], "command": []}
+    preflight.check_store_size(spec)
     preflight.check_directory_to_be(spec["temp_dir"])
     if imposed := head_directory.imposed_directory(spec, found.environment):
         head_directory.check(imposed)

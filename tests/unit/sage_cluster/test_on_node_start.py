@@ -372,3 +372,10 @@ def test_the_plan_of_a_restart_finds_a_port_that_another_program_holds(tmp_path,
     assert plan_start({**spec, "fence": True})["ends"]
     with pytest.raises(StartError, match=r"head\.head_port\) is taken"):
         plan_start({**spec, "fence": True, "head_port": head.getsockname()[1]})
+
+
+def test_a_plan_refuses_an_object_store_below_rays_minimum(tmp_path, temp_dir):
+    spec = head_spec(temp_dir, fake_ray(tmp_path, "raylet; gcs"))
+    assert plan_start({**spec, "object_store_memory": 75 * 2**20})["command"]
+    with pytest.raises(StartError, match="object_store_memory is 50000000 bytes"):
+        plan_start({**spec, "object_store_memory": 50_000_000})
