@@ -123,7 +123,9 @@ class ClusterManager:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
         if rolling:
-            operation = Operation(Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)))
+            operation = Operation(
+                Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)), applies_edits=True
+            )
             roll_workers = partial(self.workers.restart_workers, rolling=True, check=check)
             return self.supervised(self._operate(operation, wait, lambda: [roll_workers()]))
 
@@ -166,7 +168,9 @@ class ClusterManager:
             return self._planned("reconcile cluster", plan)
 
         def reconcile() -> list[OperationResult]:
-            self._shared.claim(claimed())
+            if (keys := claimed()) and not self._shared.adopted:  # a colleague's command refers to their file
+                self._shared.claim(keys)
+                self._coordinator.announce()
             warnings = FormerHeads(self._context).retire_all()
             started = self._start(reconciles=True)
             started[0] = _with_warnings(started[0], warnings)
@@ -440,7 +444,7 @@ class ClusterManager:
 
 
 def _on_cluster(action: str, **options: bool) -> Operation:
-    return Operation(Kind.CLUSTER, f"{action} cluster", (action, *flags(**options)))
+    return Operation(Kind.CLUSTER, f"{action} cluster", (action, *flags(**options)), applies_edits=action != "stop")
 
 
 def _head_service(context: ClusterContext) -> HeadService:

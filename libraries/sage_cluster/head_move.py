@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import replace
 
 from sage_cluster.config.definition import MEMBER, Key, overridden
 from sage_cluster.config.schema import Config
@@ -13,7 +12,7 @@ from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE
 from sage_cluster.coordination.unfinished import unfinished_in
 from sage_cluster.coordination.witnesses import entries_in, is_majority, witnesses_of
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import head_node, marking, worker_nodes
 from sage_cluster.on_node.intent import FINISHED
 from sage_cluster.operation import Kind
 from sage_cluster.steps.restart_check import prepare_restart
@@ -73,7 +72,7 @@ class HeadMove:
         old = self._old
         self._context.membership.unwant_all()
         nodes = [*worker_nodes(self._config), *([old] if old.name in self._coordinator.answering else [])]
-        stopped = WorkerSteps(self._context).stop([self._leaving(node) for node in nodes], force=True)
+        stopped = WorkerSteps(self._context).stop([marking(node, self._target.host) for node in nodes], force=True)
         self._is_old_stopped = any(result.success and result.name == old.name for result in stopped)
         self._coordinator.confirm()
         changes: dict[Key, object] = {(MEMBER, self._target.host): None, ("head", "bind_host"): None}
@@ -87,7 +86,9 @@ class HeadMove:
         coordinator.follow_head(self._moved)
         if coordinator.intent.version(self._former) < before.version(MOVED):
             with suppress(NodeError, SshError):  # the start reports it
-                self._nodes.stop(self._leaving(head_node(self._moved)), grace=0.0)  # it may run as a former head
+                self._nodes.stop(
+                    marking(head_node(self._moved), self._target.host), grace=0.0
+                )  # it may run as a former head
             carried = (key for key in before.entries if key.startswith((FINISHED, FORMER_HEAD)))
             kept = {key: before.value(key) for key in (*carried, PAUSED, WORK)}
             kept[self._former] = "" if self._is_old_stopped else str(self._old.target.port)
@@ -107,9 +108,6 @@ class HeadMove:
         data = overridden(self._config, {}, {(MEMBER, self._target.host): None}, flags=False)
         head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
         return Config.model_validate(data).model_copy(update={"head": head})
-
-    def _leaving(self, node: RayNode) -> RayNode:
-        return replace(node, spec={**node.spec, "next_cluster": self._target.host})
 
     def _update_file(self) -> None:
         file = self._context.config.file

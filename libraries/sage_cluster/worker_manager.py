@@ -261,7 +261,12 @@ class WorkerManager:
     ) -> OperationResult:
         """Work on the named workers, or all, as they are when it begins: others may come or go until then."""
         self._chosen(names)  # a wrong name is reported at once, not after the wait
-        operation = Operation(Kind.NODES, f"{action} workers", ("worker", action, *flags(**options), *(names or ())))
+        operation = Operation(
+            Kind.NODES,
+            f"{action} workers",
+            ("worker", action, *flags(**options), *(names or ())),
+            applies_edits=action != "stop",
+        )
         return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
 
     def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:

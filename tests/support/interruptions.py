@@ -26,7 +26,7 @@ COMMANDS = {
 }
 
 
-def prepare(cluster, command):
+def prepare(cluster, command, *, shares_edits=True):
     alice, bob = (cluster.operator(name, CONFIG) for name in ("alice", "bob"))
     edits = {}
     if command != "start":
@@ -42,7 +42,7 @@ def prepare(cluster, command):
     if command == "reconcile":
         edits = {"workers_ssh_hosts": "b,c", "work.jobs.ingest": "sleep 8"}
     bob.status_cluster()
-    for operator, (key, value) in itertools.product((alice, bob), edits.items()):
+    for operator, (key, value) in itertools.product((alice, bob) if shares_edits else (alice,), edits.items()):
         operator.config.set(key, value)
 
 

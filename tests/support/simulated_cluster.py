@@ -170,8 +170,6 @@ class _Node:
 
     def stop(self, spec):
         stop_mark.mark(spec)
-        if "next_cluster" in spec:
-            member_mark.mark(spec)
         self._state["work"].pop(spec["name"], None)
         lists = {key: [] for key in ("stopped", "forced", "remaining", "sessions_removed", "logs_waiting")}
         return {"was_running": bool(self._rays.pop(spec["name"], None)), **lists}

@@ -15,12 +15,13 @@ from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.intent import MOVED, PAUSED, UNFINISHED, Intent, IntentCache
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, Lease, describe, this_author
+from sage_cluster.coordination.proposal import Proposal
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.unfinished import first_attempt, with_begun, with_ended
 from sage_cluster.coordination.witnesses import Rounds, entries_in, latest_lease, witnesses_of
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.spec import RayNode
+from sage_cluster.nodes.spec import RayNode, marking
 from sage_cluster.on_node.intent import NODE, STOPPED, merged, packed
 from sage_cluster.on_node.protocol import LeaseHolder, Record
 from sage_cluster.operation import Kind, Operation, kind_of
@@ -88,15 +89,30 @@ class Coordinator:
             self._begin(operation, wait)
             first, listed = self._lease, self.intent.value(UNFINISHED)
             self.is_repeat = bool(first_attempt(self.intent, operation))
-            self.list_as_unfinished({})
+            proposal = Proposal(self.config, operation)
+            self.config.adopted = proposal.of_colleague(int(self.operation_id)) if self.is_repeat else {}
+            self.announce()
             yield
+            if operation.applies_edits:
+                with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
+                    self.define(proposal.withdrawal())
             self._list_at_release(with_ended(self.intent, operation))
         except SageError:  # it was refused, not interrupted
             if self._lease is first:
                 self._list_at_release(listed)
             raise
         finally:
+            self.config.adopted = {}
             self._end()
+
+    def announce(self) -> None:
+        """Give the witnesses all that another controller needs to complete the running operation."""
+        if (lease := self._lease) and lease.operation.applies_edits:
+            proposal = Proposal(self.config, lease.operation)
+            if offer := proposal.offer():
+                self.read_records(lease.config, [marking(n, lease.config.head.host) for n in proposal.edited_workers()])
+                self.define(offer)
+        self.list_as_unfinished({})
 
     def list_as_unfinished(self, decisions: Mapping[str, str]) -> None:
         """Tell the witnesses that the running operation has begun, atomically with these decisions."""
@@ -168,7 +184,7 @@ class Coordinator:
         self.config.remember(Intent(merged(self.intent.entries, entries_in(records))).stopped_at)
 
     def read_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
-        """Read the records of witnesses, by name, without taking the lease or changing a node."""
+        """Read the records of witnesses, by name, without taking the lease."""
         nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
         tag, seconds = self.config.copy.read(config.head.host).tag, config.ssh.connect_timeout + timeout
         return Rounds().ask(witnesses, lambda node: nodes.exchange(node, packed({}), None, timeout, tag), seconds)

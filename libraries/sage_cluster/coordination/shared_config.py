@@ -23,6 +23,7 @@ from sage_cluster.state.writing import identity
 
 FROM_FILE = "get a current copy, or make this file count with 'sage-cluster reconcile --from-file'"
 NAMED_KEYS = 8
+PROPOSAL = "proposal"
 
 
 @dataclass
@@ -32,6 +33,7 @@ class Comparison:
     The file predates the ``outdated`` keys; the ``uncertain`` ones among them may also have been removed on purpose.
     ``bases`` are the digests to remember for the next comparison.
     With a ``conflict``, ``config`` has the file's own settings.
+    ``adopted`` are the edits of a colleague's interrupted operation, from one of the ``proposals``.
     """
 
     config: Config
@@ -41,13 +43,15 @@ class Comparison:
     outdated: dict[Key, Any] = field(default_factory=dict)
     uncertain: list[Key] = field(default_factory=list)
     bases: dict[Key, str] = field(default_factory=dict)
+    proposals: dict[Key, Recorded] = field(default_factory=dict)
+    adopted: dict[Key, Any] = field(default_factory=dict)
     conflict: str = ""
 
-    def edits(self, select: Callable[[Key], bool]) -> dict[Key, Any]:
+    def edits(self, select: Callable[[Key], bool] = lambda _: True) -> dict[Key, Any]:
         """The selected values that the operator has changed and that are not recorded yet; None for a removal."""
         recorded = {key: entry.value for key, entry in self.recorded.items()}
-        keys = (key for key in self.own | recorded if select(key) and key not in self.outdated)
-        return {key: self.own.get(key) for key in keys if digest(self.own.get(key)) != digest(recorded.get(key))}
+        wanted = dict.fromkeys(recorded) | self.own | self.outdated | self.adopted
+        return {key: value for key, value in wanted.items() if select(key) and value != recorded.get(key)}
 
 
 class SharedConfig:
@@ -57,6 +61,7 @@ class SharedConfig:
         self.file = file
         self.path = file.path
         self.copy = DefinitionCache(file.path)
+        self.adopted: dict[Key, Any] = {}
         self._assumed: frozenset[Key] = frozenset()
         self._last: tuple[object, Comparison] | None = None
 
@@ -67,16 +72,16 @@ class SharedConfig:
     def load_config(self) -> dict[str, Any]:
         """The configuration in effect, as the content of a file."""
         now = self.compare()
-        if now.conflict or not now.outdated:
+        if now.conflict or not now.outdated | now.adopted:
             return self.file.load_config()
-        return overridden(self.file.load(), now.own, now.outdated, flags=False)
+        return overridden(self.file.load(), now.own, now.outdated | now.adopted, flags=False)
 
     def compare(self) -> Comparison:
         """Compare the file with the record. The result is cached, as it is needed for every node."""
         config, files = self.file.load(), [self.path]
         if isinstance(config.work.serve, str):
             files.append(self.path.resolve().parent / Path(config.work.serve).expanduser())
-        state = config, [identity(file) for file in files], self.copy.state(), self._assumed
+        state = config, [identity(file) for file in files], self.copy.state(), self._assumed, self.adopted
         if (last := self._last) is None or last[0] != state:
             last = self._last = state, self._compare(config, files)
         return last[1]
@@ -166,7 +171,10 @@ class SharedConfig:
         for file in files:
             with suppress(OSError):
                 saved = max(saved, file.stat().st_mtime_ns // 1_000_000)
-        now = Comparison(config, definition_of(config, serve), recorded, saved)
+        proposals = {key: recorded.pop(key) for key in list(recorded) if key[0] == PROPOSAL}
+        now = Comparison(
+            config, definition_of(config, serve), recorded, saved, proposals=proposals, adopted=self.adopted
+        )
         bases, edits = self.copy.read(_bases_of(config.head.host)), self.copy.read(_edits_of(config.head.host))
         for key, entry in recorded.items():
             name = json.dumps(key)
@@ -181,7 +189,9 @@ class SharedConfig:
             elif own != base and (key in now.outdated or own == entry.history[-1]):
                 now.bases[key] = own
         members = {key: value for key, value in now.outdated.items() if key[0] == MEMBER}
-        for changes in filter(None, (now.outdated, members)):  # after a conflict, a stop still reaches every member
+        for changes in filter(
+            None, (now.outdated | now.adopted, members)
+        ):  # after a conflict, a stop still reaches every member
             try:
                 now.config = Config.model_validate(overridden(config, now.own, changes, flags=True))
                 break

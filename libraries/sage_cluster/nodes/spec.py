@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from sage_cluster.config.definition import LEARNED
 from sage_cluster.config.node_settings import NodeSettings
@@ -46,6 +46,11 @@ def head_at(config: Config, host: str, port: int) -> RayNode:
     """The head as it is, or would be, on another machine."""
     head = config.head.model_copy(update={"host": host, "ssh_port": port, "bind_host": None})
     return head_node(config.model_copy(update={"head": head}))
+
+
+def marking(node: RayNode, head: str) -> RayNode:
+    """A copy of a node, any request to which marks its machine as a member of this head's cluster."""
+    return replace(node, spec={**node.spec, "next_cluster": head})
 
 
 def peers_of(config: Config) -> list[str]:

@@ -28,6 +28,10 @@ def answer(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - t
             from sage_cluster.on_node.member_mark import check
 
             check(spec)
+        if "next_cluster" in spec and spec["role"] == "worker":
+            from sage_cluster.on_node.member_mark import mark
+
+            mark(spec)
         return command(with_directory_in_use(spec))
     except CannotError as error:
         return {"problem": str(error), "kind": type(error).__name__}

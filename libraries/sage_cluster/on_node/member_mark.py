@@ -24,7 +24,7 @@ class NotAMemberError(CannotError):
 
 
 def mark(spec: NodeSpec) -> None:
-    """Mark this machine as a member of its cluster, or of the ``next_cluster`` when the head moves."""
+    """Mark this machine as a member of its cluster, or of the ``next_cluster`` that it is about to join."""
     with suppress(OSError):  # operators whose file names this worker need no mark
         directory = cluster_files.make_directory({**spec, "cluster": spec.get("next_cluster") or spec["cluster"]})
         os.close(os.open(f"{directory}/{FILE}", os.O_WRONLY | os.O_CREAT, 0o600))

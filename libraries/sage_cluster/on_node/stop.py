@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import cluster_files, default_address, member_mark, stop_mark
+from sage_cluster.on_node import cluster_files, default_address, stop_mark
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
@@ -43,9 +43,7 @@ def stop(spec: StopSpec) -> Stopped:
     before = session_processes(temp_dir)
     _refuse_other_cluster(before, spec)
     stop_mark.mark(spec)
-    if "next_cluster" in spec and spec["role"] == "worker":
-        member_mark.mark(spec)
-    elif "next_cluster" in spec:  # the stored work would be outdated if this machine became the head again
+    if "next_cluster" in spec:  # the stored work would be outdated if this machine became the head again
         with suppress(OSError):
             os.unlink(f"{cluster_files.directory_of(spec)}/work.json")
     adopt_sessions(temp_dir, before)

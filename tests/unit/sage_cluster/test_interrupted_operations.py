@@ -1,9 +1,12 @@
 """Interrupted operations are completed by repeating them. tests/simulation covers every operation."""
 
+import itertools
+import shutil
+
 import pytest
 
 from sage_cluster.nodes.agent import RayNodes
-from tests.support.interruptions import check_every_interruption, prepare
+from tests.support.interruptions import COMMANDS, CONFIG, check_every_interruption, kill_at, prepare
 from tests.support.simulated_cluster import SimulatedCluster
 
 
@@ -33,3 +36,32 @@ def test_ctrl_c_leaves_the_operation_listed_until_it_is_repeated(tmp_path, monke
     assert listed() == ["sage-cluster scale add c"]
     assert bob.scale_cluster("add", "c").success
     assert listed() == []
+
+
+@pytest.mark.no_cover
+@pytest.mark.parametrize("command", ["reconcile", "restart"])
+def test_a_colleague_completes_edits_that_their_file_lacks(tmp_path, monkeypatch, command):
+    cluster = SimulatedCluster(tmp_path / "cluster", monkeypatch)
+    prepare(cluster, command, shares_edits=False)
+    before, saved = cluster.state(), shutil.copytree(cluster.directory, tmp_path / "saved")
+    assert COMMANDS[command](cluster.operator("alice")).success
+    expected = cluster.state()
+    for number in itertools.count(0, 2):
+        shutil.rmtree(cluster.directory)
+        shutil.copytree(saved, cluster.directory)
+        if not (events := kill_at(cluster, command, number)):
+            break
+        bob = cluster.operator("bob")
+        if cluster.state() != before or "did not end" in " ".join(bob.status_cluster().warnings):
+            for _ in range(2):  # the second run shows that the edits were recorded
+                assert (COMMANDS[command](bob).message, cluster.state()) == ("", expected), events
+    assert number > 20
+
+
+def test_an_edit_that_is_taken_back_after_an_interruption_is_not_applied(tmp_path, monkeypatch):
+    cluster = SimulatedCluster(tmp_path / "cluster", monkeypatch)
+    prepare(cluster, "restart", shares_edits=False)
+    before = cluster.state()
+    assert "after plan_start" in kill_at(cluster, "restart", 20)
+    assert cluster.operator("alice", CONFIG).restart_cluster().success
+    assert cluster.state() == before
