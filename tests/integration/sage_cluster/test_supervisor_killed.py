@@ -43,9 +43,9 @@ def killed_when_it_says(manager: ClusterManager, words: str, operation: str = "s
     return process.pid
 
 
-def check_torn(manager: ClusterManager, pid: int, operation: str = "start cluster") -> None:
+def check_torn(manager: ClusterManager, command: str = "start") -> None:
     warnings = manager.status_cluster().warnings
-    assert [w for w in warnings if w.startswith(f"'{operation}' of process {pid}, begun ")], warnings
+    assert [w for w in warnings if w.endswith(f"to complete it: sage-cluster {command}")], warnings
 
 
 def check_torn_is_reported(manager: ClusterManager, pid: int) -> None:
@@ -63,7 +63,7 @@ def rays_at(lab: Lab, node: str) -> list[str]:
 @pytest.mark.parametrize("moment", ["head: starting", "head: running", "worker-1: starting"])
 def test_a_start_after_a_killed_start_ends_well(lab: Lab, manager: ClusterManager, moment: str) -> None:
     pid = killed_when_it_says(manager, moment)
-    check_torn(manager, pid)
+    check_torn(manager)
     result = manager.start_cluster(wait=60)
     assert result.success, result.message
     status = manager.status_cluster()
@@ -80,7 +80,7 @@ def test_a_stop_after_a_killed_start_leaves_nothing_that_could_start(
     lab: Lab, manager: ClusterManager, moment: str
 ) -> None:
     pid = killed_when_it_says(manager, moment)
-    check_torn(manager, pid)
+    check_torn(manager)
     result = manager.stop_cluster(wait=60)
     assert result.success, result.message
     assert {node: rays_at(lab, node) for node in NODES} == {node: [] for node in NODES}
@@ -90,7 +90,7 @@ def test_a_stop_after_a_killed_start_leaves_nothing_that_could_start(
 def test_a_start_after_a_killed_stop_is_not_cleared_away(manager: ClusterManager) -> None:
     assert manager.start_cluster().success
     pid = killed_when_it_says(manager, "worker-1: stopping", "stop")
-    check_torn(manager, pid, "stop cluster")
+    check_torn(manager, "stop")
     result = manager.start_cluster(wait=60)
     assert result.success, result.message
     wait_for(lambda: manager.status_cluster().healthy, True, 5)

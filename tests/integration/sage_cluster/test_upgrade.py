@@ -96,7 +96,7 @@ def test_a_colleague_still_uses_release_0_2(lab, cluster_manager, tmp_path):
         "--wait",
         "60",
         "--config",
-        shutil.copy(cluster.config.path, tmp_path),
+        shutil.copy(cluster.config.path, tmp_path / "colleague.yaml"),
     ]
     release.run(*colleague, "start")
     try:
