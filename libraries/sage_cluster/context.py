@@ -56,7 +56,7 @@ class ClusterContext:
 
     def with_own_connections(self) -> Self:
         """The same cluster with connections of its own."""
-        return replace(self, pool=SshPool(lambda: self.config.load().ssh))
+        return replace(self, pool=SshPool(lambda: self.config.file.load().ssh))
 
     def close(self) -> None:
         """Close the connections to the nodes. The cluster runs on."""

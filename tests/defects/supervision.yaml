@@ -192,8 +192,8 @@
   subtle: true
 - name: repairs do not check host keys
   file: context.py
-  find: self.config.load().ssh
-  put: 'self.config.load().ssh.model_copy(update={"known_hosts": "/dev/null", "host_keys": "accept-new"})'
+  find: self.config.file.load().ssh
+  put: 'self.config.file.load().ssh.model_copy(update={"known_hosts": "/dev/null", "host_keys": "accept-new"})'
   harm: A repair sends the cluster's token to any machine that answers at the node's address.
   caught_by: failure / Repairs While SSH Is Broken
   subtle: true

@@ -81,7 +81,15 @@ class SharedConfig:
         config, files = self.file.load(), [self.path]
         if isinstance(config.work.serve, str):
             files.append(self.path.resolve().parent / Path(config.work.serve).expanduser())
-        state = config, [identity(file) for file in files], self.copy.state(), self._assumed, self.adopted
+        # A changed file yields a new object, which the state keeps alive. System calls are slow among many threads.
+        state = (
+            id(config),
+            config,
+            [identity(file) for file in files[1:]],
+            self.copy.state(),
+            self._assumed,
+            self.adopted,
+        )
         if (last := self._last) is None or last[0] != state:
             last = self._last = state, self._compare(config, files)
         return last[1]
