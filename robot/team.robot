@@ -82,6 +82,7 @@ A Stop Works While The Head Is Down, And Holds When It Returns
     And Restore The Power    head
     Then Node Should Stay Without Ray    head    15 s
     And Every Node Should Be    stopped
+    And Your Supervisor Should End    stopped the cluster
 
 Operations Of Two Operators Exclude Each Other
     Given Begin Operation    restart
