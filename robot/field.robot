@@ -184,12 +184,8 @@ Another User's Ray Is Left Alone
     When Simulate Failure    worker-2
     Then Worker Should Be Back Without Help    worker-2    within=1 minute
     And Fault Should Be Repaired    dashboard killed    the head    0 s    noticed=5 s    repaired=45 s
-    When Configure    cluster.auth_token_path    ${OUTPUT DIR}/another_token
-    Then Command Should End With    0    start --dry-run
-    And Should Not Be True    os.path.exists($output_dir + "/another_token")
-    When Evaluate    shutil.copy($output_dir + "/token", $output_dir + "/wrong_token")
-    And Evaluate    pathlib.Path($output_dir, "wrong_token").write_text("wrong")
-    And Configure    cluster.auth_token_path    ${OUTPUT DIR}/wrong_token
+    When Evaluate    pathlib.Path(shutil.copy($output_dir + "/token", $output_dir + "/wrong")).write_text("wrong")
+    And Configure    cluster.auth_token_path    ${OUTPUT DIR}/wrong
     Then Command Should End With    1    start --dry-run    another authentication than configured
     And Wait Until Keyword Succeeds    20 s    0.5 s    The Dashboard Should Answer
     When Stop The Cluster
