@@ -123,9 +123,7 @@ class ClusterManager:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
         if rolling:
-            operation = Operation(
-                Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)), applies_edits=True
-            )
+            operation = Operation(Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)))
             roll_workers = partial(self.workers.restart_workers, rolling=True, check=check)
             return self.supervised(self._operate(operation, wait, lambda: [roll_workers()]))
 
@@ -444,7 +442,7 @@ class ClusterManager:
 
 
 def _on_cluster(action: str, **options: bool) -> Operation:
-    return Operation(Kind.CLUSTER, f"{action} cluster", (action, *flags(**options)), applies_edits=action != "stop")
+    return Operation(Kind.CLUSTER, f"{action} cluster", (action, *flags(**options)))
 
 
 def _head_service(context: ClusterContext) -> HeadService:

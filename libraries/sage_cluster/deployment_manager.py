@@ -22,11 +22,12 @@ from sage_cluster.deployment.wheel import Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import DeploymentError, NodeError, SageError
 from sage_cluster.model import NodeResult, OperationResult
-from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.protocol import Deployed
 from sage_cluster.operation import Kind, Operation
 from sage_cluster.options import check_options
 from sage_cluster.ssh.pool import fan_out
+from sage_cluster.steps.addresses import named_nodes
 from sage_cluster.steps.parallel import on_all
 
 CONFIG = "config.yaml"
@@ -102,10 +103,7 @@ class DeploymentManager:
     def deploy_to(self, workers: Sequence[Worker], *, wait: float = 0.0) -> OperationResult:
         """Deploy to these workers at once, configured or not."""
         check_options(wait=wait)
-        load = self._context.config.load
-        return self._deploy(
-            lambda: [worker_node(load(), worker, beside=workers) for worker in workers], None, False, wait
-        )
+        return self._deploy(lambda: named_nodes(self._context.config.load(), workers), None, False, wait)
 
     @formerly_positional("wait")
     def deploy_to_all_workers(self, *, wait: float = 0.0) -> tuple[int, int]:

@@ -152,9 +152,7 @@ class HeadManager:
 
     def _operate(self, action: str, wait: float, work: Work, **options: bool) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
-        operation = Operation(
-            Kind.NODES, f"{action} head", ("head", action, *flags(**options)), applies_edits=action != "stop"
-        )
+        operation = Operation(Kind.NODES, f"{action} head", ("head", action, *flags(**options)))
         return self._context.operations.run(operation, work, wait=wait)
 
     def _stop(self, force: bool) -> NodeResult:

@@ -85,10 +85,8 @@ class HeadMove:
         coordinator, before = self._coordinator, self._coordinator.intent
         coordinator.follow_head(self._moved)
         if coordinator.intent.version(self._former) < before.version(MOVED):
-            with suppress(NodeError, SshError):  # the start reports it
-                self._nodes.stop(
-                    marking(head_node(self._moved), self._target.host), grace=0.0
-                )  # it may run as a former head
+            with suppress(NodeError, SshError):  # it may run as a former head; the start reports any error
+                self._nodes.stop(marking(head_node(self._moved), self._target.host), grace=0.0)
             carried = (key for key in before.entries if key.startswith((FINISHED, FORMER_HEAD)))
             kept = {key: before.value(key) for key in (*carried, PAUSED, WORK)}
             kept[self._former] = "" if self._is_old_stopped else str(self._old.target.port)

@@ -28,13 +28,16 @@ class Operation:
     """An operation. Earlier releases recognise a repair and a service by the ``label``, so those labels must stay.
 
     ``arguments`` are those of the `sage-cluster` command that completes it after an interruption.
-    One that ``applies_edits`` of the file shares them first, so that another controller can complete it.
     """
 
     kind: Kind
     label: str
     arguments: tuple[str, ...] = ()
-    applies_edits: bool = False
+
+    @property
+    def applies_edits(self) -> bool:
+        """Whether it starts nodes from the file, whose edits another controller needs in order to complete it."""
+        return self.kind in {Kind.CLUSTER, Kind.NODES, Kind.MOVE} and "stop" not in self.arguments[:2]
 
     @property
     def command(self) -> str:

@@ -76,7 +76,7 @@ class WorkerManager:
 
         ``rolling``: one after another, each drained first, at most one being away at a time (see `RollingRestart`).
         With ``check``, a worker that would not start again is not stopped; in a rolling restart none is then.
-        Without it, a rolling restart also leaves out the workers that are down.
+        Without it, a rolling restart also leaves out the workers that are down, unless they are named.
         """
         check_options(names=names, wait=wait, rolling=rolling, check=check)
         plans = Plans(self._context)
@@ -87,7 +87,8 @@ class WorkerManager:
             if not all(result.success for result in planned):
                 return planned
             wanted = self._membership.wanted() | {node.name for node in nodes}
-            results = RollingRestart(self._context).run(nodes, wanted & set(self.list_workers()), skips_down=not check)
+            optional = set() if check else wanted.difference(names or ())
+            results = RollingRestart(self._context).run(nodes, wanted & set(self.list_workers()), optional=optional)
             self._membership.want(result.name for result in results if result.phase != WAITING)
             return results
 
@@ -261,12 +262,7 @@ class WorkerManager:
     ) -> OperationResult:
         """Work on the named workers, or all, as they are when it begins: others may come or go until then."""
         self._chosen(names)  # a wrong name is reported at once, not after the wait
-        operation = Operation(
-            Kind.NODES,
-            f"{action} workers",
-            ("worker", action, *flags(**options), *(names or ())),
-            applies_edits=action != "stop",
-        )
+        operation = Operation(Kind.NODES, f"{action} workers", ("worker", action, *flags(**options), *(names or ())))
         return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
 
     def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:

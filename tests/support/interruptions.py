@@ -37,7 +37,7 @@ def prepare(cluster, command, *, shares_edits=True):
         *earlier, last = (make_wheel(cluster.directory.parent, {f"{name}.py": b""}, name=name) for name in "wxyz")
         assert all(alice.deployment.deploy(project=wheel).success for wheel in earlier)
         edits = {"deploy.project": str(last)}
-    if command.startswith("restart"):
+    if command.startswith(("restart", "head move")):
         edits = {"worker.num_cpus": 3}
     if command == "reconcile":
         edits = {"workers_ssh_hosts": "b,c", "work.jobs.ingest": "sleep 8"}

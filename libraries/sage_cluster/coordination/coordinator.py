@@ -49,6 +49,8 @@ class Coordinator:
         self.config = SharedConfig(config)
         self.is_repeat = False
         """Whether the running operation repeats one that was interrupted."""
+        self.is_refused = False
+        """Whether the running operation has failed its check, and so completes nothing."""
         self._report = report
         self._cache = IntentCache(config.path)
         self._lease: Lease | None = None
@@ -84,19 +86,20 @@ class Coordinator:
     @contextmanager
     def hold(self, operation: Operation, wait: float) -> Iterator[None]:
         """Exclude other controllers, waiting up to ``wait`` seconds. Raises ClusterBusyError."""
-        first, listed = None, ""
+        first, listed, self.is_refused = None, "", False
         try:
             self._begin(operation, wait)
             first, listed = self._lease, self.intent.value(UNFINISHED)
             self.is_repeat = bool(first_attempt(self.intent, operation))
             proposal = Proposal(self.config, operation)
-            self.config.adopted = proposal.of_colleague(int(self.operation_id)) if self.is_repeat else {}
+            if self.is_repeat or self.intent.value(MOVED):  # after its handover, only the new cluster lists a move
+                self.config.adopted = proposal.of_colleague(int(self.operation_id or 0))
             self.announce()
             yield
-            if operation.applies_edits:
+            if operation.applies_edits and not self.is_refused:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
                     self.define(proposal.withdrawal())
-            self._list_at_release(with_ended(self.intent, operation))
+            self._list_at_release(listed if self.is_refused else with_ended(self.intent, operation))
         except SageError:  # it was refused, not interrupted
             if self._lease is first:
                 self._list_at_release(listed)
@@ -201,7 +204,7 @@ class Coordinator:
             raise ConfigError(
                 f"{intent.author(MOVED)} moved the head of this cluster to {successor}",
                 where=str(self.config.path),
-                fix=f"update this configuration, which changes no node: sage-cluster head move {successor}",
+                fix=f"follow the move: sage-cluster head move {successor}",
             )
 
     def note_majority(self, lease: Lease) -> None:

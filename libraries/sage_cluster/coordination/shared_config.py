@@ -157,6 +157,7 @@ class SharedConfig:
             earlier = now.recorded[key].history if key in now.recorded else first
             entries[json.dumps(key)] = (*version, encoded(value, earlier), author)
         self.copy.add(now.config.head.host, entries)
+        self.adopted = {key: value for key, value in self.adopted.items() if key not in values}
         self.disclaim(values)
 
     def carry_over(self, old_head: str, new_head: str) -> None:
@@ -197,9 +198,8 @@ class SharedConfig:
             elif own != base and (key in now.outdated or own == entry.history[-1]):
                 now.bases[key] = own
         members = {key: value for key, value in now.outdated.items() if key[0] == MEMBER}
-        for changes in filter(
-            None, (now.outdated | now.adopted, members)
-        ):  # after a conflict, a stop still reaches every member
+        # After a conflict, a stop still has to reach every member.
+        for changes in filter(None, (now.outdated | now.adopted, members)):
             try:
                 now.config = Config.model_validate(overridden(config, now.own, changes, flags=True))
                 break

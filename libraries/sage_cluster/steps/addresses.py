@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from sage_cluster.config.schema import parse_workers
+from collections.abc import Sequence
+
+from sage_cluster.config.schema import Config, parse_workers
+from sage_cluster.config.workers import Worker
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.nodes.spec import RayNode, worker_node
 from sage_cluster.operation import Kind, Operation
 
 
 def nodes_to_add(shared: SharedConfig, address: str) -> list[RayNode]:
-    added = parse_workers(address)
-    config = shared.load()
-    nodes = [worker_node(config, worker, beside=added) for worker in added]
+    return named_nodes(shared.load(), parse_workers(address))
+
+
+def named_nodes(config: Config, workers: Sequence[Worker]) -> list[RayNode]:
+    nodes = [worker_node(config, worker, beside=workers) for worker in workers]
     for node in nodes:
         node.spec.pop("needs_mark", None)  # the operator has named this machine
     return nodes

@@ -41,6 +41,7 @@ def prepare_restart(
         return
 
     if reasons := "\n".join(map(str, _obstacles(context, head, workers))):
+        context.coordinator.is_refused = True
         raise NodeError(f"{reasons}\nto go ahead anyway, add --no-check (check=False in Python)\n{outcome}")
 
 

@@ -26,20 +26,20 @@ class RollingRestart:
         self._steps = WorkerSteps(context)
 
     def run(
-        self, chosen: Sequence[RayNode], needed: Collection[str], *, skips_down: bool = False
+        self, chosen: Sequence[RayNode], needed: Collection[str], *, optional: Collection[str] = ()
     ) -> tuple[NodeResult, ...]:
         """Drain, stop and start one worker after another; the next one begins when Ray calls it ALIVE.
 
         A worker that is away already is only started, before all others. No worker is taken down while
         another of those ``needed`` (names) is away: the remaining ones are left alone, and their results say why.
-        ``skips_down`` leaves out the workers that are away at the beginning.
+        The ``optional`` workers are left out if they are away at the beginning.
         """
         try:
             alive = {row["node_name"] for row in self._view()[1]}
         except SageError as error:
             return tuple(NodeResult(node.name, False, WAITING, error=str(error)) for node in chosen)
-        if skips_down:
-            chosen, needed = [node for node in chosen if node.name in alive], alive.intersection(needed)
+        skipped = set(optional) - alive
+        chosen, needed = [node for node in chosen if node.name not in skipped], set(needed) - skipped
         results: dict[str, NodeResult] = {}
         held_up = ""
         for node in sorted(chosen, key=lambda one: one.name in alive):

@@ -39,7 +39,7 @@ def test_ctrl_c_leaves_the_operation_listed_until_it_is_repeated(tmp_path, monke
 
 
 @pytest.mark.no_cover
-@pytest.mark.parametrize("command", ["reconcile", "restart"])
+@pytest.mark.parametrize("command", ["reconcile", "restart", "head move a"])
 def test_a_colleague_completes_edits_that_their_file_lacks(tmp_path, monkeypatch, command):
     cluster = SimulatedCluster(tmp_path / "cluster", monkeypatch)
     prepare(cluster, command, shares_edits=False)
@@ -65,3 +65,12 @@ def test_an_edit_that_is_taken_back_after_an_interruption_is_not_applied(tmp_pat
     assert "after plan_start" in kill_at(cluster, "restart", 20)
     assert cluster.operator("alice", CONFIG).restart_cluster().success
     assert cluster.state() == before
+
+
+def test_a_refused_restart_completes_no_other_operation(tmp_path, monkeypatch):
+    cluster = SimulatedCluster(tmp_path / "cluster", monkeypatch)
+    prepare(cluster, "stop")
+    assert kill_at(cluster, "scale add c", 14)
+    cluster.broken, bob = {"a"}, cluster.operator("bob")
+    assert bob.restart_cluster().message.endswith("nothing was stopped")
+    assert "sage-cluster scale add c" in " ".join(bob.status_cluster().warnings)

@@ -14,6 +14,7 @@ from sage_cluster.supervision.health import Repair
 from sage_cluster.supervision.repair import Repairer
 from tests.support.cluster_command import call
 from tests.support.simulated_cluster import SimulatedCluster
+from tests.support.wheels import make_wheel
 
 CONFIG = """\
 head: {host: head, object_store_memory: 2 GB}
@@ -202,6 +203,7 @@ def test_a_forged_record_reaches_neither_the_controller_nor_another_machine(clus
     assert "x: only the cluster's record names this worker" in bob.start_cluster().message
     config = bob.operations.coordination.config.load()
     assert (config.recovery.on_event, config.workers[-1].key_path, "x" in cluster.running()) == (None, None, False)
+    edit(bob, "deploy.project", str(make_wheel(cluster.directory, {"w.py": b""}, name="w")))
     succeed(bob.scale_cluster("add", "x"))
 
 
@@ -237,3 +239,16 @@ def test_only_a_worker_that_runs_blocks_a_restart(cluster, alice):
     cluster.crash("b")
     cluster.broken = {"b"}
     assert [node.name for node in alice.restart_cluster().nodes if node.success] == ["head"]
+
+
+def test_an_unchecked_rolling_restart_starts_a_named_worker_that_is_down(cluster, alice):
+    cluster.crash("a")
+    cluster.crash("b")
+    succeed(alice.workers.restart_workers(names=["a"], rolling=True, check=False))
+    assert cluster.running() == {"head", "a"}
+
+
+def test_a_removed_worker_can_return_under_another_name(cluster, alice, bob):
+    succeed(alice.scale_cluster("remove", "a"))
+    succeed(bob.scale_cluster("add", "other=a"))
+    assert set(bob.workers.list_workers()) == {"b", "other"}
