@@ -231,7 +231,9 @@ class DeploymentManager:
 
     def _wheels(self) -> WheelCache:
         settings = self._context.config.load().deploy
-        return WheelCache(Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None)
+        return WheelCache(
+            Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None, settings.replaceable
+        )
 
     def _chosen(self, names: Sequence[str] | None) -> list[RayNode]:
         config = self._context.config.load()

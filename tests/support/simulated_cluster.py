@@ -13,7 +13,7 @@ from uuid import uuid4
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination import witnesses
 from sage_cluster.deployment.session import DeploymentNodes
-from sage_cluster.errors import ConnectTimeoutError
+from sage_cluster.errors import ConnectTimeoutError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import answer_of
 from sage_cluster.on_node import main, member_mark, record, state_files, stop_mark
@@ -120,6 +120,9 @@ class SimulatedCluster:
 
     def _begin(self, node, **_):
         with self._state("facts"):
+            state_files.HOME = str(self.directory / "homes" / node.target.host)
+            if refusal := main.answer(lambda _: {}, node.spec):
+                raise NodeError(refusal["problem"], where=node.name)
             facts = {**vars(HERE), "installed": [("ray", "2.61.0")]}
         session = nullcontext(node)
         session.facts = lambda: facts

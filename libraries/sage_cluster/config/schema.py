@@ -252,6 +252,8 @@ class DeployConfig(Section):
     """Project directory or wheel to deploy."""
     requirements: Specifiers = ()
     """Packages to deploy, with or without a project: `["ray[serve]", requirements.txt]`."""
+    replaceable: Specifiers = ()
+    """Installed packages of which a release may bring another version; all others keep theirs."""
     wheels: values.OptionalLocalPath = None
     """Directory with all wheels that the project needs. If set, no package index is used."""
     cache: values.LocalPath = Field(default="~/.cache/sage-cluster", validate_default=True, description="a path")

@@ -10,9 +10,13 @@ from pathlib import Path
 
 from packaging.requirements import InvalidRequirement, Requirement
 
+from sage_cluster.deployment.project_files import PYPROJECT, SUFFIXES, project_lines
 from sage_cluster.errors import DeploymentError
 
-FILE_SUFFIXES = (".txt", ".in")
+FILE_SUFFIXES = (".txt", ".in", *SUFFIXES)
+UNSUPPORTED_FILES = ("setup.py", "setup.cfg", "pipfile", "environment.yml", "environment.yaml")
+"""These are valid package names too, which strangers may own."""
+_OWN_PROJECT = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
 _INCLUDE = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
 _INDEX_OPTION = re.compile(r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*")
 _FIND_LINKS = re.compile(r"(?:-f|--find-links)[ =]*(.+)")
@@ -34,7 +38,7 @@ class Requirements:
 
 def is_file_name(entry: str) -> bool:
     """Whether an entry names a requirements file rather than a package."""
-    return entry.lower().endswith(FILE_SUFFIXES)
+    return entry.lower().endswith(FILE_SUFFIXES) or Path(entry).name.lower() in UNSUPPORTED_FILES
 
 
 def read_requirements(entries: Iterable[str]) -> Requirements:
@@ -49,11 +53,23 @@ def read_requirements(entries: Iterable[str]) -> Requirements:
     return Requirements(**{kind: tuple(dict.fromkeys(lines)) for kind, lines in found.items()})
 
 
-def _read(path: Path, kind: str, including: tuple[Path, ...]) -> Iterator[tuple[str, str]]:
+def _read(
+    path: Path, kind: str, including: tuple[Path, ...], extras: tuple[str, ...] = ()
+) -> Iterator[tuple[str, str]]:
     if path.resolve() in including:
         raise DeploymentError("the requirements file includes itself", where=str(path), fix="remove that line")
-    for number, line in _lines(path):
-        if include := _INCLUDE.fullmatch(line):
+    if path.name.lower() in UNSUPPORTED_FILES:
+        fix = "name a requirements file, pyproject.toml, uv.lock or poetry.lock"
+        raise DeploymentError("dependencies cannot be read from this kind of file", where=str(path), fix=fix)
+    if path.suffix == ".lock" and b"[[package]]" in (path.read_bytes() if path.is_file() else b""):
+        yield from _read(path.with_name(PYPROJECT), kind, including)
+        yield from (("constraints", _specifier(line, str(path))) for line in project_lines(path))
+        return
+    for number, line in [(0, one) for one in project_lines(path, extras)] if path.suffix == ".toml" else _lines(path):
+        if (own := _OWN_PROJECT.fullmatch(line)) and path.with_name(PYPROJECT).is_file():
+            chosen = tuple(re.findall(r"[\w.-]+", own[1] or ""))
+            yield from _read(path.with_name(PYPROJECT), kind, (*including, path.resolve()), chosen)
+        elif include := _INCLUDE.fullmatch(line):
             is_constraint = include[1] in {"-c", "--constraint"}
             yield from _read(
                 path.parent / include[2], "constraints" if is_constraint else kind, (*including, path.resolve())
@@ -64,7 +80,7 @@ def _read(path: Path, kind: str, including: tuple[Path, ...]) -> Iterator[tuple[
         elif _INDEX_OPTION.fullmatch(line):
             yield "options", line
         else:
-            yield kind, _specifier(line, f"{path}:{number}")
+            yield kind, _specifier(line, f"{path}:{number}" if number else str(path))
 
 
 def _lines(path: Path) -> Iterator[tuple[int, str]]:

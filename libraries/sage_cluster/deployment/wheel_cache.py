@@ -33,9 +33,13 @@ _NAME = re.compile(r"[0-9A-Za-z][0-9A-Za-z._-]*")
 
 
 class WheelCache:
-    """Wheels made or fetched, below ``directory``. With ``wheels``, a directory of wheels, pip uses no index."""
+    """Wheels made or fetched, below ``directory``. With ``wheels``, a directory of wheels, pip uses no index.
 
-    def __init__(self, directory: Path, wheels: Path | None = None) -> None:
+    The ``replaceable`` packages count as not installed.
+    """
+
+    def __init__(self, directory: Path, wheels: Path | None = None, replaceable: Sequence[str] = ()) -> None:
+        self._replaceable = set(map(normal, replaceable)) - {"ray"}
         self._directory = directory
         self._wheels = wheels
         if wheels and not wheels.is_dir():
@@ -72,6 +76,9 @@ class WheelCache:
         What is installed stays as it is, since Ray itself runs with it: a project that needs another version of it
         is refused here, rather than breaking Ray on the node. While its requirements are the same, so is the answer.
         """
+        platform = replace(
+            platform, installed=tuple(one for one in platform.installed if one[0] not in self._replaceable)
+        )
         project = normal(wheel.name) if wheel else ""
         wanted = f"{wheel.name}{wheel.requires}" if wheel else ""
         wanted += str(more) if more.specifiers else ""

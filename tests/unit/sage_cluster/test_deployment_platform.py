@@ -110,6 +110,8 @@ def test_another_version_than_the_node_has_is_refused(tmp_path: Path, wheels: Pa
         WheelCache(tmp_path / "cache", wheels).needed_by(project, platform)
     assert "pip could not resolve what hello-1.0-py3-none-any.whl needs" in str(caught.value)
     assert "a constraint is what the node has installed" in caught.value.fix
+    replacing = WheelCache(tmp_path / "cache", wheels, ["Needed"]).needed_by(project, platform)
+    assert any(wheel.name.startswith("needed-2") for wheel in replacing)
 
 
 def test_the_same_requirements_are_resolved_once(tmp_path: Path, wheels: Path) -> None:
