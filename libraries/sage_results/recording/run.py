@@ -80,11 +80,11 @@ class Run:
     about: dict[str, str] = field(default_factory=dict)
     """What was run, where and by whom, each by what it is called."""
     lasted: float | None = None
-    """Seconds, of a run that was made in parts: their tests may have the clocks of several machines."""
+    """Seconds, including setups and teardowns."""
 
     @property
     def seconds(self) -> float:
-        """From the begin of the first test to the end of the last."""
+        """The duration; if none was recorded, from the start of the first test to the end of the last."""
         if self.lasted is not None:
             return self.lasted
         recordings = [attempt.recording for test in self.tests for attempt in test.attempts or (test,)]

@@ -10,6 +10,7 @@ from typing import Any
 
 from sage_results.recording import history
 from sage_results.recording.figures import Kept
+from sage_results.recording.findings import APPLICATION, WITHOUT_FAULTS, findings_of
 from sage_results.recording.run import FILE as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import BAD, MOST_SEVERE_FIRST, Outcome, meaning_of, verdict_of
@@ -89,12 +90,18 @@ def page(run: Run, past: list[dict[str, Any]], results: Path, last_green: green.
     faults = [(figures, entry) for entry in entries for figures in entry.test.figures]
     ran = [entry for entry in entries if entry.test.outcome is not Outcome.SKIPPED]
     skipped = [entry for entry in entries if entry.test.outcome is Outcome.SKIPPED]
+    application = run.about.get(APPLICATION, "")
+    findings = findings_of((test.name, test.outcome, test.message) for test in run.tests) if application else []
+    never_started = bool(findings) and findings[0].name == WITHOUT_FAULTS
     return render(
         "run",
         run=run,
         verdict=(verdict := verdict_of(test.outcome for test in run.tests)),
         meaning=meaning_of(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
-        headline=headline(run, last_green),
+        headline="no fault was injected" if never_started else headline(run, last_green),
+        application=application,
+        findings=findings,
+        never_started=never_started,
         entries=entries,
         anchors=_anchors(entries),
         wrong=_wrong(entries),
