@@ -13,7 +13,7 @@ _HELPERS = """
     DashboardAgent RuntimeEnvAgent JobSupervisor ServeController ServeControllerAvatar ProxyActor HAProxyManager
     _StatsActor _StatsSummaryActor _UsageCollectionActor _AutoscalingCoordinatorActor AutoscalingRequester
     ActorLocationTracker DatasetManager SplitCoordinator TrainController TrainStateActor SynchronizationActor
-    PlacementGroupCleaner PreemptionWatcher TunerInternal _QueueActor ShuffleFileServer PushSplitCoordinator
+    PlacementGroupCleaner PreemptionWatcher TunerInternal ShuffleFileServer PushSplitCoordinator
     NodeMonitor
 """
 """Ray's agents, and the actors that its libraries start for their own bookkeeping."""
@@ -39,12 +39,16 @@ def work_on(node: Machine) -> list[str]:
     return [title for title in titles_on(node) if not re.match(NOT_WORK, title)]
 
 
-def working_processes(node: Machine) -> set[str]:
-    """The pids of the processes behind `work_on`."""
+def working_processes(node: Machine) -> dict[str, str]:
+    """The titles of `work_on` by pid."""
     processes = (
         line.strip().partition(f" {WORK}") for line in node.run(["ps", "-eo", "pid=,args="]).stdout.splitlines()
     )
-    return {pid for pid, is_rays, title in processes if is_rays and pid.isdigit() and not re.match(NOT_WORK, title)}
+    return {
+        pid: title.strip()
+        for pid, is_rays, title in processes
+        if is_rays and pid.isdigit() and not re.match(NOT_WORK, title)
+    }
 
 
 def has_executed_work(node: Machine, ray_directory: str) -> bool:

@@ -160,6 +160,7 @@ targets:
   all workers: 所有工作节点
   every node: 每个节点
   the busiest worker: 最忙的工作节点
+  each component: 每个组件
   the node of actor: Actor所在节点
   a node with a replica: 有副本的节点
   a node with a replica of: 部署的副本所在节点

@@ -63,11 +63,11 @@ class ActivityWatch:
         with ThreadPoolExecutor() as pool:
             self._samplers = dict(zip(nodes, pool.map(start, nodes), strict=True))
 
-    def end(self) -> Activity:
-        """Stop sampling. Every node has to be running again."""
+    def end(self) -> dict[str, list[Event]]:
+        """Stop sampling, and return the events by node. Every node has to be running again."""
 
         def events(node: str) -> list[Event]:
             return by_this_clock(self._lab, node, self._samplers[node].wait(scaled(END_SECONDS)).output)
 
         with ThreadPoolExecutor() as pool:
-            return Activity.of(dict(zip(self._samplers, pool.map(events, self._samplers), strict=True)))
+            return dict(zip(self._samplers, pool.map(events, self._samplers), strict=True))

@@ -4,25 +4,44 @@ from __future__ import annotations
 
 import re
 
-OF_LIBRARIES = {
-    "Trials did not complete|TuneError": (
-        "a trial of Ray Tune was not run again: set max_failures in the FailureConfig of its RunConfig, "
-        "and its storage_path to $SHARED_DIR"
+from sage_results.recording.findings import with_advice
+
+KEEPALIVE = "RAY_grpc_client_keepalive_time_ms"
+DEFAULT_KEEPALIVE = "300000"
+LOST_TRIAL = (
+    "a trial of Ray Tune was not run again: set max_failures in the FailureConfig of its RunConfig, "
+    "and its storage_path to $SHARED_DIR"
+)
+LOST_TASK = "a task died and was not run again: give it max_retries"
+LOST_ACTOR = "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
+OF_SETUP = {
+    "ModuleNotFoundError": "a module is missing: name its directory in working_dir=, or its package in requirements=",
+    "When connecting to an existing cluster": (
+        "on any cluster, ray.init() refuses resources such as num_cpus: remove them from that call"
     ),
+    "Unable to set up cluster storage": "nodes need shared storage: set the RunConfig's storage_path to $SHARED_DIR",
+    "Temporary failure in name resolution|Network is unreachable": (
+        "the lab has no internet access: put the files that it downloads into working_dir="
+    ),
+    "OutOfMemoryError|killed due to (the node running low on )?memory": (
+        "a node ran out of memory: use less data, or name a topology with larger nodes in SAGE_LAB_TOPOLOGY"
+    ),
+}
+"""These explain any other error that comes with them."""
+OF_LIBRARIES = {
+    "Trials did not complete|TuneError": LOST_TRIAL,
     "TrainingFailedError|WorkerGroupError|ControllerError": (
         "Ray Train did not restart its workers: set max_failures in the FailureConfig of its RunConfig, "
         "and its storage_path to $SHARED_DIR"
     ),
-    "ModuleNotFoundError": "a module is missing: name its directory in working_dir=, or its package in requirements=",
-    "No available node types can fulfill|cannot be scheduled right now": (
-        "it needs more resources than the nodes have, one CPU each by default: use 'Declare Worker'"
-    ),
 }
 """These explain errors of Ray Core that come with them."""
 OF_RAY_CORE = {
-    "WorkerCrashedError|NodeDiedError|LocalRayletDiedError": "a task died and was not run again: give it max_retries",
-    "ActorDiedError|ActorUnavailableError": (
-        "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
+    "WorkerCrashedError|NodeDiedError|LocalRayletDiedError": LOST_TASK,
+    "ActorDiedError|ActorUnavailableError": LOST_ACTOR,
+    "TaskUnschedulableError|ActorUnschedulableError": (
+        "work is bound to a node that is gone or too small: use soft=True in its NodeAffinitySchedulingStrategy, "
+        "or head.num_cpus=1 for work on the head, such as paths with local://"
     ),
     "ObjectLostError|OwnerDiedError|ObjectReconstructionFailed": (
         "an object was lost: return it from a task, which Ray can run again, instead of putting it with ray.put"
@@ -36,12 +55,19 @@ AFTER_POWER_CUT = (
 
 def advice_for_hang(output: str) -> list[str]:
     """What would help a job that did not end."""
-    return [AFTER_POWER_CUT] if "has been marked dead" in output else advice_for(output)
+    return [AFTER_POWER_CUT] * ("has been marked dead" in output) + advice_for(output)
 
 
 def advice_for(output: str) -> list[str]:
     """What to change in the application or its test; nothing for errors that are not known."""
-    for table in (OF_LIBRARIES, OF_RAY_CORE):
+    for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE):
         if found := [text for errors, text in table.items() if re.search(errors, output)]:
             return found
     return []
+
+
+def without_fault_advice(message: str) -> str:
+    """Remove the advice on retries from the message of a run without faults, where retries would not help."""
+    for advice in (*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR):
+        message = message.replace(with_advice("", advice), "")
+    return message

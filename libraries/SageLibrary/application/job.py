@@ -5,11 +5,14 @@ from __future__ import annotations
 import re
 import shlex
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Self
 
+from sage_results.recording.findings import with_advice
 from SageLibrary.application.advice import advice_for, advice_for_hang
 from SageLibrary.application.files import locate
 from SageLibrary.application.matching import contains
+from SageLibrary.application.script import Script
 from SageLibrary.application.sources import (
     Sources,
     find_directory,
@@ -67,7 +70,8 @@ class Job:
             command = command.replace(written, shlex.quote(path.name), 1) if written else command
         else:
             raise ValueError(f"'{words[0]}' runs no Python script that could be sent alone; give working_dir=")
-        needed = resolve_requirements(split_list(requirements), *([path] if path.is_dir() else []))
+        implied = Script(path / script if path.is_dir() else path).packages + ["pyarrow"] * (".parquet" in results)
+        needed = resolve_requirements([*split_list(requirements), *implied], path if path.is_dir() else Path.cwd())
         return cls(
             command, Sources(path, needed, read_environment(environment)), expect, tuple(split_list(results)), status
         )
@@ -77,7 +81,8 @@ class Job:
         if problem := problem_of(ended, "", self.status):
             return problem
         if missing := [pattern for pattern, files in ended.results.items() if not files]:
-            return f"it wrote no result file '{missing[0]}'"
+            advice = "tasks and actors write to their own nodes: let them write to $SHARED_DIR, and use it in results="
+            return with_advice(f"it wrote no result file '{missing[0]}'", advice)
         files = (data.decode(errors="replace") for found in ended.results.values() for data in found.values())
         is_elsewhere = any(contains(text, self.expect) for text in (ended.errors, *files))
         return "" if is_elsewhere else problem_of(ended, self.expect, self.status)
@@ -87,13 +92,13 @@ def problem_of(ended: Ended, expected: str, status: int = 0) -> str:
     """Why a job did not end with this status and output, and what would help it; empty when it did."""
     if ended.status is None:
         output = ended.output + ended.errors
-        return "; ".join([f"it had not ended; its last output: {_last_line(output)}", *advice_for_hang(output)])
+        return with_advice(f"it had not ended; its last output: {_last_line(output)}", *advice_for_hang(output))
     advice = advice_for(ended.output + ended.errors)
     if ended.status != status:
         wanted = f", should be {status}" if status else ""
-        return "; ".join([f"it ended with status {ended.status}{wanted}: {_error(ended.errors)}", *advice])
+        return with_advice(f"it ended with status {ended.status}{wanted}: {_error(ended.errors)}", *advice)
     if not contains(ended.output, expected):
-        return "; ".join([f"its output ended with '{_last_line(ended.output)}', should have '{expected}'", *advice])
+        return with_advice(f"its output ended with '{_last_line(ended.output)}', should have '{expected}'", *advice)
     return ""
 
 

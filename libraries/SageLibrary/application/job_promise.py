@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-import glob
 import re
-from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
 
 from SageLibrary.application.job import COLOUR
+from SageLibrary.application.result_files import Content
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.work.driver import Ended
 
 SAME_OUTPUT = "same output"
 FINISH = "finish within"
-SHOWN = 80
 _FORWARDED = re.compile(r"\((raylet|autoscaler|[^)]*pid=\d+)[^)]*\) ")
 """How a line begins that Ray forwards from other processes; it has their pids, and comes in any order."""
 
@@ -60,37 +58,9 @@ def own_output(ended: Ended, usual: Collection[str] | None = None) -> list[str]:
     return lines
 
 
-def output_difference(baseline: Ended, ended: Ended) -> str:
+def output_difference(baseline: Ended, ended: Ended, *, ignores_order: bool = False) -> str:
     """How the driver's output differs from that without faults; empty when it does not."""
-    before = own_output(baseline)
-    after = own_output(ended, set(before))
-    if before == after:
-        return ""
-    return f"its output differs from the run without faults: {_difference(before, after)}"
-
-
-def result_differences(baseline: Ended, ended: Ended) -> Iterator[str]:
-    """How the result files differ from those without faults.
-
-    A file named in full has to have the same bytes. The files of a pattern have to have the same lines together, in any
-    order, since parallel writers split and name them differently in each run.
-    """
-    for pattern, files in ended.results.items():
-        before, after = list(baseline.results[pattern].values()), list(files.values())
-        is_same = Counter(_lines(before)) == Counter(_lines(after)) if glob.has_magic(pattern) else before == after
-        if not is_same:
-            yield f"'{pattern}' differs from the run without faults: {_difference(_lines(before), _lines(after))}"
-
-
-def _lines(contents: Iterable[bytes]) -> list[str]:
-    return [line.decode(errors="backslashreplace") for content in contents for line in content.splitlines()]
-
-
-def _difference(before: list[str], after: list[str]) -> str:
-    changes = {"missing": Counter(before) - Counter(after), "extra": Counter(after) - Counter(before)}
-    found = [
-        f"{lines.total()} {what} lines, such as '{next(iter(lines))[:SHOWN]}'"
-        for what, lines in changes.items()
-        if lines
-    ]
-    return " and ".join(found) or "the same lines in another order"
+    usual = own_output(baseline)
+    before, after = (Content(lines, "lines", not ignores_order) for lines in (usual, own_output(ended, set(usual))))
+    difference = before.difference(after)
+    return difference and f"its output differs from the run without faults: {difference}"

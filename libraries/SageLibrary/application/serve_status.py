@@ -26,10 +26,18 @@ class ServeStatus:
 
     @property
     def is_complete(self) -> bool:
-        """Whether every application runs, and no replica is starting or stopping."""
+        """Whether every application runs with all replicas. An autoscaling deployment needs only its minimum."""
         states = [application["state"] for application in self.applications.values()]
-        states += [state for _, deployment in self.deployments for state in deployment["replicas"]]
+        for _, deployment in self.deployments:
+            if (minimum := deployment.get("min_replicas")) is None:
+                states += deployment["replicas"]
+            elif deployment["replicas"].get(RUNNING, 0) < minimum:
+                return False
         return set(states) == {RUNNING}
+
+    @property
+    def autoscales(self) -> bool:
+        return any(deployment.get("min_replicas") is not None for _, deployment in self.deployments)
 
     @property
     def has_failed(self) -> bool:
@@ -49,12 +57,14 @@ class ServeStatus:
         states = [f"{name} is {application['state']}" for name, application in self.applications.items()]
         return "; ".join([*states, *replicas]) or "no application is deployed"
 
-    def advice(self, most_on_one_node: Mapping[str, int]) -> str:
-        """The setting that would let the service outlive a node, given each deployment's most replicas on one node."""
+    def advice(self, on_targets: Mapping[str, int]) -> list[str]:
+        """The settings that would let the service outlive a fault, given each deployment's replicas on its targets."""
+        found = []
         for name, deployment in self.deployments:
             count = deployment["replicas"].get(RUNNING, 0)
-            if count == 1:
-                return f"{name} has one replica: set num_replicas to 2 or more, and max_replicas_per_node to 1"
-            if count and most_on_one_node.get(name) == count:
-                return f"all replicas of {name} ran on one node: set max_replicas_per_node to 1"
-        return ""
+            setting = "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
+            if count == 1 and on_targets.get(name):
+                found.append(f"{name} has one replica: set {setting} to 2 or more, and max_replicas_per_node to 1")
+            elif count and on_targets.get(name) == count:
+                found.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")
+        return found

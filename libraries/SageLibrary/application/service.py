@@ -12,44 +12,69 @@ from typing import Any, Self
 from sage_cli.data import project_root
 from sage_cli.yaml_reader import YamlReader
 from SageLibrary.application.files import locate
-from SageLibrary.application.sources import Sources, find_directory, read_environment, resolve_requirements, split_list
+from SageLibrary.application.job import Job
+from SageLibrary.application.ray_service import serve_config_in
+from SageLibrary.application.script import Script
+from SageLibrary.application.sources import (
+    INSTALLERS,
+    Sources,
+    find_directory,
+    packages_in,
+    read_environment,
+    resolve_requirements,
+    split_list,
+    split_words,
+)
 
 CONFIG_SUFFIXES = (".yaml", ".yml", ".json")
 DEFAULT_PORT = 8000
 IMPORT_PATH = re.compile(r"([\w.]+)[:.]\w+")
-INSTALLERS = ("pip", "uv")
-"""Keys of a runtime environment that would install packages on the nodes, which have no package index."""
 
 
 @dataclass(frozen=True)
 class Service:
-    """``config`` is a Serve config without the keys that ``sources`` replace."""
+    """``config`` is a Serve config without the keys that ``sources`` replace.
+
+    With a ``program``, a script with its arguments or an import path, the driver runs that instead.
+    """
 
     name: str
     config: Mapping[str, Any]
     sources: Sources
+    program: str = ""
 
     @classmethod
     def of(cls, application: str, *, working_dir: str = "", requirements: str = "", environment: str = "") -> Self:
-        """The service of a config file or an import path. Raises ValueError for a missing file or a wrong cell."""
+        """The service of a config, import path or script. Raises ValueError for a missing file or a wrong cell."""
+        if application.strip() and split_words(application)[0].endswith(".py"):
+            job = Job.of(
+                application, working_dir=working_dir, requirements=f"ray[serve],{requirements}", environment=environment
+            )
+            return cls(application, {"applications": []}, job.sources, job.command.removeprefix("python "))
+        program, needed = "", ["ray[serve]", *split_list(requirements)]
         if application.lower().endswith(CONFIG_SUFFIXES):
             file = locate(application, "Serve config", *([find_directory(working_dir)] if working_dir else []))
             config = _read_config(file)
             directory = find_directory(working_dir) if working_dir else _directory_of(config, file)
-        elif IMPORT_PATH.fullmatch(application) and not application.endswith(".py"):
+        elif IMPORT_PATH.fullmatch(application):
             config = {"applications": [{"name": "default", "import_path": application}]}
             directory = find_directory(working_dir) if working_dir else project_root()
+            script = Script(module_path(directory, application))
+            program = application if script.connects_on_import else ""
+            needed += script.packages
         else:
-            raise ValueError(f"'{application}' is neither a Serve config (serve.yaml) nor an import path (module:app)")
-        needed = ["ray[serve]", *split_list(requirements)]
+            raise ValueError(
+                f"'{application}' is neither a Serve config (serve.yaml), an import path (module:app) nor a script"
+            )
         for one in config["applications"]:
             needed += _take_packages(one)
             for deployment in one.get("deployments") or ():
                 needed += _take_packages(deployment.get("ray_actor_options") or {})
         sources = Sources(directory, resolve_requirements(needed, directory), read_environment(environment))
         for one in config["applications"]:
-            _check_module(one["import_path"], sources)
-        return cls(application, config, sources)
+            if "PYTHONPATH" not in ((one.get("runtime_env") or {}).get("env_vars") or {}):
+                _check_module(one["import_path"], sources)
+        return cls(application, config, sources, program)
 
     @property
     def port(self) -> int:
@@ -62,18 +87,29 @@ class Service:
         for application in config["applications"]:
             own = application.get("runtime_env") or {}
             variables = {**(own.get("env_vars") or {}), **environment}
+            paths = (one.get("PYTHONPATH") for one in (environment, own.get("env_vars") or {}))
+            if python_path := ":".join(filter(None, paths)):
+                variables["PYTHONPATH"] = python_path
             application["runtime_env"] = {**own, "working_dir": working_dir, "env_vars": variables}
         return config
 
 
 def is_service_name(text: str) -> bool:
-    """Whether a text names a Serve config file, or an import path with a colon."""
-    return text.lower().endswith(CONFIG_SUFFIXES) or (":" in text and bool(IMPORT_PATH.fullmatch(text)))
+    """Whether a text names a Serve config file or an import path."""
+    is_file = text.endswith((".py", ".sh")) or Path(text).is_file()
+    return text.lower().endswith(CONFIG_SUFFIXES) or (not is_file and bool(IMPORT_PATH.fullmatch(text)))
+
+
+def module_path(directory: Path, import_path: str) -> Path:
+    """The file of an import path in a working directory; it may not exist."""
+    module = _module_file(import_path)
+    paths = [directory / f"{root}{module}{end}" for root in ("", "src/") for end in (".py", "/__init__.py")]
+    return next(filter(Path.is_file, paths), paths[0])
 
 
 def _read_config(file: Path) -> dict[str, Any]:
     try:
-        _, config = YamlReader().read(file)
+        config = serve_config_in(file) or YamlReader().read(file)[1]
     except OSError as error:
         raise ValueError(f"{file} cannot be read: {error.strerror}") from error
     applications = config.get("applications") if isinstance(config, dict) else None
@@ -99,7 +135,7 @@ def _module_file(import_path: str) -> str:
 
 
 def _has_module(directory: Path, module: str) -> bool:
-    return (directory / f"{module}.py").is_file() or (directory / module).is_dir()
+    return any((root / f"{module}.py").is_file() or (root / module).is_dir() for root in (directory, directory / "src"))
 
 
 def _check_module(import_path: str, sources: Sources) -> None:
@@ -114,9 +150,4 @@ def _check_module(import_path: str, sources: Sources) -> None:
 def _take_packages(section: dict[str, Any]) -> list[str]:
     """Remove the packages from a section's runtime environment, and return them."""
     runtime_env = section.get("runtime_env") or {}
-    found: list[str] = []
-    for key in INSTALLERS:
-        value = runtime_env.pop(key, None) or []
-        value = value.get("packages", []) if isinstance(value, dict) else value
-        found += [value] if isinstance(value, str) else map(str, value)
-    return found
+    return [package for key in INSTALLERS for package in packages_in(runtime_env.pop(key, None))]

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from sage_cluster.deployment.requirements import is_file_name, read_requirements
 from sage_cluster.errors import DeploymentError
@@ -14,6 +15,8 @@ from SageLibrary.application.files import locate
 
 SHARED = "SHARED_DIR"
 """The environment variable that names the directory which all nodes share."""
+INSTALLERS = ("pip", "uv")
+"""Keys of a runtime environment that would install packages on the nodes, which have no package index."""
 _BETWEEN_ITEMS = re.compile(r"[,\uff0c](?![^\[]*\])(?!\s*[<>=!~])")
 """A comma, but none inside of ``ray[data,train]`` or ``numpy>=1,<3``."""
 
@@ -25,6 +28,21 @@ class Sources:
     path: Path
     requirements: tuple[str, ...]
     environment: Mapping[str, str]
+
+    @property
+    def python_path(self) -> list[str]:
+        """The entries of PYTHONPATH as the nodes need them, and the directory of a ``src`` layout."""
+        entries = [Path(entry) for entry in self.environment.get("PYTHONPATH", "").split(":") if entry]
+        found = [str(entry.relative_to(self.path) if entry.is_relative_to(self.path) else entry) for entry in entries]
+        has_src_layout = (self.path / "src").is_dir() and not (self.path / "src/__init__.py").exists()
+        return list(dict.fromkeys(found + ["src"] * has_src_layout))
+
+
+def packages_in(value: Any) -> list[str]:  # noqa: ANN401 - one of the forms that Ray accepts
+    """The packages, or the requirements file, in the ``pip`` or ``uv`` of a runtime environment."""
+    value = value.get("packages", []) if isinstance(value, dict) else value or []
+    lines = [value] if isinstance(value, str) else map(str, value)
+    return [re.sub(r"^-r\s+(\$\{RAY_RUNTIME_ENV_CREATE_WORKING_DIR\}/)?", "", line) for line in lines]
 
 
 def split_list(text: str) -> list[str]:

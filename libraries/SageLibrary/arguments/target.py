@@ -11,13 +11,15 @@ from SageLibrary.arguments.node_name import is_node, names
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.ray_processes import WORK, labels_of, replicas_on, resources_of, titles_on, work_on
 
-__all__ = ["ACTOR", "AND", "LABEL", "REPLICA_OF", "WORDS", "WORK", "NoSuchNodeError", "Target"]
+__all__ = ["ACTOR", "AND", "EACH_COMPONENT", "LABEL", "REPLICA_OF", "WORDS", "WORK", "NoSuchNodeError", "Target"]
 
 AND = " + "
 ACTOR = "the node of actor"
 """What follows is the name of the actor's class."""
 REPLICA_OF = "a node with a replica of"
 """What follows is the name of a Ray Serve deployment."""
+EACH_COMPONENT = "each component"
+"""Repeats a row of a job or service until it has hit every deployment, actor class and placement group."""
 LABEL = "a node with label"
 """What follows is ``name=value``, or a name alone."""
 
@@ -61,6 +63,12 @@ def _resources(node: Machine) -> set[str]:
     return {name for name, amount in resources_of(node).items() if amount}
 
 
+def _only_for_applications(_: list[Machine]) -> list[Machine]:
+    raise ValueError(
+        f"'{EACH_COMPONENT}' has to be the only target of 'Job Should Survive' or 'Service Should Survive'"
+    )
+
+
 WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "the head": lambda nodes: nodes[:1],
     "one worker": lambda nodes: nodes[-1:],
@@ -70,6 +78,7 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "the busiest worker": lambda nodes: [max(nodes[1:], key=lambda node: len(work_on(node)))],
     "a node with a replica": lambda nodes: [_first_with(_workers_first(nodes), "", "replica", _replicas)],
     "a node with a gpu": lambda nodes: [_first_with(_workers_first(nodes), "GPU", "GPU", _resources)],
+    EACH_COMPONENT: _only_for_applications,
 }
 
 
@@ -78,7 +87,7 @@ class Target(str):
 
     The descriptions are: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
     replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
-    CLASS. A spare can be targeted only by name.
+    CLASS, and for a job or service: each component. A spare can be targeted only by name.
     """
 
     __slots__ = ()

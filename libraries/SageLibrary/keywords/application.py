@@ -62,7 +62,7 @@ class ApplicationKeywords(Component):
         """Installs packages and requirements files, with their dependencies, on every node until the suite ends.
 
         They are downloaded and cached on this machine, and a running cluster is restarted. Fails if they cannot be
-        resolved or conflict with the versions that Ray uses on the nodes.
+        resolved or need another Ray than the nodes have.
 
         | Install Requirements | etl/requirements.txt | ray[serve] |
         """

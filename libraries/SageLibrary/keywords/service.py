@@ -58,7 +58,7 @@ class ServiceKeywords(Component):
         rate: float = 10.0,
         timeout: timedelta = START,
     ) -> None:
-        """Deploys a Ray Serve config file or import path, replacing the previous service.
+        """Deploys a Ray Serve config, RayService manifest, import path or script, replacing the previous service.
 
         Fails unless all replicas run within ``timeout`` and the request ``ask`` returns ``status`` with ``expect`` in
         its body, or in the JSON ``field``. `Service Should Survive` sends this request ``rate`` times a second.

@@ -17,6 +17,7 @@ from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
 from sage_lab import Lab
+from sage_results.recording.findings import APPLICATION, SETUP_FAILED
 from sage_results.recording.rows import called
 from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
 from sage_results.recording.verdict import LEFT_OUT
@@ -71,6 +72,8 @@ class EvidenceListener:
         picture = draw(test.recording, f"States of the nodes in {data.name}")
         if picture:
             logger.info(picture, html=True)
+        if result.message.startswith(SETUP_FAILED) and APPLICATION in data.parent.metadata and self._context.failures:
+            return  # the first test has the evidence
         if result.failed and not LEFT_OUT.match(result.message):  # else Ctrl-C takes as long as all tests to come
             self._context.failures.append(result.message)
             self._leave_bundle(lab, self._results / evidence_name(result.full_name), test, result)
@@ -81,6 +84,7 @@ class EvidenceListener:
 
     def end_suite(self, _: running.TestSuite, result: result.TestSuite) -> None:
         """Record the tests of inner suites after a failed setup: Robot calls no listener of a library for them."""
+        self._describe_run(result)
         if BuiltIn().dry_run_active or not (result.has_setup and result.setup.failed):
             return
         self._results = self._context.results()
@@ -88,6 +92,16 @@ class EvidenceListener:
             shutil.rmtree(self._results / evidence_name(test.full_name), ignore_errors=True)
             self._recorder.start_test(test.name, test.parent.full_name)
             self._record(test.name, test, None)
+
+    def _describe_run(self, suite: result.TestSuite) -> None:
+        """Let the run last from its first setup to its last teardown, as on the console."""
+        while suite.parent is not None:
+            suite = suite.parent
+        if (run := self._recorder.run) and suite.start_time:
+            run.time = suite.start_time.astimezone(UTC).isoformat(timespec="seconds")
+            run.lasted = time.time() - suite.start_time.timestamp()
+            if APPLICATION in suite.metadata:
+                run.about[APPLICATION] = suite.metadata[APPLICATION]
 
     def _record(self, name: str, test: result.TestCase, files: Files | None, step: str = "") -> RecordedTest:
         log = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name

@@ -2,13 +2,25 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from functools import partial
 
 from robot.api import logger
 
+from sage_cluster.deployment.platform import NodePlatform
+from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.errors import DeploymentError
-from sage_results.recording.verdict import ApplicationError
+from sage_results.recording.findings import with_advice
+from sage_results.recording.verdict import ApplicationError, InconclusiveError
+from SageLibrary.application.versions import (
+    LAB_RAY,
+    RAY,
+    packages_of_the_tool,
+    ray_versions,
+    release_for,
+    without_ray_versions,
+)
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import BUSY_SECONDS
 from SageLibrary.waiting import scaled
@@ -17,6 +29,8 @@ from SageLibrary.wheels import outside
 KEY = "deploy.requirements"
 HOME = "~/.sage/applications"
 """Apart from the releases that the cluster's user has deployed; it stays, as the nodes' cache."""
+SITE = f"{HOME}/deploy/current/site"
+REPLACEABLE = "deploy.replaceable"
 DEPLOY_SECONDS = 600.0
 
 
@@ -30,20 +44,51 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     if wanted == before and (not wanted or context.cluster.config.get("head.sage_home") == HOME):
         return
     homes = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
+    replaceable = context.cluster.config.get(REPLACEABLE) or None
     deployment = context.deployment
     context.allow_files()
     context.configure_for_suite({KEY: wanted, **dict.fromkeys(homes, HOME), "deploy.timeout": scaled(DEPLOY_SECONDS)})
     try:
-        for platform in deployment.platforms():
-            try:
-                wheels = outside(partial(deployment.fetch, platform))
-            except DeploymentError as error:
-                raise ApplicationError(f"the application's requirements cannot be installed: {error}") from error
-            logger.info(f"packages for Python {platform.python}: {', '.join(wheel.name for wheel in wheels) or 'none'}")
+        platforms = list(deployment.platforms())
+        _resolve(context, _for_ray(context, wanted, platforms[0].ray), platforms)
         _deploy(context)
     except BaseException:
-        context.configure_for_suite({KEY: before, **homes})
+        context.configure_for_suite({KEY: before, REPLACEABLE: replaceable, **homes})
         raise
+
+
+def _for_ray(context: Context, wanted: list[str], release: str) -> list[str]:
+    """The requirements for the nodes' Ray. A release that the user has chosen overrides the application's pin."""
+    requirements = read_requirements(wanted)
+    if not release or (allowed := ray_versions(requirements)).contains(release, prereleases=True):
+        return wanted
+    if not os.environ.get(LAB_RAY):
+        advice = f"use a container lab with {LAB_RAY}={release_for(allowed)}, or install that release on the machines"
+        raise InconclusiveError(
+            with_advice(f"the application requires ray{allowed}, but the lab has {release}", advice)
+        )
+    logger.warn(f"{LAB_RAY} overrides the application's requirement ray{allowed}")
+    loosened, file = without_ray_versions(requirements), context.lab.directory / "requirements.txt"
+    file.touch(0o600)  # an index's URL may have a password
+    file.write_text("\n".join([*loosened.options, *loosened.specifiers]), encoding="utf-8")
+    return [str(file)]
+
+
+def _resolve(context: Context, wanted: list[str], platforms: Sequence[NodePlatform]) -> None:
+    """Fetch the wheels. Only after a conflict are Ray's dependencies replaced too, by versions that Ray allows."""
+    installed = {name for platform in platforms for name, _ in platform.installed}
+    for requirements, replaceable in ((wanted, installed & packages_of_the_tool()), ([*wanted, RAY], installed)):
+        context.configure_for_suite({KEY: list(dict.fromkeys(requirements)), REPLACEABLE: sorted(replaceable)})
+        try:
+            for platform in platforms:
+                wheels = outside(partial(context.deployment.fetch, platform))
+                logger.info(f"packages for Python {platform.python}: {', '.join(one.name for one in wheels) or 'none'}")
+        except DeploymentError as error:
+            problem = f"the application's requirements cannot be installed: {error.what}"
+        else:
+            return
+    advice = f"name packages that have wheels for Python {platforms[0].python} in requirements="
+    raise ApplicationError(with_advice(problem, advice, *[f"choose another Ray with {LAB_RAY}"] * ("ray==" in problem)))
 
 
 def _deploy(context: Context) -> None:

@@ -3,31 +3,41 @@
 from __future__ import annotations
 
 import json
+import math
 import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
+from functools import cached_property, partial
 
 from sage_cli.waiting import Deadline, poll
 from sage_results.recording.events import Event, of_text
+from sage_results.recording.findings import with_advice
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
+from sage_results.recording.work import WorkFigures
 from SageLibrary.application.access_log import without_successful_requests
-from SageLibrary.application.advice import advice_for
+from SageLibrary.application.advice import LOST_ACTOR, advice_for, without_fault_advice
+from SageLibrary.application.capacity import overload_in
+from SageLibrary.application.components import ACTOR, HEAD, Placement, PlacementHistory, components_on, worker_with
+from SageLibrary.application.coverage import Coverage
+from SageLibrary.application.gcs_watch import GcsWatch
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
+from SageLibrary.application.shortage import lasting_shortage
 from SageLibrary.application.sources import SHARED
 from SageLibrary.application.traffic import Probe, Traffic
 from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.target import EACH_COMPONENT, Target
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import replicas_on, titles_on
 from SageLibrary.steps.faults import need_faults
-from SageLibrary.steps.staging import ON_NODE, Stage, await_cluster, members
+from SageLibrary.steps.staging import ON_NODE, Stage, await_cluster, members, names_by_address, watch_gcs
 from SageLibrary.steps.work import Work
 from SageLibrary.waiting import scaled
 from SageLibrary.work import history
 from SageLibrary.work.driver import Driver, Progress
+from SageLibrary.work.judge import judge
 from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import by_this_clock
 
@@ -40,6 +50,14 @@ AFTER_SECONDS = 2.0
 """How long requests go on when everything is back."""
 POLL_SECONDS = 1.0
 MESSAGE_LINES = 12
+BASELINE_SECONDS = 4.0
+BASELINE_REQUESTS = 6
+WARM_UP_SECONDS, UPSCALE_SECONDS = 10.0, 60.0
+"""How long a service may fail to carry its rate at first. Serve adds replicas after 30 s by default."""
+LOST_REQUESTS = (
+    "Serve does not repeat the requests that a lost replica had accepted: retry them in the client, "
+    "and lower health_check_period_s and health_check_timeout_s so that it is replaced sooner"
+)
 
 
 class ServedApplication:
@@ -53,6 +71,7 @@ class ServedApplication:
         self._stage = Stage(context, service.sources, needs_shared_directory=needs_shared)
         self._driver: Driver | None = None
         self._progress = Progress(is_running=False, output="", errors="")
+        self._has_failed = False
         context.cleanups.add(self.shut_down)
         self._deploy()
 
@@ -67,14 +86,82 @@ class ServedApplication:
 
         Raises AssertionError, or InconclusiveError when the faults met no replica.
         """
-        context = self._context
-        need_faults(context, row.faults)
-        await_cluster(context)
-        if not self._await_replicas(scaled(REPLICAS_SECONDS)):  # an earlier row, or a restart, has ended it
+        need_faults(self._context, row.faults)
+        self._restore()
+        self._check_baseline(should)
+        if row.target != EACH_COMPONENT:
+            return self._describe([self._hit(row, should)])
+        coverage, figures = Coverage(), list[WorkFigures]()
+        with coverage.row():
+            while not figures or coverage.remaining:
+                placement = self._placement()
+                copies = Counter({component: nodes.total() for component, nodes in placement.items()})
+                coverage.learn(copies, {one: math.inf for one, nodes in placement.items() if nodes.keys() - {HEAD}})
+                if not (component := coverage.next_target()):
+                    break
+                if worker := worker_with(placement, component, coverage.remaining):
+                    hit = components_on(placement, [worker])
+                    coverage.hit |= hit
+                    advice = [LOST_ACTOR for one in hit if one.kind == ACTOR]
+                    figures.append(self._hit(replace(row, target=Target(worker)), should, advice))
+        if not figures:
+            raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
+        return self._describe(figures) + coverage.summary
+
+    def _restore(self) -> None:
+        """Deploy again if an earlier row, or a restart, has ended or broken the service."""
+        await_cluster(self._context)
+        if not self._await_replicas(0.0 if self._has_failed else scaled(REPLICAS_SECONDS)) or (
+            self._has_failed and self._first_answer_problem()
+        ):
             self._deploy()
-        advice = self._status.advice(self._most_replicas_on_one_node())
+        self._has_failed = False
+
+    @cached_property
+    def _baseline(self) -> history.History:
+        """The requests of some seconds at the full rate without faults."""
+        deadline = Deadline(scaled(UPSCALE_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
+        while True:
+            traffic = Traffic(self._probe, self._proxy_outside_of([]), self._port)
+            try:
+                time.sleep(scaled(max(BASELINE_SECONDS, BASELINE_REQUESTS / self._probe.rate)))
+            finally:
+                measured = history.history_of(traffic.end())
+            if not overload_in(measured, self._probe.rate) or deadline.passed():
+                return measured
+
+    def _check_baseline(self, should: Sequence[Promise]) -> None:
+        if overload := overload_in(self._baseline, self._probe.rate):
+            raise InconclusiveError(overload)
+        judgement = judge(self._baseline)
+        for broken in (
+            *judgement.broken,
+            *(b for one in should for b in one.broken(self._baseline, judgement.figures)),
+        ):
+            advice = "ask only for what holds without faults: change expect=, rate= or the promises"
+            raise InconclusiveError(with_advice(f"without any fault, {broken.message}", advice))
+
+    def _placement(self) -> Placement:
+        if self._status.autoscales:  # it may have scaled to zero
+            self._first_answer_problem()
+        gcs = watch_gcs(self._context, all_jobs=True)
+        try:
+            return PlacementHistory.of(gcs.events(), {}, names_by_address(self._context)).latest
+        finally:
+            gcs.end()
+
+    def _describe(self, figures: Sequence[WorkFigures]) -> str:
+        how = "answered correctly" if self._probe.expect else f"got status {self._probe.status}"
+        counts = " and ".join(f"{one.answered} of {one.asked}" for one in figures)
+        return f"{counts} requests {how}, longest gap {max(one.stall for one in figures):.1f} s"
+
+    def _hit(self, row: Row, should: Sequence[Promise], advice: Sequence[str] = ()) -> WorkFigures:
+        context = self._context
+        self._await_replicas(0.0)  # for a current status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
-        address = self._proxy_outside_of(row.target.nodes(context.lab.nodes))
+        targets = row.target.nodes(context.lab.nodes)
+        advice = [*self._status.advice(self._most_replicas_on(targets)), *advice]
+        address = self._proxy_outside_of(targets)
         limits = [scaled(one.replicas) for one in should if one.replicas is not None]
         work = Work(context)
 
@@ -86,40 +173,47 @@ class ServedApplication:
 
         try:
             judgement = work.live_through(
-                lambda: Traffic(self._probe, address, self._service.port),
+                lambda: Traffic(self._probe, address, self._port),
                 should,
                 lambda: work.disturb(row, *should),
                 await_recovery,
             )
         finally:
             self._record_output()
-        judgement.prove(advice)
         (figures,) = judgement.figures
-        how = "answered correctly" if self._probe.expect else f"got status {self._probe.status}"
-        return f"{figures.answered} of {figures.asked} requests {how}, longest gap {figures.stall:.1f} s"
+        self._has_failed = bool(judgement.broken)
+        judgement.prove(*(advice or [LOST_REQUESTS] * bool(figures.lost)))
+        return figures
 
     def _deploy(self) -> None:
         self.shut_down()
         await_cluster(self._context)
         config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
         self._driver = self._stage.launch(
-            f"python ../{SERVE_DRIVER.name}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
+            f"python ../{SERVE_DRIVER.name} {self._service.program}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
         )
         self._progress = Progress(is_running=True, output="", errors="")
+        gcs = watch_gcs(self._context, all_jobs=True)
         try:
-            if not self._await_replicas(self._timeout):
+            if not self._await_replicas(self._timeout, gcs):
                 is_late = self._progress.is_running and not self._status.has_failed and not self._status.messages
                 how = f" within {self._timeout:g} s" if is_late else ""
                 raise (AssertionError if is_late else ApplicationError)(
-                    f"the application {self._service.name} did not start{how}, without any fault: {self._description()}"
+                    f"the application {self._service.name} did not start{how}, without any fault: "
+                    + without_fault_advice(self._description())
                 )
-            self._await_first_answer()
+            if problem := self._first_answer_problem():
+                message = f"without any fault, {self._service.name} answered '{self._probe.call}' with {problem}"
+                raise ApplicationError(
+                    with_advice(message, "check the request in ask= and body=, and its answer in expect=")
+                )
         finally:
+            gcs.end()
             self._record_output()
 
-    def _await_first_answer(self) -> None:
+    def _first_answer_problem(self) -> str:
         """Proxies learn of routes a moment after the application runs."""
-        send = partial(self._probe.send, self._proxy_outside_of([]), self._service.port)
+        send = partial(self._probe.send, self._proxy_outside_of([]), self._port)
         deadline, pause = Deadline(scaled(FIRST_ANSWER_SECONDS)), scaled(POLL_SECONDS / 4)
         end, details = poll(send, deadline, lambda reply: reply[0] == history.End.ANSWERED, every=pause)
         problem = ""
@@ -128,12 +222,9 @@ class ServedApplication:
         elif details["answer"] != self._probe.expect:
             where = f" in the field {self._probe.field}" if self._probe.field else ""
             problem = f"{details['answer']}, should have '{self._probe.expect}'{where}"
-        if problem:
-            raise ApplicationError(
-                f"without any fault, {self._service.name} answered '{self._probe.call}' with {problem}"
-            )
+        return problem
 
-    def _await_replicas(self, seconds: float) -> bool:
+    def _await_replicas(self, seconds: float, gcs: GcsWatch | None = None) -> bool:
         """Whether all replicas run in time, by Serve's status and by the nodes: Serve notices a loss only later."""
         deadline = Deadline(seconds)
         while self._driver:
@@ -144,6 +235,8 @@ class ServedApplication:
                 return True
             if not self._progress.is_running or status.has_failed or deadline.passed():
                 break
+            if gcs and (shortage := lasting_shortage(gcs.events(), is_service=True)):
+                raise InconclusiveError(f"the application {self._service.name} does not fit this lab: {shortage}")
             self._driver.watch(scaled(2 * POLL_SECONDS), len(self._progress.output))
         return False
 
@@ -158,15 +251,20 @@ class ServedApplication:
         events = of_text(self._progress.output).events
         return ServeStatus(events[-1].details["status"] if events else {})
 
+    @property
+    def _port(self) -> int:
+        events = of_text(self._progress.output).events
+        return int((events and events[-1].details.get("port")) or self._service.port)
+
     def _description(self) -> str:
         """The status, the end of the reason for it, and advice."""
         reason = self._status.messages if self._progress.is_running else self._progress.errors
         status = str(self._status) if self._progress.is_running else "Serve has ended"
-        return "\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:], *advice_for(reason)])
+        return with_advice("\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:]]), *advice_for(reason))
 
-    def _most_replicas_on_one_node(self) -> Counter[str]:
+    def _most_replicas_on(self, nodes: Sequence[str]) -> Counter[str]:
         most: Counter[str] = Counter()
-        for node in members(self._context):
+        for node in map(self._context.lab.node, nodes):
             most |= Counter(replicas_on(node))
         return most
 

@@ -20,6 +20,7 @@ from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
 from sage_results.recording.verdict import InfraError
 from SageLibrary.application.files import Archive, pack
+from SageLibrary.application.gcs_watch import GcsWatch
 from SageLibrary.application.sources import SHARED, Sources
 from SageLibrary.context import Context
 from SageLibrary.observers.log_search import LogOffsets
@@ -41,10 +42,26 @@ def members(context: Context) -> list[Machine]:
     return [node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & hosts]
 
 
+def names_by_address(context: Context) -> dict[str, str]:
+    return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
+
+
+def watch_gcs(context: Context, *, all_jobs: bool = False) -> GcsWatch:
+    return GcsWatch(context.lab, driver_python(context), _cluster_environ(context), all_jobs=all_jobs)
+
+
+def _cluster_environ(context: Context) -> dict[str, str]:
+    own = context.cluster.config.load().head.env
+    return {**own, "RAY_ADDRESS": gcs_address(context), **driver_environ(context)}
+
+
 def await_cluster(context: Context) -> None:
     """Wait until the supervisor has repaired all nodes, or start them where none runs."""
     if not context.is_supervised or not context.supervision.is_running():
+        # A kept result is compared with the nodes at the keyword's end, when the application has changed them.
+        last_result = context.last_result
         ensure_running(context)
+        context.last_result = last_result
     await_seen_running(context)
 
 
@@ -71,6 +88,8 @@ class Stage:
             )
         shared = {SHARED: self._shared} if self.has_shared_directory else {}
         self.environment = {**shared, **{name: self.expanded(value) for name, value in sources.environment.items()}}
+        if sources.python_path:
+            self.environment["PYTHONPATH"] = self.expanded(":".join(sources.python_path))
         install_requirements(context, sources.requirements)
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(self._copy, archive), context.lab.nodes))
@@ -100,14 +119,8 @@ class Stage:
             "ray_directory": context.ray_directory("head"),
             "shared": self._shared if self.has_shared_directory else "",
         }
-        environ = {
-            **(context.cluster.config.get("head.env") or {}),
-            "RAY_ADDRESS": gcs_address(context),
-            **driver_environ(context),
-            **(variables or {}),
-            "SAGE_LAUNCH": json.dumps(order),
-        }
-        files = [ON_NODE / "launcher.py", *programs]
+        environ = {**_cluster_environ(context), **(variables or {}), "SAGE_LAUNCH": json.dumps(order)}
+        files = [ON_NODE / "launcher.py", ON_NODE / "sage_runtime_env.py", *programs]
         return Driver(context.lab, driver_python(context), files, ["launcher.py"], environ)
 
     def _make_shared_directory(self) -> bool:

@@ -87,6 +87,10 @@ class Driver:
         """Wait until it ends, has written more than ``seen`` characters of output, or the time is up."""
         return Progress(**self._order({"watch": seconds, "seen": seen}, seconds + MARGIN_SECONDS))
 
+    def read(self, name: str) -> str:
+        """Its ``output`` so far, or its ``status`` once it has ended. This is much cheaper than `watch`."""
+        return self._lab.run(self._node, ["cat", f"{self._directory}/{name}"], user="sage").stdout
+
     def await_output(self, matches: Callable[[Progress], bool], seconds: float) -> bool:
         """Return whether the output matches before the program ends or the time is up."""
         deadline, progress = Deadline(seconds), self.watch()
@@ -109,7 +113,9 @@ class Driver:
     def _order(self, order: dict[str, Any], timeout: float) -> dict[str, Any]:
         program = PROCESS.read_text(encoding="utf-8")
         request = json.dumps({"directory": self._directory, **order})
-        done = self._lab.run(self._node, [self._python, "-c", program], user="sage", timeout=timeout, stdin=request)
+        done = self._lab.run(
+            self._node, [self._python, "-S", "-c", program], user="sage", timeout=timeout, stdin=request
+        )
         if done.returncode:
             raise InfraError(f"{self._node} cannot run a driver: {done.stderr.strip()[-1000:]}")
         answer: dict[str, Any] = json.loads(done.stdout)

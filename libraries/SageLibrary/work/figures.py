@@ -19,7 +19,7 @@ def measure(history: History, work: str) -> WorkFigures:
     begin = history.begun[work]
     end = history.over.get(work) or max((one.ended for one in requests), default=begin)
     seconds = Counter(int(one.ended - begin) for one in requests if one.end is End.ANSWERED)
-    # The last second is not whole, and nothing is asked in it any more.
+    # The medians leave out the time after the last whole second of requests; the chart has every answer.
     asking = max((one.asked for one in requests), default=begin) - begin
     rates = tuple(seconds[second] for second in range(int(asking)))
     injected = min((fault.injected for fault in history.faults), default=None)
@@ -37,7 +37,7 @@ def measure(history: History, work: str) -> WorkFigures:
         work,
         begin,
         end,
-        rates,
+        tuple(seconds[second] for second in range(max(len(rates), max(seconds, default=-1) + 1))),
         len(requests),
         ends[End.ANSWERED],
         ends[End.FAILED],

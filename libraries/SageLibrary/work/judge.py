@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from sage_results.recording.findings import with_advice
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkFigures
 from SageLibrary.work.checks import CHECKS, Broken, evidence
@@ -27,12 +28,12 @@ class Judgement:
     broken: list[Broken]
     untested: str
 
-    def prove(self, advice: str = "") -> None:
+    def prove(self, *advice: str) -> None:
         """AssertionError with the evidence when a promise was broken, InconclusiveError when nothing was tested.
 
         ``advice`` ends the message of a failure.
         """
-        message = "\n".join(filter(None, (self.report(), advice)))
+        message = with_advice(self.report(), *advice)
         if any(not broken.is_late for broken in self.broken):
             raise WrongResultError(message)
         if self.broken:

@@ -49,7 +49,7 @@ JOBS = {
     "No Ray": ("no_ray.py", "inconclusive", "was not seen to run any task or actor"),
     "Still Preparing": ("prepares.py", "failed", "give it max_retries"),
     "Nothing On The Target": ("on_head.py", "inconclusive", "ended before it had work on the busiest worker"),
-    "Another Result": ("random_result.py    results=result.txt", "failed", "'result.txt' differs from the run without"),
+    "Another Result": ("random_result.py    results=result.txt", "inconclusive", "two runs without faults differ"),
     "Does Not Start": ("broken.py", "failed", "ApplicationError: the job 'python broken.py' fails without any fault"),
     "Nothing Compared": ("random_result.py", "passed", "ended with status 0 (no result was compared)"),
     "Faster Than Its Baseline": ("slow_at_first.py", "passed", "raylet killed: ended with status 0"),

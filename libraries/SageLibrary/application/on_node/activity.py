@@ -20,32 +20,36 @@ MAX_SECONDS = 6 * 3600
 BOOT = Path("/proc/sys/kernel/random/boot_id")
 
 
-def working_processes(not_work: str) -> set[str]:
-    found = set()
+def working_processes(not_work: str) -> dict[str, str]:
+    found = {}
     for name in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - it runs 20 times a second
         with suppress(OSError), open(f"/proc/{name}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123 - as above
-            title = file.read(200).decode(errors="replace")
+            title = file.read(1000).decode(errors="replace")
             if title.startswith("ray::") and not re.match(not_work, title[len("ray::") :]):
-                found.add(name)
+                found[name] = title[len("ray::") :].partition("\0")[0].strip()
     return found
 
 
-def write(event: str) -> None:
+def write(event: str, **details: object) -> None:
     """Write through to the disk, since a power cut may follow. On a full disk the event is lost."""
     record = {"monotonic": time.monotonic(), "wall": time.time(), "boot": BOOT.read_text().strip(), "event": event}
     with suppress(OSError):
-        os.write(1, f"\n{json.dumps(record)}\n".encode())
+        os.write(1, f"\n{json.dumps({**record, **details})}\n".encode())
         os.fsync(1)
 
 
 def main(not_work: str) -> None:
     of_others = working_processes(not_work)
     write("begun")
-    was_busy, deadline = False, time.monotonic() + MAX_SECONDS
+    before: dict[str, str] = {}
+    deadline = time.monotonic() + MAX_SECONDS
     while not Path("enough").exists() and time.monotonic() < deadline:
-        if bool(working_processes(not_work) - of_others) != was_busy:
-            was_busy = not was_busy
-            write("busy" if was_busy else "idle")
+        titles = {pid: title for pid, title in working_processes(not_work).items() if pid not in of_others}
+        if bool(titles) != bool(before):
+            write("busy" if titles else "idle")
+        if titles != before:
+            write("titles", titles=titles)
+        before = titles
         time.sleep(SAMPLE_SECONDS)
 
 

@@ -45,9 +45,12 @@ def launch(order: dict[str, Any]) -> None:
         shutil.rmtree(order["shared"], ignore_errors=True)
         Path(order["shared"]).mkdir()
     runtime_env = {"working_dir": Path(order["archive"]).as_uri(), "env_vars": order["environment"]}
-    environ = {**os.environ, **raylet_environment(order["ray_directory"]), **order["environment"]}
+    inherited = raylet_environment(order["ray_directory"])
+    environ = {**os.environ, **inherited, **order["environment"]}
     environ["PATH"] = f"{Path(sys.executable).parent}:{environ.get('PATH', '')}"
-    environ["PYTHONPATH"] = ":".join(filter(None, (str(directory), environ.get("PYTHONPATH"))))
+    own = [str(directory / entry) for entry in order["environment"].get("PYTHONPATH", "").split(":") if entry]
+    environ["PYTHONPATH"] = ":".join(filter(None, (str(directory), *own, inherited.get("PYTHONPATH"), str(Path.cwd()))))
+    environ.setdefault("RAY_RUNTIME_ENV_HOOK", "sage_runtime_env.without_packages")
     environ["PYTHONUNBUFFERED"] = "1"
     environ["RAY_JOB_CONFIG_JSON_ENV_VAR"] = json.dumps({"runtime_env": runtime_env})
     environ["RAY_OVERRIDE_JOB_RUNTIME_ENV"] = "1"

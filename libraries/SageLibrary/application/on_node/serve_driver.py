@@ -1,5 +1,6 @@
-"""Deploys the Ray Serve config in SAGE_SERVE_CONFIG, and writes each change of its status as a line of JSON.
+"""Deploys a Ray Serve application, and writes each change of its status as a line of JSON.
 
+Usage: serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH]; by default it deploys the config in SAGE_SERVE_CONFIG.
 It shuts Serve down when the file ``enough`` appears beside it.
 """
 
@@ -8,62 +9,149 @@ from __future__ import annotations
 import contextlib
 import importlib
 import json
+import math
 import os
+import runpy
 import sys
+import threading
 import time
+import traceback
+from collections import Counter
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TextIO
 
 POLL_SECONDS = 0.5
+SETTLE_SECONDS = 3.0
+"""A script that keeps running has deployed everything if it does not call serve.run for this long."""
 HERE = Path(__file__).absolute().parent
 
 
-def status_of(serve: Any) -> dict[str, Any]:  # noqa: ANN401 - the module ray.serve
+def status_of(details: dict[str, Any]) -> dict[str, Any]:
     """Each application with its state and message, and those of its deployments with their replicas by state."""
-
-    def state(value: Any) -> str:  # noqa: ANN401 - one of Ray's enums, or text
-        return str(getattr(value, "value", value))
-
     return {
         name: {
-            "state": state(application.status),
-            "message": application.message,
+            "state": application["status"],
+            "message": application["message"],
             "deployments": {
                 name: {
-                    "state": state(deployment.status),
-                    "message": deployment.message,
-                    "replicas": {state(key): count for key, count in deployment.replica_states.items() if count},
+                    "state": deployment["status"],
+                    "message": deployment["message"],
+                    "replicas": Counter(replica["state"] for replica in deployment["replicas"]),
+                    "min_replicas": (deployment["deployment_config"].get("autoscaling_config") or {}).get(
+                        "min_replicas"
+                    ),
                 }
-                for name, deployment in application.deployments.items()
+                for name, deployment in application["deployments"].items()
             },
         }
-        for name, application in serve.status().applications.items()
+        for name, application in details["applications"].items()
     }
 
 
-def main() -> None:
-    config = HERE / "serve.json"
-    config.write_text(os.environ.pop("SAGE_SERVE_CONFIG"), encoding="utf-8")
-    del os.environ["RAY_JOB_CONFIG_JSON_ENV_VAR"]  # each application has its own runtime environment
+class Host:
+    """Keeps a service up and reachable from other machines, whatever its script does after deploying it."""
+
+    def __init__(self) -> None:
+        self.ready_at = math.inf
+        self._serve: Any = importlib.import_module("ray.serve")
+        self._start, self._shutdown = self._serve.start, self._serve.shutdown
+        self._is_started = False
+
+    def run_config(self, text: str) -> None:
+        (HERE / "serve.json").write_text(text, encoding="utf-8")
+        del os.environ["RAY_JOB_CONFIG_JSON_ENV_VAR"]  # each application has its own runtime environment
+        command_line = importlib.import_module("ray.serve.scripts")
+        command_line.cli(["run", "--non-blocking", str(HERE / "serve.json")], standalone_mode=False)
+
+    def run_module(self, import_path: str) -> None:
+        self._intercept()
+        module, _, name = import_path.replace(":", ".").rpartition(".")
+        target = getattr(importlib.import_module(module), name)
+        self._serve.run(target if isinstance(target, self._serve.Application) else target({}))
+
+    def run_script(self, argv: list[str]) -> None:
+        self._intercept()
+        sys.argv, sys.path[0] = argv, str(Path(argv[0]).absolute().parent)
+        with contextlib.suppress(SystemExit, EOFError):  # scripts wait with input(), too
+            runpy.run_path(argv[0], run_name="__main__")
+        if self.ready_at == math.inf:
+            sys.exit(f"{argv[0]} ended without a successful serve.run")
+
+    def report(self, events: TextIO) -> None:
+        """Write the status until it is enough, then end the process."""
+        written = None
+        try:
+            while not (HERE / "enough").exists():
+                if time.monotonic() >= self.ready_at and (status := self._status()) != written:
+                    with contextlib.suppress(OSError):  # on a full disk, the next round tries again
+                        events.write(json.dumps({"monotonic": time.monotonic(), "event": "status", **status}) + "\n")
+                        written = status
+                time.sleep(POLL_SECONDS)
+        finally:
+            self.end()
+
+    def end(self) -> None:
+        try:
+            if sys.exc_info()[0]:
+                traceback.print_exc()
+            if importlib.import_module("ray").is_initialized():
+                self._shutdown()
+        finally:
+            sys.stderr.flush()
+            os._exit(0)  # the script may never return
+
+    def _status(self) -> dict[str, Any]:
+        # serve.status() lacks the port and the autoscaling config.
+        details = self._serve.context._get_global_client().get_serve_details()
+        return {"status": status_of(details), "port": (details.get("http_options") or {}).get("port")}
+
+    def _intercept(self) -> None:
+        self._serve.start = self._start_reachable
+        for name in ("run", "run_many"):
+            if hasattr(self._serve, name):
+                setattr(self._serve, name, partial(self._run, getattr(self._serve, name)))
+        for module, name in ((self._serve, "shutdown"), (self._serve, "delete"), (sys.modules["ray"], "shutdown")):
+            setattr(module, name, partial(self._unless_deployed, getattr(module, name)))
+
+    def _unless_deployed(self, function: Any, *arguments: object, **options: object) -> None:  # noqa: ANN401
+        if self.ready_at == math.inf:
+            function(*arguments, **options)
+
+    def _start_reachable(self, proxy_location: object = None, http_options: Any = None, **options: object) -> None:  # noqa: ANN401
+        self._is_started = True
+        http_options = {**dict(http_options or {}), "host": "0.0.0.0"}  # noqa: S104 - inside the lab
+        self._start(proxy_location=proxy_location, http_options=http_options, **options)
+
+    def _run(self, run: Any, *arguments: object, **options: object) -> object:  # noqa: ANN401
+        if not self._is_started:
+            self._start_reachable("EveryNode")
+        self.ready_at = math.inf
+        options.pop("blocking", None)
+        handle = run(*(False if one is True else one for one in arguments), **options)
+        self.ready_at = time.monotonic() + SETTLE_SECONDS
+        return handle
+
+
+def main(argv: list[str]) -> None:
+    config = os.environ.pop("SAGE_SERVE_CONFIG")
     events = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)  # Ray prints the output of replicas here
-    serve: Any = importlib.import_module("ray.serve")
-    command_line: Any = importlib.import_module("ray.serve.scripts")
-    command_line.cli(["run", "--non-blocking", str(config)], standalone_mode=False)
-    written = None
+    host = Host()
+    reporter = threading.Thread(target=host.report, args=(events,), daemon=True)
+    reporter.start()
     try:
-        while not (HERE / "enough").exists():
-            if (status := status_of(serve)) != written:
-                with contextlib.suppress(OSError):  # on a full disk, the next round tries again
-                    events.write(
-                        json.dumps({"monotonic": time.monotonic(), "event": "status", "status": status}) + "\n"
-                    )
-                    written = status
-            time.sleep(POLL_SECONDS)
+        if not argv:
+            host.run_config(config)
+        elif argv[0].endswith(".py"):
+            host.run_script(argv)
+        else:
+            host.run_module(argv[0])
+        host.ready_at = 0.0
+        reporter.join()
     finally:
-        serve.shutdown()
-        sys.stderr.flush()
+        host.end()
 
 
 if __name__ == "__main__":
-    main()
+    main(sys.argv[1:])

@@ -13,9 +13,10 @@ from SageLibrary.application import files
 from SageLibrary.application.activity import Activity
 from SageLibrary.application.advice import advice_for
 from SageLibrary.application.job import Job, problem_of
-from SageLibrary.application.job_promise import output_difference, result_differences
+from SageLibrary.application.job_promise import output_difference
 from SageLibrary.application.matching import contains
 from SageLibrary.application.sources import split_list
+from SageLibrary.application.versions import packages_of_the_tool
 from SageLibrary.work.driver import Ended
 
 
@@ -111,18 +112,6 @@ def test_status_output_and_files_are_checked(project, ended, problem):
     assert bool(found) == bool(problem)
 
 
-def differences(pattern, before, after):
-    runs = (Ended(0, "", "", results={pattern: dict(enumerate(contents))}) for contents in (before, after))
-    return list(result_differences(*runs))
-
-
-def test_sharded_results_may_be_split_anew_but_have_each_row_once():
-    assert not differences("*.csv", [b"1\n2\n", b"3\n"], [b"3\n1\n", b"2\n"])
-    (twice,) = differences("*.csv", [b"1\n2\n"], [b"1\n", b"1\n"])
-    assert twice.endswith("1 missing lines, such as '2' and 1 extra lines, such as '1'")
-    assert differences("a.csv", [b"1\n2\n"], [b"2\n1\n"])[0].endswith("the same lines in another order")
-
-
 def test_messages_of_ray_are_not_the_jobs_output():
     baseline = Ended(0, "start\n(f pid=1) working\nsum 3\n", "")
     noise = "\x1b[33m(raylet)\x1b[0m Raylet is terminated\n    [state-dump] a\nmore\n(f pid=2, ip=a) working\n"
@@ -148,3 +137,14 @@ def test_a_node_is_busy_between_its_events():
 
 def test_a_job_that_hangs_after_a_node_was_lost_is_told_of_the_keepalive():
     assert "RAY_grpc_client_keepalive_time_ms" in problem_of(Ended(None, "node a has been marked dead", ""), "")
+
+
+def test_the_path_and_packages_of_a_project_reach_the_nodes(project):
+    (project / "app/src").mkdir()
+    (project / "app/job.py").write_text("ray.init(runtime_env={'pip': {'packages': ['emoji']}})")
+    job = Job.of("job.py", working_dir="app", environment=f"PYTHONPATH={project}/app/lib:/opt", results="*.parquet")
+    assert (job.sources.python_path, job.sources.requirements) == (["lib", "/opt", "src"], ("emoji", "pyarrow"))
+
+
+def test_only_rays_own_dependencies_keep_their_versions():
+    assert packages_of_the_tool() & {"paramiko", "ray", "protobuf", "aiohttp"} == {"paramiko"}

@@ -7,8 +7,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from sage_results.recording.events import Event
 from sage_results.recording.verdict import WrongResultError
 from SageLibrary.application.access_log import without_successful_requests
+from SageLibrary.application.capacity import overload_in
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
 from SageLibrary.application.traffic import Probe, Traffic
@@ -54,7 +56,7 @@ def test_a_production_config_runs_on_nodes_without_internet(project):
         ("deploy/serv.yaml", "did you mean 'deploy/serve.yaml'"),
         ("list.yaml", "is not a Serve config"),
         ("shop.mian:app", "did you mean 'shop/main.py'"),
-        ("main.py", "neither a Serve config"),
+        ("main", "neither a Serve config"),
     ],
 )
 def test_a_wrong_application_is_refused(project, application, problem):
@@ -108,8 +110,8 @@ def test_another_status_is_no_answer(server):
     assert "was answered: HTTP 503 no json" in judged(server, body="no json").untested
 
 
-def status(state="RUNNING", **replicas):
-    deployments = {"Prices": {"state": "HEALTHY", "message": "", "replicas": replicas}}
+def status(state="RUNNING", minimum=None, **replicas):
+    deployments = {"Prices": {"state": "HEALTHY", "message": "", "replicas": replicas, "min_replicas": minimum}}
     return ServeStatus({"shop": {"state": state, "message": "", "deployments": deployments}})
 
 
@@ -119,9 +121,9 @@ def test_a_service_is_complete_when_all_replicas_run():
 
 
 def test_advice_names_the_setting():
-    assert "set num_replicas to 2" in status(RUNNING=1).advice({"Prices": 1})
-    assert "ran on one node: set max_replicas_per_node" in status(RUNNING=2).advice({"Prices": 2})
-    assert status(RUNNING=2).advice({"Prices": 1}) == ""
+    assert "set num_replicas to 2" in status(RUNNING=1).advice({"Prices": 1})[0]
+    assert "ran on one node: set max_replicas_per_node" in status(RUNNING=2).advice({"Prices": 2})[0]
+    assert status(RUNNING=2).advice({"Prices": 1}) == status(RUNNING=1).advice({}) == []
 
 
 PAGE = '# TYPE hits counter\nhits_total{route="/a",code="200"} 3\nhits_total{route="/b,c",code="200"} 4\n'
@@ -164,3 +166,41 @@ def test_successful_requests_do_not_bury_what_a_service_wrote():
     kept = line.format("GET /price 500 3.0ms") + line.format("price list loaded")
     output = "\x1b[36m" + line.format("GET /price 200 81.9ms") + kept + line.format("CALL quote OK 1.2ms").rstrip()
     assert without_successful_requests(output) == kept
+
+
+def test_an_autoscaling_service_needs_only_its_minimum():
+    assert [status(minimum=2, RUNNING=count, STARTING=5).is_complete for count in (1, 2)] == [False, True]
+    assert "set autoscaling_config.min_replicas" in status(minimum=1, RUNNING=1).advice({"Prices": 1})[0]
+
+
+@pytest.mark.parametrize(
+    ("end", "latency", "symptom"),
+    [("answered", lambda _: 3, ""), ("answered", lambda at: at, "rate=2"), ("failed", lambda _: 0, "40 of 40 failed")],
+)
+def test_a_growing_backlog_is_overload_but_a_slow_answer_is_not(end, latency, symptom):
+    events = [Event(0, "begun", "", {"work": "a"})]
+    for at in (number / 10 for number in range(40)):
+        details = {"work": "a", "request": str(at), "key": "", "expects": None, "again": True}
+        events += [Event(at, "asked", "", details), Event(at + latency(at), end, "", details)]
+    found = overload_in(history_of(events), 10)
+    assert (symptom in found, bool(found)) == (True, bool(symptom))
+
+
+def test_a_kuberay_manifest_is_a_service(project):
+    manifest = "kind: ConfigMap\n---\nkind: RayService\nspec:\n  serveConfigV2: |" + CONFIG.replace("\n", "\n    ")
+    head = "{headGroupSpec: {template: {spec: {containers: [{env: [{name: C, value: c}, {name: D}]}]}}}}"
+    (project / "k8s.yaml").write_text(f"{manifest}\n  rayClusterConfig: {head}")
+    (application,) = Service.of("k8s.yaml").config["applications"]
+    assert application["runtime_env"]["env_vars"] == {"A": "a", "B": "b", "C": "c"}
+    (project / "k8s.yaml").write_text("kind: RayService\nspec: {}")
+    with pytest.raises(ValueError, match="serveConfigV2"):
+        Service.of("k8s.yaml")
+
+
+def test_a_script_and_a_module_that_connects_run_in_the_driver(project):
+    assert Service.of("shop.main.app").program == ""
+    (project / "shop/main.py").write_text("import ray\nray.init()")
+    assert [Service.of(name).program for name in ("shop.main.app", "shop/main.py -v")] == [
+        "shop.main.app",
+        "main.py -v",
+    ]

@@ -12,7 +12,7 @@ from tests.support.histories import begun
 
 def test_without_a_fault_there_is_a_rate_and_no_before() -> None:
     figures = measure(begun(50).as_history(), "tasks")
-    assert figures.rates == (10, 10, 10, 10)
+    assert figures.rates == (10, 10, 10, 10, 10)
     assert (figures.asked, figures.answered, figures.failed, figures.unanswered) == (50, 50, 0, 0)
     assert figures.stall == pytest.approx(0.05)
     assert (figures.before, figures.back) == (None, None)

@@ -1,0 +1,38 @@
+"""Runs `on_node/gcs_observer.py` on the head, and reads its events."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from sage_lab import Lab
+from sage_results.recording.events import Event, of_text
+from sage_results.recording.verdict import InfraError
+from SageLibrary.ray_processes import NOT_WORK
+from SageLibrary.waiting import scaled
+from SageLibrary.work.driver import Driver
+from SageLibrary.work.running import by_this_clock
+
+PROGRAM = Path(__file__).parent / "on_node/gcs_observer.py"
+ANSWER_SECONDS = 20.0
+
+
+class GcsWatch:
+    """Observes the jobs that start from now on, or ``all_jobs``. ``environ`` is that of a driver."""
+
+    def __init__(self, lab: Lab, python: str, environ: Mapping[str, str], *, all_jobs: bool = False) -> None:
+        self._lab = lab
+        self._driver = Driver(lab, python, [PROGRAM], [PROGRAM.name, NOT_WORK, "all" if all_jobs else "new"], environ)
+
+    def events(self) -> list[Event]:
+        """The events so far, on the head's clock; waits for the first. Raises InfraError if none comes."""
+        if output := self._driver.read("output"):
+            return list(of_text(output).events)
+        progress = self._driver.watch(scaled(ANSWER_SECONDS), 0)
+        if not progress.output:
+            raise InfraError(f"the tables of Ray's GCS cannot be read on the head: {progress.errors.strip()[-500:]}")
+        return list(of_text(progress.output).events)
+
+    def end(self) -> list[Event]:
+        """Stop observing, and return all events on this machine's clock."""
+        return by_this_clock(self._lab, "head", self._driver.wait(scaled(ANSWER_SECONDS)).output)

@@ -1,0 +1,126 @@
+"""Judges a run of a job under faults against its runs without faults."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from sage_results.recording.findings import with_advice
+from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from SageLibrary.application.activity import Activity
+from SageLibrary.application.components import PlacementHistory, listed
+from SageLibrary.application.job import Job
+from SageLibrary.application.job_promise import SAME_OUTPUT, JobPromise, output_difference, own_output
+from SageLibrary.application.losses import Tally
+from SageLibrary.application.result_files import Content
+from SageLibrary.waiting import scaled
+from SageLibrary.work.driver import Ended
+
+NOT_REPEATABLE = "seed its random numbers and leave times out, or check only a stable part with expect="
+LOST_STATE = "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
+
+
+@dataclass(frozen=True)
+class JobRun:
+    """One run of a job, as observed. ``results`` has the content of each pattern; ``end`` is a monotonic time."""
+
+    ended: Ended
+    activity: Activity
+    placements: PlacementHistory
+    tally: Tally
+    results: Mapping[str, Content]
+    end: float
+
+
+@dataclass(frozen=True)
+class JobJudge:
+    """The judge of one row. ``control`` returns a second run without faults, and is called only after a difference."""
+
+    job: Job
+    should: Sequence[JobPromise]
+    baseline: JobRun
+    control: Callable[[], JobRun]
+
+    @property
+    def compares_runs(self) -> bool:
+        return bool(self.job.results) or JobPromise(SAME_OUTPUT) in self.should
+
+    @property
+    def checks_result(self) -> bool:
+        return self.compares_runs or bool(self.job.expect)
+
+    def judge(self, run: JobRun, limit: float) -> None:
+        """Raise AssertionError if the faults broke the run, or InconclusiveError if that cannot be told."""
+        ended, problem = run.ended, self.job.problem_of(run.ended)
+        if ended.status is None:
+            raise AssertionError(f"{limit:.0f} s after the fault {problem}")
+        if ended.status != self.job.status:
+            raise WrongResultError(f"after {ended.seconds:.0f} s {problem}")
+        lost, restarted = self._lost_work(run), run.tally.restarted - self.baseline.tally.restarted
+        differences = [problem] if problem else self._differences(run)
+        is_library_loss = run.tally.trials or run.tally.blocks
+        if lost and (differences or is_library_loss or not self.compares_runs):
+            loss = f"it ended with status {ended.status}, but lost {listed(lost)}"
+            raise WrongResultError(
+                with_advice(f"after {ended.seconds:.0f} s {'; '.join([loss, *differences])}", *lost.values())
+            )
+        if differences and self._is_caused_by_fault(run):
+            advice = [LOST_STATE] if restarted else []
+            raise WrongResultError(with_advice(f"after {ended.seconds:.0f} s {'; '.join(differences)}", *advice))
+        for most in (scaled(promise.within) for promise in self.should if promise.within is not None):
+            if ended.seconds > most:
+                raise AssertionError(f"the job took {ended.seconds:.1f} s, should be {most:g} s at most")
+        if JobPromise(SAME_OUTPUT) in self.should and not own_output(ended):
+            raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
+        if restarted and not self.checks_result and (changed := output_difference(self.baseline.ended, ended)):
+            problem = f"actor {listed(restarted)} was restarted and may have lost its state; {changed}"
+            raise InconclusiveError(with_advice(problem, "name the right result with expect= or results="))
+
+    def describe(self, run: JobRun) -> str:
+        """How a run that has passed went."""
+        ended = run.ended
+        how = (
+            "finished correctly" if self.checks_result else f"ended with status {ended.status} (no result was compared)"
+        )
+        ratio = ended.seconds / max(self.baseline.ended.seconds, 0.1)
+        files = "".join(f"; '{name}' has the same {len(one.items)} {one.unit}" for name, one in run.results.items())
+        remarks = run.tally.remarks(self.baseline.tally)
+        return f"{how} in {ended.seconds:.1f} s, {ratio:.1f} times as long as without faults{files}{remarks}"
+
+    def _lost_work(self, run: JobRun) -> dict[str, str]:
+        """A job that loses work by itself may lose another amount each time."""
+        tally = self.baseline.tally
+        lost = run.tally.lost_work(tally)
+        if lost and (tally.trials or tally.blocks or tally.failed):
+            other = self.control().tally
+            if varying := other.lost_work(tally) or tally.lost_work(other):
+                problem = f"it lost {listed(lost)}, but two runs without faults also differ by {listed(varying)}"
+                raise InconclusiveError(with_advice(problem, "fix the failures that it has without faults first"))
+        return lost
+
+    def _differences(self, run: JobRun, *, ignores_order: bool = False) -> list[str]:
+        found = [
+            f"'{pattern}' differs from the run without faults: {difference}"
+            for pattern, content in run.results.items()
+            if (difference := self.baseline.results[pattern].difference(content, ignores_order=ignores_order))
+        ]
+        if JobPromise(SAME_OUTPUT) in self.should:
+            found += filter(None, [output_difference(self.baseline.ended, run.ended, ignores_order=ignores_order)])
+        return found
+
+    def _is_caused_by_fault(self, run: JobRun) -> bool:
+        """False if only an order differs that is never the same. Raises InconclusiveError if more varies by itself."""
+        control = self.control()
+        if problem := self.job.problem_of(control.ended):
+            raise InconclusiveError(with_advice(f"a second run without faults failed: {problem}", NOT_REPEATABLE))
+        if self.job.problem_of(run.ended) or not self._differences(control):
+            return True
+        for pattern, content in self.baseline.results.items():
+            again, faulted = control.results[pattern], run.results[pattern]
+            has_other_size = len(content.items) == len(again.items) != len(faulted.items)
+            if has_other_size or (content.difference(faulted) and not content.difference(again)):
+                return True
+        if varying := self._differences(control, ignores_order=True):
+            where = varying[0].replace(" differs from the run without faults", "")
+            raise InconclusiveError(with_advice(f"two runs without faults differ in {where}", NOT_REPEATABLE))
+        return bool(self._differences(run, ignores_order=True))

@@ -1,0 +1,66 @@
+"""The work that Ray reports as lost in a run of a job, beyond its run without faults."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Self
+
+from sage_results.recording.events import Event
+from SageLibrary.application.advice import LOST_ACTOR, LOST_TASK, LOST_TRIAL
+from SageLibrary.application.components import listed
+
+_TRIALS = re.compile(r"Trials did not complete\W+\[(.*)\]")
+_BLOCKS = re.compile(r"Ignoring this exception with remaining max_errored_blocks")
+_OF_TUNE = re.compile(r"Trial task failed for trial")
+
+
+@dataclass(frozen=True)
+class Tally:
+    """Lost Tune ``trials`` and Data ``blocks``, and the application's own tasks and actors by name."""
+
+    trials: int
+    blocks: int
+    finished: Counter[str]
+    failed: Counter[str]
+    dead: Counter[str]
+    restarted: Counter[str]
+
+    @classmethod
+    def of(cls, output: str, gcs: Sequence[Event]) -> Self:
+        # A Trainable class is the user's own actor, but Tune replaces it and has the last word.
+        counts = {} if _OF_TUNE.search(output) else next((one.details for one in gcs if one.name == "tally"), {})
+        trials = {name for names in _TRIALS.findall(output) for name in names.split(", ")}
+        by_name = (Counter[str](counts.get(key, {})) for key in ("finished", "failed", "dead", "restarted"))
+        return cls(len(trials), len(_BLOCKS.findall(output)), *by_name)
+
+    def lost_work(self, baseline: Tally) -> dict[str, str]:
+        """Each kind of lost work, with advice. A failed task that the application has submitted again is not lost."""
+        found = {}
+        if (trials := self.trials - baseline.trials) > 0:
+            found[_counted(trials, "Tune trial")] = LOST_TRIAL
+        if (blocks := self.blocks - baseline.blocks) > 0:
+            found[_counted(blocks, "Ray Data block")] = "Ray Data skipped failed blocks: set max_errored_blocks to 0"
+        for name, count in ((self.failed - baseline.failed) & (baseline.finished - self.finished)).items():
+            is_method = name.rpartition(".")[0] in {*self.dead, *self.restarted}
+            found[f"{_counted(count, 'call')} of {name}"] = LOST_ACTOR if is_method else LOST_TASK
+        return found
+
+    def unnoticed_deaths(self, baseline: Tally) -> set[str]:
+        """The classes of actors that died for good without a failed call, so the application was not tested."""
+        return set(self.dead - baseline.dead) - {name.rpartition(".")[0] for name in self.failed}
+
+    def remarks(self, baseline: Tally) -> str:
+        """The losses of a run that has passed, as the end of a sentence."""
+        found = {
+            "it lost": listed(self.lost_work(baseline)),
+            "it outlived actor": listed(self.dead - baseline.dead),
+            "Ray restarted actor": listed(self.restarted - baseline.restarted),
+        }
+        return "".join(f"; {words} {names}" for words, names in found.items() if names)
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'s' * (count != 1)}"

@@ -1,0 +1,43 @@
+"""Reads the Serve config of a KubeRay RayService manifest."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+from sage_cli.yaml_reader import YamlReader
+
+
+def serve_config_in(file: Path) -> Any:  # noqa: ANN401 - the caller validates it
+    """The config of the file's RayService, with its containers' literal variables; None for another kind of file.
+
+    Raises OSError, ValueError.
+    """
+    reader, line = YamlReader(), 0
+    for document in re.split(r"(?m)^(?=---)", reader.read_text(file)):
+        if "RayService" in document:
+            _, manifest = reader.parse(str(file), "\n" * line + document)
+            if isinstance(manifest, dict) and manifest.get("kind") == "RayService":
+                try:
+                    return _config_of(manifest["spec"], file)
+                except (AttributeError, LookupError, TypeError) as error:
+                    raise ValueError(f"{file}: the RayService needs spec.serveConfigV2 with 'applications'") from error
+        line += document.count("\n")
+    return None
+
+
+def _config_of(spec: dict[str, Any], file: Path) -> Any:  # noqa: ANN401 - as above
+    _, config = YamlReader().parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
+    cluster = spec.get("rayClusterConfig") or {}
+    variables = {
+        entry["name"]: str(entry["value"])
+        for group in (cluster.get("headGroupSpec") or {}, *(cluster.get("workerGroupSpecs") or ()))
+        for container in group.get("template", {}).get("spec", {}).get("containers", [])[:1]
+        for entry in container.get("env") or ()
+        if "value" in entry and not entry["name"].startswith("RAY_")  # those describe the Kubernetes cluster
+    }
+    for application in config["applications"]:
+        own = application.get("runtime_env") or {}
+        application["runtime_env"] = {**own, "env_vars": variables | (own.get("env_vars") or {})}
+    return config

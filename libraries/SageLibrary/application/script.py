@@ -1,0 +1,78 @@
+"""Facts about a Python file that its syntax shows; the file is never run on the controller."""
+
+from __future__ import annotations
+
+import ast
+import warnings
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from SageLibrary.application.sources import INSTALLERS, packages_in
+
+SERVE_RUN = {"ray.serve.run", "ray.serve.run_many"}
+
+
+class Script:
+    """A Python file. One that is missing or has a syntax error counts as empty: running it reports that."""
+
+    def __init__(self, path: Path) -> None:
+        self._tree = ast.Module([], [])
+        with suppress(OSError, SyntaxError, ValueError, RecursionError), warnings.catch_warnings(action="ignore"):
+            self._tree = ast.parse(path.read_bytes())
+        self._nodes = list(ast.walk(self._tree))
+        self._aliases: dict[str, str] = {}
+        for node in self._nodes:
+            if isinstance(node, ast.Import | ast.ImportFrom):
+                prefix = (
+                    "." * node.level + f"{node.module}." * bool(node.module) if isinstance(node, ast.ImportFrom) else ""
+                )
+                for one in node.names:
+                    self._aliases[prefix if one.name == "*" else one.asname or one.name] = prefix + one.name
+
+    @property
+    def imports(self) -> set[str]:
+        """The dotted names that it imports, and those of Ray that it calls."""
+        return {*self._aliases.values(), *(name for name in self._calls(self._nodes) if name.startswith("ray."))}
+
+    @property
+    def strings(self) -> set[str]:
+        return {node.value for node in self._nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
+
+    @property
+    def calls_serve_run(self) -> bool:
+        return bool(self._calls(self._nodes) & SERVE_RUN)
+
+    @property
+    def connects_on_import(self) -> bool:
+        """Whether importing it calls Ray as only a driver may."""
+        values = (node.value for node in self._tree.body if isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign))
+        return bool(self._calls(values) & {*SERVE_RUN, "ray.init", "ray.serve.start"})
+
+    @property
+    def bound_application(self) -> str:
+        """The last global variable that holds a bound Serve deployment; empty without one."""
+        names = [
+            ast.unparse(node.targets[0])
+            for node in self._tree.body
+            if isinstance(node, ast.Assign) and any(name.endswith(".bind") for name in self._calls([node.value]))
+        ]
+        return names[-1] if names and "ray.serve" in self.imports else ""
+
+    @property
+    def packages(self) -> list[str]:
+        """The packages that its runtime environments list literally."""
+        if not any(isinstance(node, ast.keyword) and node.arg == "runtime_env" for node in self._nodes):
+            return []
+        entries = [(node.arg, node.value) for node in self._nodes if isinstance(node, ast.keyword)]
+        for node in (one for one in self._nodes if isinstance(one, ast.Dict)):
+            entries += zip((getattr(key, "value", None) for key in node.keys), node.values, strict=True)
+        found = []
+        for value in (value for key, value in entries if key in INSTALLERS):
+            with suppress(ValueError, TypeError):
+                found += packages_in(ast.literal_eval(value))
+        return found
+
+    def _calls(self, nodes: Iterable[ast.AST | None]) -> set[str]:
+        names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
+        return {self._aliases.get(first, first) + dot + rest for first, dot, rest in names}

@@ -1,0 +1,128 @@
+"""Runs a user's job once, observes it, and saves its output."""
+
+from __future__ import annotations
+
+import base64
+import json
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
+
+from robot.api import logger
+
+from sage_cli.waiting import Deadline
+from sage_results.recording.events import Event
+from sage_results.report.log import links
+from SageLibrary.application.activity import Activity, ActivityWatch
+from SageLibrary.application.components import HEAD, TASK, Placement, PlacementHistory
+from SageLibrary.application.gcs_watch import GcsWatch
+from SageLibrary.application.job import Job
+from SageLibrary.application.job_verdict import JobRun
+from SageLibrary.application.losses import Tally
+from SageLibrary.application.result_files import Content
+from SageLibrary.application.sources import SHARED
+from SageLibrary.context import Context
+from SageLibrary.ray_processes import working_processes
+from SageLibrary.steps.drivers import driver_python
+from SageLibrary.steps.packages import SITE
+from SageLibrary.steps.staging import ON_NODE, Stage, await_cluster, members, names_by_address, watch_gcs
+from SageLibrary.waiting import scaled
+from SageLibrary.work.driver import WATCH_SECONDS, Driver, Ended
+
+READ_SECONDS = 300.0
+
+
+@dataclass(frozen=True)
+class RunningJob:
+    """A job while it runs. ``of_others`` are the pids that worked on each node before it."""
+
+    context: Context
+    driver: Driver
+    gcs: GcsWatch
+    of_others: dict[str, set[str]]
+
+    def titles_on(self, node: str) -> dict[str, str]:
+        """The titles of the job's working processes on a node, by pid."""
+        titles = working_processes(self.context.lab.node(node))
+        return {pid: title for pid, title in titles.items() if pid not in self.of_others.get(node, ())}
+
+    def placement(self, kind: str) -> Placement:
+        """Where the components of this kind run now. It asks only one source, as a fault is waiting."""
+        if kind != TASK:
+            return PlacementHistory.of(self.gcs.events(), {}, names_by_address(self.context)).latest
+        workers = [node for node in self.of_others if node != HEAD]
+        with ThreadPoolExecutor() as pool:
+            titles = zip(workers, pool.map(self.titles_on, workers), strict=True)
+            samples = {node: [Event(0.0, "titles", node, {"titles": own})] for node, own in titles}
+        return PlacementHistory.of([], samples, {}).latest
+
+
+class JobRunner:
+    """A job whose files and packages are on the nodes."""
+
+    def __init__(self, context: Context, job: Job) -> None:
+        self._context, self._job = context, job
+        uses = " ".join([job.command, *job.results, *job.sources.environment.values()])
+        self._stage = Stage(context, job.sources, needs_shared_directory=SHARED in uses)
+
+    def run(self, meanwhile: Callable[[RunningJob], object], seconds: float) -> JobRun:
+        """Start the job, call ``meanwhile``, and give it ``seconds`` more. An interrupted run keeps its output."""
+        context = self._context
+        await_cluster(context)
+        of_others = {node.name: set(working_processes(node)) for node in members(context)}
+        samplers, gcs = ActivityWatch(context.lab, list(of_others)), watch_gcs(context)
+        try:
+            driver = self._stage.launch(self._job.command)
+            try:
+                meanwhile(RunningJob(context, driver, gcs, of_others))
+                deadline = Deadline(seconds)
+                while not deadline.passed() and driver.watch(min(deadline.left(), WATCH_SECONDS)).is_running:
+                    pass
+            finally:
+                end, ended = time.monotonic(), self._collect(driver)
+        finally:
+            samples, events = samplers.end(), gcs.end()
+        return JobRun(
+            ended,
+            Activity.of(samples),
+            PlacementHistory.of(events, samples, names_by_address(context)),
+            Tally.of(ended.output + ended.errors, events),
+            {pattern: Content.of(pattern, files, self._read_parquet) for pattern, files in ended.results.items()},
+            end,
+        )
+
+    def _collect(self, driver: Driver) -> Ended:
+        patterns = {pattern: self._stage.expanded(pattern) for pattern in self._job.results}
+        ended = driver.wait(0, list(patterns.values()))
+        ended = replace(ended, results={name: ended.results[expanded] for name, expanded in patterns.items()})
+        self._keep(ended)
+        return ended
+
+    def _read_parquet(self, files: Sequence[bytes]) -> list[list[str] | None]:
+        argv = [driver_python(self._context), "-c", (ON_NODE / "parquet_rows.py").read_text("utf-8"), SITE]
+        content = json.dumps([base64.b64encode(file).decode() for file in files])
+        done = self._context.lab.run("head", argv, user="sage", timeout=scaled(READ_SECONDS), stdin=content)
+        return [None for _ in files] if done.returncode else list(json.loads(done.stdout))
+
+    def _keep(self, ended: Ended) -> None:
+        """Save the output and the result files of a run, and link them in the log."""
+        output = ended.output + ended.errors
+        self._context.application_logs.job_output = output
+        self._context.timeline.record_output(f"job {self._job.command}", output)
+        jobs = self._context.results() / "jobs"
+        directory = jobs / f"{len(list(jobs.glob('*'))) + 1:03d}"
+        files = {"stdout.txt": ended.output.encode(), "stderr.txt": ended.errors.encode()}
+        for found in ended.results.values():
+            files |= {f"results/{self._relative(name)}": data for name, data in found.items()}
+        for name, data in files.items():
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (directory / name).write_bytes(data)
+        shown = {name: f"jobs/{directory.name}/{name}" for name in list(files)[:12]}
+        logger.info(links(f"status {ended.status} after {ended.seconds:.1f} s", shown), html=True)
+
+    def _relative(self, name: str) -> Path:
+        """A result file's path below the directory of its run, whatever path the node has given it."""
+        parts = PurePosixPath(name.removeprefix(self._stage.expanded(f"${SHARED}"))).parts
+        return Path(*(part for part in parts if part not in {"/", ".."}))

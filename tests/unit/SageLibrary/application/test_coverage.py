@@ -1,0 +1,99 @@
+"""Faults hit every component, and a shortage of resources is told from an ordinary queue."""
+
+from collections import Counter
+
+import pytest
+
+from sage_results.recording.events import Event
+from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from SageLibrary.application.components import ACTOR, DEPLOYMENT, GROUP, TASK, Component, PlacementHistory, worker_with
+from SageLibrary.application.coverage import Coverage
+from SageLibrary.application.shortage import HEAD_RESOURCE, PER_NODE, lasting_shortage
+
+DOOR, LEDGER, STORE = Component(DEPLOYMENT, "Door"), Component(DEPLOYMENT, "till:Ledger"), Component(ACTOR, "Store")
+READ, WRITE = Component(TASK, "read"), Component(TASK, "write")
+
+
+def test_the_gcs_and_process_titles_give_the_placement():
+    actors = [("ServeReplica:default:Door", "a", 1), ("ServeReplica:default:Door", "b", 1)]
+    actors += [("ServeReplica:till:Ledger", "b", 2), ("Store", "h", 3)]
+    gcs = [Event(1, "placement", "", {"actors": actors, "groups": [("tune_0123abcd", {"CPU": 1.0}, "a")]})]
+    titles = [Event(at, "titles", "", {"titles": own}) for at, own in ((2, {"1": "Door.call", "7": "read"}), (5, {}))]
+    history = PlacementHistory.of(gcs, {"w1": titles}, {"a": "w1", "b": "w2", "h": "head"})
+    group = Component(GROUP, "bundle of 1 CPU")
+    assert history.copies() == {DOOR: 2, LEDGER: 1, STORE: 1, group: 1, READ: 1}
+    assert history.seconds_on_workers(9) == {DOOR: 8, LEDGER: 8, group: 8, READ: 3}
+    assert [READ in history.on(["w1"], at, at + 0.2) for at in (1, 1.9, 4.9, 6)] == [False, True, True, False]
+    assert [worker_with(history.latest, one, [LEDGER]) for one in (DOOR, group, STORE)] == ["w2", "w1", None]
+
+
+def coverage_of(seconds, *others):
+    coverage = Coverage()
+    coverage.learn(Counter([*seconds, *others]), seconds)
+    return coverage
+
+
+def targets(coverage, *, hits=True):
+    with coverage.row():
+        while target := coverage.next_target():
+            coverage.hit |= {target} if hits else set()
+            yield target
+
+
+def test_the_rarest_component_comes_first_and_rows_take_tasks_in_turn():
+    coverage = coverage_of({DOOR: 9, LEDGER: 9, READ: 5, WRITE: 2}, DOOR, STORE)
+    assert list(targets(coverage)) == [LEDGER, DOOR, READ]
+    assert coverage.summary.endswith("not hit: actor Store (on the head), task write")
+    assert list(targets(coverage)) == [LEDGER, DOOR, WRITE]
+
+
+def test_a_missed_component_is_no_pass():
+    with pytest.raises(InconclusiveError, match="never hit actor Store"):
+        list(targets(coverage_of({STORE: 9}), hits=False))
+    with pytest.raises(InconclusiveError, match="Ledger ran only on the head"):
+        list(targets(coverage_of({DOOR: 9}, LEDGER)))
+
+
+def test_a_failure_keeps_its_type_and_names_the_rest():
+    with pytest.raises(WrongResultError, match="wrong\nnot hit: actor Store"), coverage_of({STORE: 9}).row():
+        raise WrongResultError("wrong")
+
+
+def demands(seconds, *, progresses=False, **details):
+    nodes = [{HEAD_RESOURCE: 1}, *[{"CPU": 1, "memory": 2**30}] * 2]
+    usual = {"requests": [], "groups": [], "spread": 0, "actors": [], "total": nodes, "free": nodes, "running": 0}
+    return [Event(at, "demand", "", usual | {"finished": at * progresses} | details) for at in range(seconds + 1)]
+
+
+@pytest.mark.parametrize(
+    ("events", "option"),
+    [
+        (demands(5, requests=[{"CPU": 2}]), "cpus=2"),
+        (demands(5, requests=[{"CPU": 1, "GPU": 0.5}]), "gpus=1"),
+        (demands(5, requests=[{"memory": 3e9}]), "memory=3GiB"),
+        (demands(5, requests=[{"CPU": 2}], actors=[{"CPU": 2}] * 3), "cpus=4"),
+        (demands(5, requests=[{"CPU": 1, HEAD_RESOURCE: 0.1}]), "head.num_cpus=1"),
+        (demands(5, requests=[{"ssd": 1}]), "worker.resources"),
+        (demands(5, groups=[[{"CPU": 1}] * 5]), "cpus=3"),
+        (demands(5, groups=[[{"CPU": 0.1}] * 3], spread=3), "workers=3"),
+        (demands(20, requests=[{"CPU": 1}], free=[{}], actors=[{"CPU": 1}] * 3), "cpus=2"),
+        (demands(20, requests=[{f"{PER_NODE}a": 1}]), "workers=3"),
+    ],
+)
+def test_a_shortage_names_the_option(events, option):
+    assert option in lasting_shortage(events).splitlines()[-1]
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        demands(2, requests=[{"CPU": 2}]),
+        demands(60, requests=[{"CPU": 2}], progresses=True),
+        demands(60, requests=[{"CPU": 1}], free=[{}], running=2),
+        demands(60, groups=[[{"CPU": 1}]], free=[{}], progresses=True),
+        demands(60, requests=[{"CPU": 1}, {"CPU_group_ab": 1}]),
+        [*demands(60, requests=[{"CPU": 2}]), Event(61, "demand", "", {})],
+    ],
+)
+def test_a_queue_is_no_shortage(events):
+    assert lasting_shortage(events) == ""

@@ -1,0 +1,86 @@
+"""A faulted run is compared with runs without faults: its results, and the losses that Ray reports."""
+
+import gzip
+from pathlib import Path
+
+import pytest
+
+from sage_results.recording.events import Event
+from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from SageLibrary.application.job import Job
+from SageLibrary.application.job_verdict import JobJudge, JobRun
+from SageLibrary.application.losses import Tally
+from SageLibrary.application.result_files import Content
+from SageLibrary.application.sources import Sources
+from SageLibrary.work.driver import Ended
+
+
+def content(pattern, *contents):
+    files = {f"{number}{pattern}": data for number, data in enumerate(contents)}
+    return Content.of(pattern, files, lambda tables: [table.decode().split()[1:] or None for table in tables])
+
+
+@pytest.mark.parametrize(
+    ("pattern", "before", "after", "difference"),
+    [
+        ("*.csv", [b"1\n2\n", b"3\n"], [b"3\n1\n", b"2\n"], ""),
+        ("*.csv", [b"n\n1\n2\n"], [b'"n"\r\n2\r\n', b"n\n1\n"], ""),
+        ("*.csv", [b"1\n2\n"], [b"1\n", b"1\n"], "1 missing rows, such as '2' and 1 extra rows, such as '1'"),
+        ("*.csv", [b'1,"a\nb"\n2,"c\nd"\n'], [b'1,"a\nd"\n2,"c\nb"\n'], "2 missing rows"),
+        ("a.csv", [b"1\n2\n"], [b"2\n1\n"], "the same rows in another order"),
+        ("*.jsonl", [b'{"a":1,"b":2}\n{"a":3}\n'], [b'{"a": 3}', b'{"b": 2, "a": 1}'], ""),
+        ("*.csv.gz", [gzip.compress(b"1\n", mtime=1)], [gzip.compress(b"1\n", mtime=2)], ""),
+        ("*", [b"PAR1 a b"], [b"PAR1 b", b"PAR1 a"], ""),
+        ("*", [b"PAR1\0a"], [b"PAR1\0b"], "1 missing files (compared byte by byte)"),
+        ("*.npy", [b"\x93a\nb\n"], [b"b\n\x93a\n"], "1 missing files (compared byte by byte)"),
+    ],
+)
+def test_files_are_compared_by_their_format(pattern, before, after, difference):
+    found = content(pattern, *before).difference(content(pattern, *after))
+    assert (found[: len(difference)], bool(found)) == (difference, bool(difference))
+
+
+def run(output="", rows="", **counts):
+    results = {"a.txt": content("a.txt", "\n".join(rows).encode())} if rows else {}
+    return JobRun(Ended(0, output, ""), None, None, Tally.of(output, [Event(0, "tally", "", counts)]), results, 0)
+
+
+def verdict(baseline, faulted, control=None):
+    job = Job("job", Sources(Path(), (), {}), results=tuple(baseline.results))
+    judge = JobJudge(job, [], baseline, lambda: control or baseline)
+    try:
+        judge.judge(faulted, 1)
+    except (WrongResultError, InconclusiveError) as error:
+        return "failed" if isinstance(error, WrongResultError) else "inconclusive", str(error)
+    return "passed", judge.describe(faulted)
+
+
+ONE_TRIAL, TWO_TRIALS = (run(f"ERROR Trials did not complete: [{names}]") for names in ("t_0", "t_0, t_1"))
+
+
+@pytest.mark.parametrize(
+    ("runs", "outcome", "message"),
+    [
+        ((run(), TWO_TRIALS), "failed", "lost 2 Tune trials\n  -> a trial of Ray Tune was not run again"),
+        ((ONE_TRIAL, ONE_TRIAL), "passed", ""),
+        ((ONE_TRIAL, TWO_TRIALS, run()), "inconclusive", "two runs without faults also differ"),
+        ((run(), run("Ignoring this exception with remaining max_errored_blocks=1")), "failed", "1 Ray Data block"),
+        ((run(finished={"f": 9}), run(finished={"f": 7}, failed={"f": 2})), "failed", "lost 2 calls of f"),
+        ((run(finished={"f": 9}), run(finished={"f": 9}, failed={"f": 2})), "passed", ""),
+        ((run(finished={"A.f": 1}), run(failed={"A.f": 1}, dead={"A": 1})), "failed", "max_restarts"),
+        ((run(rows="a", finished={"f": 1}), run(rows="a", failed={"f": 1})), "passed", "it lost 1 call of f"),
+        ((run("sum 9"), run("sum 4", restarted={"A": 1})), "inconclusive", "may have lost its state"),
+        ((run(rows="ab"), run(rows="ac")), "failed", "'a.txt' differs"),
+        ((run(rows="ab"), run(rows="ac"), run(rows="ad")), "inconclusive", "two runs without faults differ in 'a.txt'"),
+        ((run(rows="ab"), run(rows="c"), run(rows="de")), "failed", "2 missing lines"),
+        ((run(rows="abc"), run(rows="bac"), run(rows="cab")), "passed", "the same 3 lines"),
+        ((run(rows="abc"), run(rows="bad"), run(rows="cab")), "failed", "1 missing lines"),
+    ],
+)
+def test_only_a_loss_that_the_fault_caused_fails(runs, outcome, message):
+    found = verdict(*runs)
+    assert (found[0], message in found[1]) == (outcome, True), found
+
+
+def test_an_actor_that_was_not_called_after_its_death_was_not_tested():
+    assert run(dead={"A": 1, "B": 1}, failed={"B.f": 1}).tally.unnoticed_deaths(run().tally) == {"A"}
