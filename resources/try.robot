@@ -15,11 +15,11 @@ Test Tags         destructive
 
 *** Test Cases ***
 # FAULT    TARGET    LASTING
-One Of Its Processes Is Killed    worker process killed    the busiest worker    0 s
-A Raylet Is Killed    raylet killed    the busiest worker    0 s
-A Worker Loses Its Power    power cut    the busiest worker    4 s
-A Worker Freezes    frozen    the busiest worker    5 s
-A Worker Is Cut Off    isolated    the busiest worker    5 s
+One Of Its Processes Is Killed    worker process killed    each component    0 s
+A Raylet Is Killed    raylet killed    each component    0 s
+A Worker Loses Its Power    power cut    each component    4 s
+A Worker Freezes    frozen    each component    5 s
+A Worker Is Cut Off    isolated    each component    5 s
 All Nodes Are Busy    cpu hog    every node    10 s
 The Dashboard Is Killed    dashboard killed    the head    0 s
 

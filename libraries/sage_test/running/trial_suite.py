@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from robot import running
 
 from sage_cli.data import shipped
+from sage_results.recording.findings import APPLICATION
+from SageLibrary.application.advice import KEEPALIVE
 from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
+from SageLibrary.arguments.target import EACH_COMPONENT
 
-JOB_TARGET, SERVICE_TARGET = "the busiest worker", "a node with a replica"
 SERVICE_PROMISES = ("answer at least 95 %", "stall at most 5 s")
-SERVICE_SETTINGS = ("head.num_cpus=0", "worker.num_cpus=2")
-"""Keeps replicas off the head, where a fault would also hit Serve's controller and the proxy that gets the requests."""
+FAST_KEEPALIVE = "10000"
+OBJECT_STORE = 400_000_000
+"""Bytes. The lab's own default suits only the small workloads of its suites."""
 LASTING = "5 s"
 SEPARATOR = "    "
 
@@ -29,25 +32,34 @@ class TrialRow:
     lasting: str
 
 
-def rows_for(faults: Sequence[str], *, is_service: bool) -> list[TrialRow]:
+def rows_for(faults: Sequence[str]) -> list[TrialRow]:
     """A row for each of these faults, or the default rows. Raises ValueError for an unknown fault."""
     suite = running.TestSuite.from_file_system(shipped("resources/try.robot"))
     defaults = {test.body[0].args[0]: TrialRow(test.name, *test.body[0].args) for test in suite.tests}
     chosen = dict.fromkeys(map(Faults.parse, faults)) or defaults
-    rows = [
+    return [
         defaults.get(fault) or TrialRow(fault.title(), fault, _target_of(fault), _lasting(fault)) for fault in chosen
     ]
-    return [replace(row, target=SERVICE_TARGET) if is_service and row.target == JOB_TARGET else row for row in rows]
 
 
 def _target_of(fault: str) -> str:
     if fault == ROLLING_RESTART:
         return "all workers"
-    return "the head" if fault.startswith(("gcs", "dashboard")) else JOB_TARGET
+    return "the head" if fault.startswith(("gcs", "dashboard")) else EACH_COMPONENT
 
 
 def _lasting(fault: str) -> str:
     return "0 s" if fault.endswith(("killed", "terminated", "reboot", "reset", ROLLING_RESTART)) else LASTING
+
+
+def cluster_settings(resources: Mapping[str, object], keepalive: str, *, has_default_size: bool) -> dict[str, object]:
+    """The configuration keys of a trial's cluster. ``resources`` are keys too; those with None are left out."""
+    settings: dict[str, object] = {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": 2}
+    for role in ("head", "worker"):
+        settings[f"{role}.env.{KEEPALIVE}"] = escaped(keepalive)
+        if has_default_size:
+            settings[f"{role}.object_store_memory"] = OBJECT_STORE
+    return settings | {key: value for key, value in resources.items() if value is not None}
 
 
 def suite_text(
@@ -58,36 +70,37 @@ def suite_text(
     *,
     is_service: bool,
     workers: int,
-    cpus: int | None,
+    settings: Mapping[str, object],
 ) -> str:
     """A suite that starts the application with these named ``arguments``, and has a test for each row."""
     start, template = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
     )
     promises = should or (SERVICE_PROMISES if is_service else ())
-    declared = [("Declare Worker", f"worker-{number + 1}", f"cpus={cpus}") for number in range(workers) if cpus]
     steps = [
-        ("Bring The Lab Up With A Running Cluster", *(SERVICE_SETTINGS if is_service else ())),
-        *declared,
+        ("Bring The Lab Up",),
+        *(("Configure", key, str(value)) for key, value in settings.items()),
+        ("Keep The Configuration",),
         (start, escaped(application).replace("=", "\\=")),
         *(("...", f"{name}={escaped(value)}") for name, value in arguments.items() if value),
     ]
     lines = [
         "*** Settings ***",
         "Documentation     The application runs without faults, and then under each fault of the table.",
+        f"Metadata          {APPLICATION}    {escaped(application)}",
         "",
         "Resource          SageLibrary/cluster.resource",
         "",
         "Suite Setup       Start The Application",
         "Suite Teardown    Leave The Lab",
         "Test Teardown     Heal Every Fault",
-        "Test Timeout      45 minutes",
         f"Test Template     {template}",
         "",
         "Test Tags         destructive",
         "\n",
         "*** Variables ***",
-        f"${{WORKER COUNT}}    {workers}",
+        f"${{WORKER COUNT}}     {workers}",
+        "${CONFIGURATION}    documented",
         "\n",
         "*** Test Cases ***",
         "# FAULT    TARGET    LASTING    SHOULD",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 
 import pytest
@@ -23,6 +24,8 @@ def tried(tmp_path, monkeypatch):
     (tmp_path / "job.py").write_text("")
     (tmp_path / "serve.yaml").write_text("applications: [{import_path: 'job:app'}]")
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SAGE_LAB", "never-up")
+    monkeypatch.setenv("SAGE_LAB_RAY", "")
     monkeypatch.setattr(run, "run", lambda *_: 0)
     monkeypatch.setattr(try_application, "_report", lambda *_: None)
     return lambda words: CliRunner().invoke(main, ["try", *shlex.split(words)])
@@ -34,10 +37,10 @@ def test_a_command_line_becomes_a_suite_that_passes_lint(tried, tmp_path):
     assert done.exit_code == 0, done.output
     suite = running.TestSuite.from_file_system(tmp_path / "r/a.robot")
     rows = [test.body[0].args for test in suite.tests]
-    assert rows == [("power cut", "the busiest worker", "4 s"), ("rolling restart", "all workers", "0 s")]
+    assert rows == [("power cut", "each component", "4 s"), ("rolling restart", "all workers", "0 s")]
     command = """python job.py --out\\="$SHARED_DIR"/x 'a b' '$HOME'"""
     assert suite.resource.keywords[0].body[-1].args == (command, "working_dir=.", "requirements=ray[data]")
-    assert "${WORKER COUNT}    3" in (tmp_path / "r/a.robot").read_text()
+    assert "${WORKER COUNT}     3" in (tmp_path / "r/a.robot").read_text()
     assert run_module("robocop", "format", "--check", "--no-cache", "r", cwd=tmp_path).returncode == 0
 
 
@@ -45,8 +48,8 @@ def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert tried("serve.yaml --ask 'GET /a?b=1' --expect 42").exit_code == 0
     suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
     assert len(suite.tests) == 7
-    assert suite.tests[1].body[0].args[1:4] == ("a node with a replica", "0 s", "answer at least 95 %")
-    assert "head.num_cpus=0" in suite.resource.keywords[0].body[0].args
+    assert suite.tests[1].body[0].args[1:4] == ("each component", "0 s", "answer at least 95 %")
+    assert ("head.num_cpus", "0") in [step.args for step in suite.resource.keywords[0].body]
 
 
 @pytest.mark.parametrize(
@@ -57,6 +60,8 @@ def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
         ("job.py --should 'same outptu'", "did you mean 'same output'?"),
         ("job.py --ask /", "--ask does not apply to a job"),
         ("job.py -r absent.txt", "the requirements file 'absent.txt' does not exist"),
+        ("job.py -r ray==2.9.0", "to ignore that requirement, set SAGE_LAB_RAY="),
+        ("job.py --timeout soon", "invalid duration"),
         ("job.py --save job.py", "exists already"),
     ],
 )
@@ -74,3 +79,11 @@ def test_robot_reads_a_cell_back_as_it_was_typed(text):
     variables = Variables()
     variables["${SPACE}"] = " "
     assert variables.replace_list(suite.tests[0].body[0].args) == [text]
+
+
+@pytest.mark.parametrize(
+    ("pin", "release"), [("ray[data]==2.49.1", "2.49.1"), ("ray~=2.50.0", "2.50.0"), ("ray>2", "")]
+)
+def test_the_lab_gets_the_ray_of_the_project(tried, tmp_path, pin, release):
+    (tmp_path / "requirements.txt").write_text(pin)
+    assert (tried("job.py").exit_code, os.environ["SAGE_LAB_RAY"]) == (0, release)

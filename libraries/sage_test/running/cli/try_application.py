@@ -2,23 +2,36 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import sys
+from collections.abc import Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
-from sage_test.running.cli.options import outputdir, whole_number
+from sage_test.running.cli.options import outputdir
 
+if TYPE_CHECKING:
+    from sage_test.running.discovery import Application
+
+CONSOLE = ("--console", "sage_test.running.trial_console.TrialProgress")
 SUITE = "try.robot"
 FOR_JOBS, FOR_SERVICES = ("results",), ("ask", "body", "field", "rate")
 
 
 @click.command("try")
 @click.argument("job", nargs=-1, required=True, metavar="APPLICATION")
-@click.option("--working-dir", default="", metavar="DIRECTORY", help="Directory to upload.  [default: only the script]")
-@click.option("--requirements", "-r", multiple=True, metavar="FILE", help="A requirements file, or a package.")
+@click.option("--working-dir", default="", metavar="DIRECTORY", help="Directory to upload.  [default: detected]")
+@click.option(
+    "--requirements",
+    "-r",
+    multiple=True,
+    metavar="FILE",
+    help="A requirements file, pyproject.toml, uv.lock or package.  [default: the project's]",
+)
 @click.option("--env", multiple=True, metavar="NAME=VALUE", help="Set an environment variable for the application.")
 @click.option("--expect", default="", metavar="TEXT", help="Text that the output, or each response, must contain.")
 @click.option("--status", type=int, help="Expected exit status or HTTP status.  [default: 0, or 200]")
@@ -36,8 +49,12 @@ FOR_JOBS, FOR_SERVICES = ("results",), ("ask", "body", "field", "rate")
     metavar="PROMISE",
     help="Promise to check under each fault, such as 'same output' or 'answer at least 99 %'.",
 )
-@whole_number("--workers", 2, "Number of workers.")
-@click.option("--cpus", type=click.IntRange(min=1), help="Logical CPUs per worker.  [default: 1]")
+@click.option("--workers", type=click.IntRange(min=1), help="Number of workers.  [default: 3; service: 2]")
+@click.option("--cpus", type=click.IntRange(min=1), help="Logical CPUs per worker.  [default: 1; service: 2]")
+@click.option("--gpus", type=click.IntRange(min=0), help="Logical GPUs per worker.")
+@click.option("--memory", metavar="SIZE", help="Logical memory per worker, such as 8GiB.")
+@click.option("--head-cpus", type=click.IntRange(min=0), default=0, help="Logical CPUs of the head.  [default: 0]")
+@click.option("--timeout", metavar="TIME", help="Limit for the run without faults.  [default: 10 min; service: 2 min]")
 @click.option("--save", type=click.Path(path_type=Path, dir_okay=False), help="Also write the suite to this new file.")
 @outputdir("results/try")
 def try_job(
@@ -47,17 +64,21 @@ def try_job(
     results: tuple[str, ...],
     faults: tuple[str, ...],
     should: tuple[str, ...],
-    workers: int,
+    working_dir: str,
+    workers: int | None,
     cpus: int | None,
+    gpus: int | None,
+    memory: str | None,
+    head_cpus: int,
     save: Path | None,
     outputdir: Path,
     **options: str | float | None,
 ) -> None:
-    """Run your Ray application without faults, then once under each fault.
+    """Run your Ray application without faults, then under each fault.
 
-    APPLICATION is a script, a command line after `--`, a Ray Serve config file, or a Serve import path. Reports for
-    each fault whether the application survived and, if not, which setting would help. A fault that hit none of its work
-    is inconclusive. The exit status is that of `sage-test verdict`.
+    APPLICATION is a script, a command line after `--`, a Ray Serve config or import path, or a RayService manifest.
+    Each fault hits every deployment, actor class and placement group. The report says whether the application survived
+    and, if not, which setting would help. The exit status is that of `sage-test verdict`.
 
     \b
     Examples:
@@ -65,38 +86,83 @@ def try_job(
       sage-test try --working-dir . --requirements requirements.txt --fault 'power cut' -- python job.py --rows 500
       sage-test try serve.yaml --ask 'GET /price?item=3' --expect 42 --save robot/shop.robot
     """
+    from sage_cli.sizes import parse_size
+    from sage_test.running.discovery import discover
     from sage_test.running.run import run
-    from sage_test.running.trial_suite import rows_for, suite_text
-    from SageLibrary.application.service import is_service_name
+    from sage_test.running.trial_suite import FAST_KEEPALIVE, cluster_settings, rows_for, suite_text
+    from SageLibrary.application.advice import KEEPALIVE
 
-    is_service = len(job) == 1 and is_service_name(job[0])
-    named = {name: "" if value is None else str(value) for name, value in options.items()}
-    named |= {"requirements": ", ".join(requirements), "environment": shlex.join(env), "results": ", ".join(results)}
-    if misplaced := [name for name in (FOR_JOBS if is_service else FOR_SERVICES) if named[name]]:
-        raise click.UsageError(f"--{misplaced[0]} does not apply to a {'service' if is_service else 'job'}")
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
+    named = {name: "" if value is None else str(value) for name, value in options.items()}
+    implied = True if any(map(named.get, FOR_SERVICES)) else False if results else None
     try:
-        rows = rows_for(faults, is_service=is_service)
+        rows, found = rows_for(faults), discover(job, working_dir, requirements, is_service=implied)
+        named |= {"working_dir": found.working_dir, "requirements": ", ".join(found.requirements)}
+        named |= {"environment": shlex.join(env), "results": ", ".join(results)}
+        resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if found.is_service else None)}
+        resources |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
+        _choose_ray(found, named)
     except ValueError as error:
-        raise click.UsageError(str(error)) from error
-    application = job[0] if is_service else _command_line(job)
-    text = suite_text(application, named, rows, should, is_service=is_service, workers=workers, cpus=cpus)
+        raise _usage_error(str(error)) from error
+    kind = "service" if found.is_service else "job"
+    if misplaced := [name for name in (FOR_JOBS if found.is_service else FOR_SERVICES) if named[name]]:
+        raise click.UsageError(f"--{misplaced[0]} does not apply to a {kind}")
+    keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE, FAST_KEEPALIVE)
+    is_default = _has_default_lab()
+    workers = workers or (3 if is_default and not found.is_service else 2)
+    settings = cluster_settings(resources, keepalive, has_default_size=is_default)
+    text = suite_text(found.name, named, rows, should, is_service=found.is_service, workers=workers, settings=settings)
     _check(text)
     for file in filter(None, (outputdir / SUITE, save)):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text, encoding="utf-8")
-    run(outputdir, [], [str(save or outputdir / SUITE)])
-    _report(application, outputdir)
+    click.echo(f"{kind}: {found.name}" + (f", with the directory {found.working_dir}" if found.working_dir else ""))
+    click.echo(f"requirements: {re.sub(r'://[^/]*@', '://', named['requirements']) or 'none'}")
+    click.echo(f"cluster: {workers} workers, {KEEPALIVE}={keepalive}")
+    run(outputdir, CONSOLE, [str(save or outputdir / SUITE)])
+    _report(found.name, outputdir)
 
 
-def _command_line(words: tuple[str, ...]) -> str:
-    """The words for the shell on the head, which expands only $SHARED_DIR."""
+def _has_default_lab() -> bool:
+    """Whether the run builds containers of its own choice, instead of using the user's machines or topology."""
+    from sage_lab.providers.registry import DEFAULT
+    from sage_lab.state import directory_of, is_complete, vagrant_project_of
 
-    def quoted(word: str) -> str:
-        return '"$SHARED_DIR"'.join(part and shlex.quote(part) for part in word.split("$SHARED_DIR")) or "''"
+    name = directory_of(None).name
+    is_given = is_complete(name) or vagrant_project_of(name) or os.environ.get("SAGE_LAB_TOPOLOGY")
+    return not is_given and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT) == DEFAULT
 
-    return " ".join(map(quoted, words))
+
+def _choose_ray(found: Application, named: Mapping[str, str]) -> None:
+    """Let the lab have the Ray that the application requires. Raises ValueError."""
+    from importlib.metadata import version
+
+    from sage_cluster.deployment.requirements import read_requirements
+    from SageLibrary.application.job import Job
+    from SageLibrary.application.service import Service
+    from SageLibrary.application.versions import LAB_RAY, ray_versions, release_for
+
+    sources = (
+        (Service if found.is_service else Job)
+        .of(
+            found.name,
+            working_dir=found.working_dir,
+            requirements=named["requirements"],
+            environment=named["environment"],
+        )
+        .sources
+    )
+    allowed = ray_versions(read_requirements(sources.requirements))
+    if not os.environ.get(LAB_RAY) and not allowed.contains(version("ray"), prereleases=True) and _has_default_lab():
+        os.environ[LAB_RAY] = release_for(allowed)
+        click.echo(f"the application requires ray{allowed}: using {LAB_RAY}={os.environ[LAB_RAY]}")
+
+
+def _usage_error(message: str) -> click.UsageError:
+    from sage_results.recording.findings import as_options
+
+    return click.UsageError(as_options(message))
 
 
 def _check(text: str) -> None:
@@ -109,19 +175,21 @@ def _check(text: str) -> None:
         Path(directory, SUITE).write_text(text, encoding="utf-8")
         problems = [line for test in plan([Path(directory, SUITE)], {}) for line in test.problem.splitlines()]
     if problems:
-        raise click.UsageError("\n".join(dict.fromkeys(re.sub(rf"^.*{SUITE}:\d+: ", "", line) for line in problems)))
+        raise _usage_error("\n".join(dict.fromkeys(re.sub(rf"^.*{SUITE}:\d+: ", "", line) for line in problems)))
 
 
 def _report(application: str, directory: Path) -> None:
-    from sage_results.recording.rows import PLACE
+    from sage_results.recording.findings import findings_of
     from sage_results.recording.verdict import STATUS, verdict_of
     from sage_results.report.page import FILE as PAGE
     from sage_test.running.run import ended_tests
+    from sage_test.running.trial_console import summary_lines
 
     tests = ended_tests(directory)
     click.echo(f"\n{application}, fault by fault:")
-    for test in tests:
-        reason = re.sub(f"^{PLACE}", "", test.reason)
-        click.echo(f"  {test.name.rpartition('.')[2]}: {test.outcome.value}, {reason}")
+    findings = findings_of((test.name.rpartition(".")[2], test.outcome, test.message) for test in tests)
+    click.echo("\n".join(summary_lines(findings)))
+    if (directory / "jobs").is_dir():
+        click.echo(f"the output of each run: {(directory / 'jobs').resolve()}")
     click.echo(f"open: {(directory / PAGE).resolve()}")
     sys.exit(STATUS[verdict_of(test.outcome for test in tests)])

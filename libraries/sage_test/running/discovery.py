@@ -1,0 +1,130 @@
+"""Finds out from a project's files what `sage-test try` was not told: the kind, directory and dependencies."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from sage_cli import DISTRIBUTION
+from sage_cluster.deployment.requirements import read_requirements
+from SageLibrary.application.files import locate
+from SageLibrary.application.script import Script
+from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_service_name, module_path
+from SageLibrary.application.sources import find_directory, resolve_requirements
+
+DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
+EXTRAS = ("data", "rllib", "serve", "train", "tune")
+
+
+@dataclass(frozen=True)
+class Application:
+    """The arguments of `Submit Job` or `Serve Application`."""
+
+    name: str
+    is_service: bool
+    working_dir: str
+    requirements: tuple[str, ...]
+
+
+def discover(
+    words: Sequence[str], working_dir: str, requirements: Sequence[str], *, is_service: bool | None
+) -> Application:
+    """Complete what the user has typed; ``is_service`` is None unless an option implies it. Raises ValueError."""
+    words = list(words[2:] if list(words[:2]) == ["serve", "run"] and words[2:] else words)
+    if len(words) == 1 and is_service_name(words[0]):
+        name, is_service = words[0], True
+        is_config = name.lower().endswith(CONFIG_SUFFIXES)
+        working_dir = working_dir or ("." if not is_config and module_path(Path(), name).is_file() else "")
+        # With a requirement, a module may be anywhere; the dry run checks it once the real ones are known.
+        service = Service.of(name, working_dir=working_dir, requirements="ray")
+        root = service.sources.path
+        entries = [module_path(root, one["import_path"]) for one in service.config["applications"]]
+    elif (at := _script_position(words)) is not None:
+        entry = locate(words[at], "script", *([find_directory(working_dir)] if working_dir else []))
+        root, entries, script = find_directory(working_dir) if working_dir else _root_of(entry), [entry], Script(entry)
+        may_serve = is_service or (is_service is None and at == 0)
+        variable = "" if script.calls_serve_run or not may_serve else script.bound_application
+        is_service = bool(may_serve and (variable or any(one.calls_serve_run for one in _scripts(root, entries))))
+        if not working_dir and (variable or _needs_other_files(root, entry, words[at + 1 :])):
+            working_dir, words[at] = os.path.relpath(root), os.path.relpath(entry, root)
+        module = ".".join(Path(words[at]).with_suffix("").parts)
+        name = f"{module}:{variable}" if variable else _command_line(words[at:] if is_service else words)
+    else:
+        name, is_service, working_dir = _command_line(words), False, working_dir or "."
+        root = find_directory(working_dir)
+        modules = words[2:3] if words[1:2] == ["-m"] else []
+        entries = [module_path(root, f"{module}{end}:_") for module in modules for end in ("", ".__main__")]
+    used = {".".join(name.split(".")[:2]) for script in _scripts(root, entries) for name in script.imports}
+    extras = ",".join(extra for extra in EXTRAS if f"ray.{extra}" in used)
+    needed = [*(requirements or _dependency_file(root)), *([f"ray[{extras}]"] if extras else [])]
+    return Application(name, is_service, working_dir, tuple(dict.fromkeys(needed)))
+
+
+def _script_position(words: Sequence[str]) -> int | None:
+    at = 0
+    if re.fullmatch(r"python[\d.]*", words[0]):
+        at = next((at for at, word in enumerate(words) if at and not word.startswith("-")), 0)
+    return at if words[at].endswith(".py") else None
+
+
+def _root_of(script: Path) -> Path:
+    """The nearest project above a script within the current directory, or else where its imports resolve."""
+    here = Path.cwd().resolve()
+    places = [place for place in script.parents if place.is_relative_to(here)]
+    projects = [place for place in places if any(_is_of_application(place / name) for name in DEPENDENCY_FILES)]
+    is_run_from_here = places and (_names_file(here, Script(script).strings) or len(_scripts(here, [script])) > 1)
+    return next(iter(projects), here if is_run_from_here else script.parent)
+
+
+def _needs_other_files(root: Path, script: Path, arguments: Sequence[str]) -> bool:
+    texts = {*Script(script).strings, *(word.rpartition("=")[2] for word in arguments)}
+    return len(_scripts(root, [script])) > 1 or any(_names_file(place, texts) for place in (root, script.parent))
+
+
+def _names_file(directory: Path, texts: set[str]) -> bool:
+    names = {entry.name for entry in directory.iterdir()} - {"results"}
+    return any(text.removeprefix("./").partition("/")[0] in names for text in texts)
+
+
+def _scripts(root: Path, entries: Sequence[Path]) -> list[Script]:
+    """These files, and those of the project that they import, directly or not."""
+    found: dict[Path, Script] = {}
+    pending = list(entries)
+    while pending:
+        if (path := pending.pop()) in found or not path.is_file():
+            continue
+        found[path] = Script(path)
+        for name in found[path].imports:
+            parts = name.strip(".").split(".")
+            places = (root, path.parent.parent if name.startswith("..") else path.parent)
+            pending += [
+                module_path(place, f"{'.'.join(parts[: end + 1])}:_") for place in places for end in range(len(parts))
+            ]
+    return list(found.values())
+
+
+def _dependency_file(root: Path) -> list[str]:
+    for path in (root / name for name in DEPENDENCY_FILES):
+        if _is_of_application(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
+            return [os.path.relpath(path)]
+    return []
+
+
+def _is_of_application(path: Path) -> bool:
+    """Whether a dependency file exists, and is not this tool's own or that of a project which only holds suites."""
+    return path.is_file() and not (
+        DISTRIBUTION.encode() in path.read_bytes() and (path.parent / "resources/applications").is_dir()
+    )
+
+
+def _command_line(words: Sequence[str]) -> str:
+    """The words for the shell on the head, which expands only $SHARED_DIR."""
+
+    def quoted(word: str) -> str:
+        return '"$SHARED_DIR"'.join(part and shlex.quote(part) for part in word.split("$SHARED_DIR")) or "''"
+
+    return " ".join(map(quoted, words))

@@ -1,0 +1,92 @@
+"""`sage-test try` on real nodes, with its default cluster."""
+
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from sage_lab import sweep
+
+pytestmark = pytest.mark.lab
+
+LAB = "t-try"
+SWALLOWS = """
+import contextlib, ray, time
+ray.init("127.0.0.1:6379", runtime_env={"pip": ["paramiko<4"]})
+@ray.remote(max_retries=0)
+def step():
+    import mine, paramiko
+    assert paramiko.__version__ < "4"
+    time.sleep(4)
+for ref in [step.remote() for _ in range(6)]:
+    with contextlib.suppress(ray.exceptions.WorkerCrashedError, ray.exceptions.NodeDiedError):
+        ray.get(ref)
+"""
+RARE_ACTOR = """
+import ray, time
+class Node:
+    def work(self):
+        time.sleep(0.5)
+@ray.remote(num_cpus=1, max_restarts=-1, max_task_retries=-1)
+class Many(Node): ...
+@ray.remote(num_cpus=1)
+class Single(Node): ...
+actors = [Many.remote(), Many.remote(), Single.remote()]
+for _ in range(12):
+    ray.get([actor.work.remote() for actor in actors])
+"""
+SERVICE = """
+import asyncio
+from ray import serve
+@serve.deployment({})
+async def answer(_):
+    await asyncio.sleep(0.5)
+    return 42
+serve.start(http_options=dict(port=8123))
+serve.run(answer.bind())
+serve.shutdown()
+"""
+GREEDY = "autoscaling_config=dict(min_replicas=2, max_replicas=50, target_ongoing_requests=0.1, upscale_delay_s=0)"
+ACTORS = "import ray\nA = ray.remote(num_cpus=1)(type('A', (), {}))\nmany = [A.remote() for _ in range(4)]\n"
+CASES = {
+    "swallowed errors": (SWALLOWS, "power cut", 1, "but lost 1 call of step"),
+    "a rare actor": (RARE_ACTOR, "raylet killed", 1, "Hit: actor Single."),
+    "too many actors": (f"{ACTORS}ray.get([one.__ray_ready__.remote() for one in many])", "frozen", 4, "--cpus 2."),
+    "greedy autoscaling": (SERVICE.format(GREEDY), "raylet killed", 0, "Hit: deployment answer."),
+    "overload": (SERVICE.format("max_ongoing_requests=2"), "frozen", 4, "cannot carry 10 requests a second"),
+}
+
+
+@pytest.fixture
+def start(tmp_path):
+    def start_try(program, fault):
+        (tmp_path / "src").mkdir()
+        (tmp_path / "src/mine.py").touch()
+        (tmp_path / "app.py").write_text(program)
+        command = [Path(sys.executable).with_name("sage-test"), "try", "app.py", "--fault", fault]
+        environ = {**os.environ, "SAGE_LAB": LAB}
+        return subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True)
+
+    yield start_try
+    sweep(LAB)
+
+
+@pytest.mark.parametrize(("program", "fault", "status", "text"), CASES.values(), ids=CASES)
+def test_an_application_gets_its_verdict(start, program, fault, status, text):
+    process = start(program, fault)
+    output = process.communicate(timeout=600)[0]
+    assert (process.returncode, text in output) == (status, True), output
+
+
+def test_a_pipe_gets_progress_and_an_interrupted_job_keeps_its_output(start, tmp_path):
+    process = start("import signal\nprint('so far')\nopen('/tmp/began', 'w')\nsignal.pause()", "frozen")
+    has_begun = [Path(sys.executable).with_name("sage-lab"), "ssh", "--name", LAB, "head", "test -e /tmp/began"]
+    for line in process.stdout:
+        if line.startswith("  [") and not subprocess.run(has_begun, capture_output=True, check=False).returncode:
+            break
+    process.send_signal(signal.SIGINT)
+    assert "The run was interrupted" in process.communicate(timeout=120)[0]
+    assert (tmp_path / "results/try/jobs/001/stdout.txt").read_text() == "so far\n"
