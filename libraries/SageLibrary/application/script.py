@@ -36,8 +36,15 @@ class Script:
         return {*self._aliases.values(), *(name for name in self._calls(self._nodes) if name.startswith("ray."))}
 
     @property
-    def strings(self) -> set[str]:
-        return {node.value for node in self._nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
+    def possible_inputs(self) -> set[str]:
+        """Its string literals, except for the paths that it creates and those below them."""
+        outputs = {
+            str(getattr(node.args[0], "value", ""))
+            for node in self._nodes
+            if isinstance(node, ast.Call) and node.args and _creates_a_path(node)
+        }
+        texts = {node.value for node in self._nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
+        return {text for text in texts if not {text, text.partition("/")[0]} & outputs}
 
     @property
     def calls_serve_run(self) -> bool:
@@ -76,3 +83,10 @@ class Script:
     def _calls(self, nodes: Iterable[ast.AST | None]) -> set[str]:
         names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
         return {self._aliases.get(first, first) + dot + rest for first, dot, rest in names}
+
+
+def _creates_a_path(call: ast.Call) -> bool:
+    name = ast.unparse(call.func).rpartition(".")[2]
+    if name == "open":
+        return any(str(getattr(mode, "value", "")).startswith(("w", "a", "x")) for mode in call.args[1:2])
+    return name.startswith(("mkdir", "makedirs", "save", "to_", "write_"))

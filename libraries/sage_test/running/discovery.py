@@ -76,12 +76,14 @@ def _root_of(script: Path) -> Path:
     here = Path.cwd().resolve()
     places = [place for place in script.parents if place.is_relative_to(here)]
     projects = [place for place in places if any(_is_of_application(place / name) for name in DEPENDENCY_FILES)]
-    is_run_from_here = places and (_names_file(here, Script(script).strings) or len(_scripts(here, [script])) > 1)
+    is_run_from_here = places and (
+        _names_file(here, Script(script).possible_inputs) or len(_scripts(here, [script])) > 1
+    )
     return next(iter(projects), here if is_run_from_here else script.parent)
 
 
 def _needs_other_files(root: Path, script: Path, arguments: Sequence[str]) -> bool:
-    texts = {*Script(script).strings, *(word.rpartition("=")[2] for word in arguments)}
+    texts = {*Script(script).possible_inputs, *(word.rpartition("=")[2] for word in arguments)}
     return len(_scripts(root, [script])) > 1 or any(_names_file(place, texts) for place in (root, script.parent))
 
 

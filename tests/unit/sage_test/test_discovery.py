@@ -9,6 +9,7 @@ from sage_test.running.discovery import discover
 FILES = {
     "alone.py": "import ray\nray.data.range(1)",
     "reads.py": "open('data/rows.csv')",
+    "writes.py": "os.mkdir('data')\nwrite(rows, 'data/rows.csv')",
     "data/rows.csv": "",
     "runs.py": "from ray import serve as s\nif __name__ == '__main__':\n    s.run(A.bind())",
     "binds.py": "from ray import serve\nmodel = B.bind()\napp = A.bind(model)",
@@ -24,6 +25,7 @@ FILES = {
     ("typed", "found"),
     [
         ("alone.py", ("alone.py", False, "", ("ray[data]",))),
+        ("writes.py", ("writes.py", False, "", ())),
         ("reads.py", ("reads.py", False, ".", ())),
         ("python -m alone", ("python -m alone", False, ".", ("ray[data]",))),
         ("p/bin/main.py -v", ("bin/main.py -v", False, "p", ("p/pyproject.toml", "ray[tune]"))),

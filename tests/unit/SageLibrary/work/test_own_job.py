@@ -29,7 +29,8 @@ ray.exceptions.ActorDiedError: The actor died unexpectedly before finishing this
         (
             Ended(1, "0%", TRACE),
             "it ended with status 1: ray.exceptions.ActorDiedError: The actor died unexpectedly before finishing this "
-            "task.\n  -> an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed "
+            "task.\n"
+            "  -> an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed "
             "twice",
         ),
     ],
