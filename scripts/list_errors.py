@@ -74,9 +74,12 @@ def messages(package: str) -> Iterator[Message]:
             error = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
             if not error.endswith(RAISED) or not error[:1].isupper() or not call.args:
                 continue
-            text = _text(call.args[0], known)
+            message, *advice = _advised(call.args[0], tree)
+            text = _text(message, known)
             if _has_text(text):  # otherwise it passes on another one's message
-                fix = next((_text(k.value, known) for k in call.keywords if k.arg == "fix"), "")
+                fix = next(
+                    (_text(one, known) for one in (*advice, *(k.value for k in call.keywords if k.arg == "fix"))), ""
+                )
                 place = f"{path.relative_to(ROOT)}:{call.lineno}"
                 yield Message(package, error, " ".join(text.split()), fix if _has_text(fix) else "", place)
 
@@ -135,6 +138,15 @@ def _cause(text: str, advice: dict[str, dict[str, str]]) -> str:
 def _cell(text: str) -> str:
     text = re.sub(f"{VARIES}+", VARIES, " ".join(text.split()))
     return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
+
+
+def _advised(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
+    """The arguments of a call of `with_advice`, with variables replaced by their last values; else the node alone."""
+    if not isinstance(node, ast.Call) or ast.unparse(node.func) != "with_advice":
+        return [node]
+    earlier = (one for one in ast.walk(tree) if isinstance(one, ast.Assign) and one.lineno < node.lineno)
+    values = {ast.unparse(one.targets[0]): one.value for one in sorted(earlier, key=lambda one: one.lineno)}
+    return [values.get(ast.unparse(argument), argument) for argument in node.args]
 
 
 def _constants(tree: ast.Module) -> dict[str, str]:

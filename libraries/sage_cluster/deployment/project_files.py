@@ -15,7 +15,6 @@ from sage_cluster.errors import DeploymentError
 PYPROJECT = "pyproject.toml"
 SUFFIXES = (".toml", ".lock")
 OTHER_SOURCES = {"git", "index", "path", "source", "url", "workspace"}
-EXPORT = "name a requirements file instead"
 
 
 def project_lines(path: Path, extras: tuple[str, ...] = ()) -> list[str]:
@@ -24,11 +23,13 @@ def project_lines(path: Path, extras: tuple[str, ...] = ()) -> list[str]:
         content = tomllib.loads(path.read_text("utf-8-sig"))
         return list(_pins(content) if path.suffix == ".lock" else _dependencies(path, content, extras))
     except OSError as error:
-        raise DeploymentError(f"the file cannot be read: {error.strerror}", where=str(path), fix=EXPORT) from error
+        raise DeploymentError(
+            f"the file cannot be read: {error.strerror}", where=str(path), fix="correct its path"
+        ) from error
     except (ValueError, AttributeError, LookupError, TypeError) as error:
         reason = f"it has no key {error}" if isinstance(error, KeyError) else error
         raise DeploymentError(
-            f"the dependencies cannot be read: {reason}", where=str(path), fix=f"correct it, or {EXPORT}"
+            f"the dependencies cannot be read: {reason}", where=str(path), fix="correct it, or name a requirements file"
         ) from error
 
 
@@ -54,8 +55,11 @@ def _dependencies(path: Path, content: dict[str, Any], extras: tuple[str, ...]) 
         source = sources.get(name, {})
         # The default index may have a stranger's package of the same name.
         if any(OTHER_SOURCES & set(one) for one in (source if isinstance(source, list) else [source])):
-            fix = f"{EXPORT}, with an --index-url or --find-links that has its wheel"
-            raise DeploymentError(f"{name} does not come from the default package index", where=str(path), fix=fix)
+            raise DeploymentError(
+                f"{name} does not come from the default package index",
+                where=str(path),
+                fix="name a requirements file with an --index-url or --find-links that has its wheel",
+            )
         yield line
     for index in uv.get("index", ()):
         if not index.get("explicit"):

@@ -59,8 +59,11 @@ def _read(
     if path.resolve() in including:
         raise DeploymentError("the requirements file includes itself", where=str(path), fix="remove that line")
     if path.name.lower() in UNSUPPORTED_FILES:
-        fix = "name a requirements file, pyproject.toml, uv.lock or poetry.lock"
-        raise DeploymentError("dependencies cannot be read from this kind of file", where=str(path), fix=fix)
+        raise DeploymentError(
+            "dependencies cannot be read from this kind of file",
+            where=str(path),
+            fix="name a requirements file, pyproject.toml, uv.lock or poetry.lock",
+        )
     if path.suffix == ".lock" and b"[[package]]" in (path.read_bytes() if path.is_file() else b""):
         yield from _read(path.with_name(PYPROJECT), kind, including)
         yield from (("constraints", _specifier(line, str(path))) for line in project_lines(path))
