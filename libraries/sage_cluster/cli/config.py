@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import asdict
-from itertools import takewhile
+from itertools import count, takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -51,14 +51,20 @@ def config() -> None:
 
 
 @config.command("init")
+@click.option("--force", "-f", is_flag=True, help="Replace an existing file, and keep it as a backup.")
 @no_auth_option
 @click.pass_obj
-def config_init(call: Call, no_auth: bool) -> None:
+def config_init(call: Call, force: bool, no_auth: bool) -> None:
     """Create a commented configuration file.
 
-    An existing file is never overwritten.
+    An existing file is replaced only with --force.
     """
-    click.echo(f"written: {call.config.create_default_config(auth=not no_auth)}")
+    manager = call.config
+    if force and manager.path.is_file():
+        file = manager.path.resolve()
+        backups = (file.with_name(f"{file.name}.{number}.bak") for number in count(1))
+        click.echo(f"backup: {file.rename(next(path for path in backups if not path.exists()))}")
+    click.echo(f"written: {manager.create_default_config(auth=not no_auth)}")
 
 
 @config.command("import")

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import copy
+from dataclasses import replace
+from pathlib import Path
 from typing import cast
 
 import click
@@ -24,6 +26,7 @@ addresses_argument = click.argument("addresses", nargs=-1, required=True, metava
 
 def add_former_names(main: click.Group) -> None:
     """Let the commands answer to their former names too."""
+    _add_former_options(main)
     for former, name in SAME.items():
         also = copy.copy(_find(main, name))
         also.hidden = True
@@ -32,11 +35,46 @@ def add_former_names(main: click.Group) -> None:
     for place, commands in {
         "": (_version,),
         "head": (_logs, _version),
-        "worker": (_scale("add"), _scale("remove"), _config),
+        "worker": (_scale("add"), _scale("remove"), _config, _version),
         "config": (_add_to_file, _remove_from_file),
     }.items():
         for command in commands:
             cast(click.Group, _find(main, place)).add_command(command)
+
+
+def _add_former_options(main: click.Group) -> None:
+    for start, restart in {"start": "restart", "head start": "head restart"}.items():
+        advice = f"running nodes are left alone; to restart them, run 'sage-cluster {restart}'"
+        _find(main, start).params.append(_ignored(["--force", "-f"], advice))
+    _find(main, "start").params += [
+        _ignored(["--skip-ssh-check"], "there is no separate SSH check"),
+        _ignored(["--ssh-password", "-p"], "set up key login with 'sage-cluster setup-ssh'", is_flag=False),
+    ]
+    for name in ("init", "list", "set"):
+        option = click.Option(
+            ["--config", "-c"],
+            type=click.Path(path_type=Path),
+            hidden=True,
+            expose_value=False,
+            callback=_use_file,
+            help="Configuration file.",
+        )
+        _find(main, f"config {name}").params.append(option)
+
+
+def _ignored(names: list[str], advice: str, *, is_flag: bool = True) -> click.Option:
+    """An option that only prints a warning. Its value is never shown."""
+
+    def warn(context: click.Context, _: click.Parameter, value: object) -> None:
+        if value and not context.resilient_parsing:
+            click.echo(f"warning: {names[0]} is ignored: {advice}", err=True)
+
+    return click.Option(names, is_flag=is_flag, hidden=True, expose_value=False, callback=warn, help="Ignored.")
+
+
+def _use_file(context: click.Context, _: click.Parameter, path: Path | None) -> None:
+    if path and context.obj:
+        context.obj = replace(context.obj, path=path)
 
 
 def _find(main: click.Group, path: str) -> click.Command:
@@ -72,8 +110,8 @@ def _scale(action: str) -> click.Command:
 
 @click.command("logs", hidden=True)
 @click.option("--log", help="Name of the log file.")
-@click.option("--lines", type=click.IntRange(min=1), default=100, help="Number of lines to show.")
-@click.option("--follow", is_flag=True, help="Follow the log as it grows.")
+@click.option("--lines", "-n", type=click.IntRange(min=1), default=100, help="Number of lines to show.")
+@click.option("--follow", "-f", is_flag=True, help="Follow the log as it grows.")
 @click.pass_context
 def _logs(context: click.Context, log: str | None, lines: int, follow: bool) -> None:
     """Alias of `sage-cluster logs head`."""

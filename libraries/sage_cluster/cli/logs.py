@@ -21,7 +21,7 @@ USUAL = {"head": "gcs_server.out", "worker": "raylet.out"}
 @click.command()
 @click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=node_names)
 @click.option("--log", help="Name of the log file.  [default: gcs_server.out on the head, raylet.out on a worker]")
-@click.option("--lines", type=click.IntRange(min=1), default=100, show_default=True, help="Lines to show per node.")
+@click.option("--lines", "-n", type=click.IntRange(min=1), default=100, show_default=True, help="Lines per node.")
 @click.option("--grep", metavar="TEXT", default="", help="Show only lines that contain TEXT.")
 @click.option("--follow", "-f", is_flag=True, help="Follow the logs as they grow.")
 @click.pass_obj

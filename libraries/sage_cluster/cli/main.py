@@ -77,7 +77,6 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
 
 
 @main.command()
-@click.option("--force", is_flag=True, hidden=True, expose_value=False, help="Leftovers are always cleared.")
 @dry_run_option
 @operation
 def start(call: Call, dry_run: bool) -> None:
@@ -89,7 +88,7 @@ def start(call: Call, dry_run: bool) -> None:
 
 
 @main.command()
-@click.option("--force", is_flag=True, help="Kill the processes immediately (SIGKILL).")
+@click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @dry_run_option
 @operation

@@ -25,7 +25,7 @@ def head_start(call: Call) -> None:
 
 
 @head.command("stop")
-@click.option("--force", is_flag=True, help="Kill the processes immediately (SIGKILL).")
+@click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @operation
 def head_stop(call: Call, force: bool, yes: bool) -> None:
@@ -94,7 +94,7 @@ def worker_start(call: Call, names: tuple[str, ...]) -> None:
 
 @worker.command("stop")
 @click.argument("names", nargs=-1)
-@click.option("--force", is_flag=True, help="Kill the processes immediately (SIGKILL).")
+@click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @operation
 def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> None:

@@ -84,7 +84,26 @@ def _install(call: Call, node: RayNode, key: Path) -> list[str]:
     known = ["-o", f"UserKnownHostsFile={quoted(known_hosts)}"] if known_hosts else []
     port = [] if node.target.port == SSH_PORT else ["-p", str(node.target.port)]
     there = f"{user}@{node.target.host}" if user else node.target.host
-    return ["ssh-copy-id", "-i", f"{key}.pub", *port, *known, there]
+    return ["ssh-copy-id", "-i", str(_public_key(key)), *port, *known, there]
+
+
+def _public_key(key: Path) -> Path:
+    """The file KEY.pub, derived from the private key if it is missing: ssh-copy-id needs the pair."""
+    from sage_cluster.ssh.key_file import UNREADABLE, load
+
+    public = Path(f"{key}.pub")
+    if key.exists() and not public.exists():
+        try:
+            private = load(key, key.read_bytes())
+            public.write_text(f"{private.get_name()} {private.get_base64()}\n", encoding="ascii")
+        except UNREADABLE as error:
+            raise SshError(
+                f"the public key is missing and cannot be created: {error}",
+                where=str(public),
+                fix=f"keep the key in a writable directory, and run: ssh-keygen -y -f {key} > {public}",
+            ) from error
+        click.echo(f"{public}: derived from the private key")
+    return public
 
 
 def _run(command: list[str]) -> None:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.cli.setup_ssh import _public_key
+from sage_cluster.errors import SshError
 from tests.support.cluster_command import call, unreachable_cluster
 
 
@@ -24,6 +28,9 @@ def path(tmp_path: Path) -> Path:
         ["head", "logs"],
         ["worker", "logs", "127.0.0.2"],
         ["start", "--force"],
+        ["start", "--skip-ssh-check"],
+        ["head", "logs", "-n", "5"],
+        ["worker", "stop", "-f"],
     ],
     ids=" ".join,
 )
@@ -45,7 +52,7 @@ def test_workers_are_written_into_the_file_and_out_of_it(path: Path) -> None:
 def test_the_file_is_shown(path: Path) -> None:
     assert "127.0.0.1" in call("--config", path, "config", "show").stdout
     assert "temp_dir" in call("--config", path, "worker", "config").stdout
-    assert call("head", "version").stdout == call("--version").stdout
+    assert call("head", "version").stdout == call("worker", "version").stdout == call("--version").stdout
 
 
 @pytest.mark.parametrize("group", [[], ["worker"], ["config"], ["head"]], ids=" ".join)
@@ -68,3 +75,43 @@ def test_former_keys_of_the_status_are_there(path: Path) -> None:
     assert (output["strangers"], output["troubles"]) == (output["unknown_nodes"], output["incidents"])
     status = ClusterManager(ConfigManager(path)).status_cluster()
     assert (status.strangers, status.troubles) == (status.unknown_nodes, status.incidents)
+
+
+@pytest.mark.parametrize(
+    ("line", "alternative"),
+    [("start -f", "restart"), ("head start --force", "head restart"), ("start --ssh-password hunter2", "setup-ssh")],
+)
+def test_an_ignored_option_names_the_alternative(line, alternative, path):
+    result = call("--config", path, *line.split())
+    assert f"'sage-cluster {alternative}'" in result.stderr
+    assert "refused" in result.output
+    assert "hunter2" not in result.output
+
+
+def test_a_forced_init_keeps_every_old_file(path):
+    before = path.read_text()
+    for flag in ("--force", "-f"):
+        assert call("config", "init", flag, "-c", path).exit_code == 0
+    assert Path(f"{path}.1.bak").read_text() == before
+    assert ConfigManager(path).load().head.host == "localhost"
+
+
+def test_setup_ssh_derives_a_missing_public_key(tmp_path):
+    key, public = tmp_path / "team.pem", tmp_path / "team.pem.pub"
+    subprocess.run(["ssh-keygen", "-q", "-t", "ecdsa", "-m", "PEM", "-N", "", "-f", key], check=True)
+    expected = public.read_text().split()[:2]
+    public.unlink()
+    assert _public_key(key).read_text().split() == expected
+    public.unlink()
+    key.write_text("no key")
+    with pytest.raises(SshError, match="ssh-keygen -y"):
+        _public_key(key)
+
+
+@pytest.mark.parametrize("module", ["sage_cluster.cli", "sage_lab.cli.main", "sage_test.running.cli"])
+def test_off_linux_there_is_one_message(module):
+    program = f"import sys; sys.platform = 'darwin'; sys.modules['resource'] = None; import {module}"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    (message,) = done.stderr.splitlines()
+    assert message.startswith("Linux is required")
+    assert done.returncode == 1
