@@ -1,7 +1,7 @@
 # What runs on a node: start, stop, and what Ray says there.
 - name: old sessions stay
   file: on_node/start.py
-  find: "    cleared += remove_sessions(temp_dir, spec[\"log_dir\"], int(spec[\"keep_logs\"]))"
+  find: "    cleared += remove_sessions(temp_dir, spec[\"log_dir\"], spec[\"keep_logs\"], spec.get(\"log_limits\"))"
   put: ""
   harm: The disk fills with the sessions of every crash.
   caught_by: lifecycle / Cluster Starts After An Unclean Death

@@ -40,6 +40,8 @@ cluster:
   drain_timeout: 30           # time for running work to finish before its worker is removed
   # auth_token_path: ~/.sage/token   # Ray requires the token in this file; the first start makes it
   version_check: true         # refuse a worker whose Ray or Python version differs from the head's
+  log_max_size: 1 GB          # per node, for the logs of finished Ray sessions
+  log_max_days: 30
 
 recovery:
   enabled: true               # "start" runs a supervisor that repairs failed nodes

@@ -184,7 +184,7 @@ class RemoteConfig(Section):
 
 
 class ClusterConfig(Section):
-    """Concurrency, timeouts (in seconds), authentication and version checks."""
+    """Concurrency, timeouts (in seconds), authentication, version checks and log limits."""
 
     start_concurrency: Count = 8
     """Number of workers that start in parallel. Lower it if nodes share a machine."""
@@ -204,6 +204,10 @@ class ClusterConfig(Section):
     """Start a Ray that lacks token authentication (before 2.52) with a warning instead of refusing it."""
     version_check: Switch = True
     """Refuse a worker whose Ray or Python version differs from the head's, before anything starts on it."""
+    log_max_size: values.OptionalBytes = None
+    """Total size of the finished sessions' logs that a node keeps. Unlimited if unset; new files set 1 GB."""
+    log_max_days: Annotated[Count | None, Field(description="a positive integer, or null")] = None
+    """Days for which a node keeps a finished session's logs. Unlimited if unset; new files set 30."""
 
 
 class RecoveryConfig(Section):

@@ -123,6 +123,7 @@ def _node(
         "gcs_storage": config.recovery.keep_workers,
         "version_check": config.cluster.version_check,
         "keep_logs": KEPT_LOGS,
+        "log_limits": {"max_bytes": config.cluster.log_max_size, "max_days": config.cluster.log_max_days},
         "answer_timeout": config.cluster.answer_timeout,
         "heartbeat_interval": config.recovery.heartbeat_interval,
     }

@@ -6,6 +6,7 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node.log_limits import large_log_warnings
 from sage_cluster.on_node.ray_arguments import argument
 
 if TYPE_CHECKING:
@@ -62,6 +63,8 @@ def warnings_of(spec: NodeSpec, raylet: Process | None) -> list[str]:
             f"the disk of temp_dir {directory} is nearly full: {free / 1e6:.0f} MB of {total / 1e6:.0f} MB are "
             "free, and Ray cannot spill objects or write logs for long; make room"
         )
+    if raylet and (logs := raylet.options.get("--log-dir")):
+        found += large_log_warnings(logs, spec["log_limits"]["max_bytes"] if "log_limits" in spec else None, total)
     room = disk_space(SHARED_MEMORY)
     if raylet:
         is_on_disk = raylet.options.get("--plasma-directory", SHARED_MEMORY) != SHARED_MEMORY

@@ -25,6 +25,13 @@ Versions = Few[str]
 """The versions of "ray" and "python", each with all its parts: Ray compares them so."""
 
 
+class LogLimits(TypedDict):
+    """Limits on the logs of a node's finished sessions; None means unlimited."""
+
+    max_bytes: int | None
+    max_days: float | None
+
+
 class NodeSpec(TypedDict):
     """The specification of a node. An empty string means "not configured". Times are in seconds.
 
@@ -68,6 +75,7 @@ class NodeSpec(TypedDict):
     gcs_storage: bool
     version_check: bool
     keep_logs: int
+    log_limits: NotRequired[LogLimits]
     answer_timeout: float
     heartbeat_interval: float
     version: NotRequired[list[int]]

@@ -10,9 +10,13 @@ import zlib
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import state_files
+from sage_cluster.on_node import log_limits, state_files
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, Process, is_own, linked_sessions, readable_processes
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import LogLimits
 
 SESSION_NAME = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
 WAITING = "saved_"
@@ -69,14 +73,15 @@ def _own_directories(place: str, pattern: str) -> list[Path]:
         return []  # nothing there belongs to this user
 
 
-def remove_sessions(temp_dir: str, log_dir: str, keep: int) -> list[str]:
+def remove_sessions(temp_dir: str, log_dir: str, keep: int, limits: LogLimits | None = None) -> list[str]:
     """Delete every session directory of this user below ``temp_dir``, its logs moved to ``log_dir``.
 
     Only names that Ray itself makes are touched. Of the saved logs the newest ``keep`` sessions stay. Logs that cannot
     be moved wait in ``temp_dir`` for the next time: see `waiting_logs`. Returns the names of the removed sessions;
     one in which another user has files, such as the root of a container, stays with these. A linked session
-    stays while another node of this machine uses it.
+    stays while another node of this machine uses it. The ``limits`` apply to saved and waiting logs together.
     """
+    earlier = waiting_logs(temp_dir)
     linked = linked_sessions(temp_dir).items()
     removed = [Path(link).name for link, session in linked if _leave(Path(link), Path(session), bool(log_dir))]
     for directory in session_directories(temp_dir):
@@ -88,6 +93,12 @@ def remove_sessions(temp_dir: str, log_dir: str, keep: int) -> list[str]:
             removed.append(directory.name)
     _remove_leftovers(Path(temp_dir))
     state_files.remove(temp_dir, DASHBOARD_COMMAND)
+    for logs in set(waiting_logs(temp_dir)).difference(earlier):
+        with suppress(OSError):
+            os.utime(logs)  # their age counts from now
+    if log_dir and limits:  # before the move, which could fill the disk of log_dir
+        kept = [*session_directories(os.path.expanduser(log_dir)), *waiting_logs(temp_dir)]
+        log_limits.prune(kept, limits["max_bytes"], limits["max_days"])
     if log_dir:
         _keep_logs(temp_dir, Path(log_dir).expanduser(), keep)
     return removed

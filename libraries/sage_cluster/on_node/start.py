@@ -138,7 +138,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     cleared = named(found.running)
     if found.running:
         force_stop(temp_dir)
-    cleared += remove_sessions(temp_dir, spec["log_dir"], int(spec["keep_logs"]))
+    cleared += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
     if spec["role"] == "head" and not spec["recover"]:
         remove_storage(temp_dir)
     preflight.check_directory(temp_dir)

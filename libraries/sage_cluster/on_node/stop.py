@@ -61,7 +61,7 @@ def stop(spec: StopSpec) -> Stopped:
     forced = force_stop(temp_dir)
     left, foreign = find_processes(temp_dir)
     remaining = [p.pid for p in left]
-    removed = [] if remaining else remove_sessions(temp_dir, spec["log_dir"], int(spec["keep_logs"]))
+    removed = [] if remaining else remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
     if not remaining:
         remove_storage(temp_dir)
         remove_token(temp_dir)

@@ -15,6 +15,7 @@ from sage_cluster.config.shell.redaction import redacted
 
 Data = dict[str, Any]
 
+LOG_LIMITS: Data = {"log_max_size": "1 GB", "log_max_days": 30}
 USE_A_KEY = "log in with a key: `sage-cluster setup-ssh` puts it there"
 _NOT_NEEDED = "the machines exist already, and no others are made"
 _REASONS = {
@@ -76,12 +77,12 @@ class Draft:
     def text(self, source: str, cluster: Data | None = None) -> str:
         """The configuration file, beginning with comments that have the notes and everything left out.
 
-        ``cluster`` is the section of that name, if it is to have one.
+        ``cluster`` has further keys for the section of that name.
         """
         left_out = ["Left out:", *dict.fromkeys(self.left_out)] if self.left_out else []
         lines = [f"Imported from {source} by 'sage-cluster config import'.", *self.notes, *left_out]
         # A line break in a name would end the comment.
         header = "".join(f"# {''.join(filter(str.isprintable, line))}\n" for line in lines)
         sections = {name: section for name, section in self.sections.items() if section}
-        content = {**STAMP, **sections, **({"cluster": cluster} if cluster else {}), "workers_ssh_hosts": self.workers}
+        content = {**STAMP, **sections, "cluster": LOG_LIMITS | (cluster or {}), "workers_ssh_hosts": self.workers}
         return header + "\n" + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)
