@@ -220,7 +220,12 @@ class ConfigManager:
         """
         path = Path(source).expanduser()
         cluster = {"auth_token_path": new_token_path(), "auth_fallback": True} if auth else None
-        return self._create(converted(str(path), read_foreign(path), pool, cluster))
+        text = converted(str(path), read_foreign(path), pool, cluster)
+        try:
+            return self._create(text)
+        except ConfigError as error:
+            error.add_note(f"{path} was not imported")
+            raise
 
     def require_token(self) -> bool:
         """Let the cluster require a token from its next start on. False when the file says so already."""

@@ -62,7 +62,7 @@ def read_text(path: Path) -> str:
         raise cannot("be opened" if error.filename else "be read", path, error) from error
 
 
-def parse(path: Path, text: str) -> Document:
+def parse(path: Path, text: str, expected: str = "sections such as 'head:'") -> Document:
     """Read the text of the file ``path``. Raises ConfigError with file and line."""
     _, data = _READER.parse(str(path), text)
     root = _READER.compose(text)  # edits need the graph as written, with its "<<" keys
@@ -70,7 +70,7 @@ def parse(path: Path, text: str) -> Document:
         return Document(text, {}, None, {})
     if not isinstance(root, MappingNode):
         raise ConfigError(
-            f"is a {short_tag(root)} at the top level; expected sections such as 'head:'",
+            f"is a {short_tag(root)} at the top level; expected {expected}",
             where=f"{path}:{root.start_mark.line + 1}",
             fix="correct the file at that line",
         )

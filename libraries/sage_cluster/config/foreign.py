@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from sage_cluster.config.document import parse, read_text
+from sage_cluster.config.document import MAX_BYTES, parse, read_text
 from sage_cluster.config.importers.ansible import from_ansible
 from sage_cluster.config.importers.ansible_ini import is_host_list, is_ini_inventory, parse_ini
 from sage_cluster.config.importers.ansible_inventory import is_inventory
+from sage_cluster.config.importers.limits import MAX_HOSTS, check_limit
 from sage_cluster.config.importers.ray_launcher import from_ray_launcher
 from sage_cluster.config.importers.sage import SECTIONS, from_sage
 from sage_cluster.config.importers.skypilot import from_skypilot
@@ -50,7 +51,17 @@ def needs_import(path: Path, kind: str) -> ConfigError:
 def read_foreign(path: Path) -> dict[Any, Any]:
     """The content of a file to import, in YAML or in Ansible's INI format. Raises ConfigError."""
     text = read_text(path)
-    return parse_ini(str(path), text) if is_ini_inventory(text) or is_host_list(text) else parse(path, text).data
+    if is_ini_inventory(text) or is_host_list(text):
+        return parse_ini(str(path), text)
+    data = parse(path, text, "a file of Ray, SkyPilot, SAGE or Ansible, or one [USER@]HOST[:PORT] on each line").data
+    check_limit(str(path), _characters(data), MAX_BYTES, "characters once its aliases are expanded")
+    return data
+
+
+def _characters(value: object) -> int:
+    if isinstance(value, dict):
+        return sum(map(_characters, (*value, *value.values())))
+    return sum(map(_characters, value)) if isinstance(value, list) else len(str(value))
 
 
 def converted(where: str, data: Mapping[Any, Any], pool: str = "", cluster: dict[str, Any] | None = None) -> str:
@@ -74,4 +85,8 @@ def converted(where: str, data: Mapping[Any, Any], pool: str = "", cluster: dict
                 where=where,
                 fix="a file with 'head:' needs no import: pass it with --config; or see 'sage-cluster config init'",
             )
-    return draft.text(where, cluster)
+    check_limit(where, 1 + len(draft.workers), MAX_HOSTS, "hosts")
+    check_limit(where, _characters([draft.sections, draft.workers]), MAX_BYTES, "bytes once it is converted")
+    text = draft.text(where, cluster)
+    check_limit(where, len(text.encode()), MAX_BYTES, "bytes once it is converted")
+    return text

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +12,7 @@ import yaml
 
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError
+from tests.support import import_fuzzer
 from tests.support.cluster_command import call
 
 INI = """
@@ -149,3 +152,46 @@ def test_unread_hosts_fail_the_check(tmp_path: Path, text: str, status: int, exp
     done = call("--config", tmp_path / "theirs", "config", "check")
     assert done.exit_code == status
     assert expected in done.output
+
+
+def test_a_list_of_logins(tmp_path):
+    config, written = imported(tmp_path, "ops@a\nml@b:8\n")
+    assert config["head"] == {"host": "a", "user": "ops"}
+    assert config["workers_ssh_hosts"] == [{"host": "b", "port": 8, "user": "ml"}]
+    assert "MPI process count" in written
+
+
+@pytest.mark.parametrize("text", ["a b c", "- a\n- b"])
+def test_another_kind_of_list_is_told_the_formats(tmp_path, text):
+    with pytest.raises(ConfigError, match="on each line"):
+        imported(tmp_path, text)
+
+
+@pytest.mark.parametrize("group", ["kube_control_plane", "server", "swarm_managers"])
+def test_the_control_plane_has_the_head(tmp_path, group):
+    assert imported(tmp_path, f"[gpu_servers]\na\n[{group}]\nb\n")[0]["head"] == {"host": "b"}
+
+
+def test_untrusted_values_are_unwrapped(tmp_path):
+    text = "all: {children: [g]}\ng: {hosts: [{@: a}]}\n_meta: {hostvars: {a: {ansible_user: {@: ops}}}}"
+    config, _ = imported(tmp_path, text.replace("@", "__ansible_unsafe"))
+    assert (config["head"], config["ssh"]) == ({"host": "a"}, {"user": "ops"})
+
+
+def test_ansible_cfg_gives_defaults(tmp_path):
+    (tmp_path / "ansible.cfg").write_text("[defaults]\nremote_user=ops\nremote_port=2200\nprivate_key_file=keys/k\n")
+    config, _ = imported(tmp_path, "a\nb:22 ansible_user=ml\n")
+    assert config["head"] == {"host": "a", "ssh_port": 2200, "user": "ops"}
+    assert config["workers_ssh_hosts"] == [{"host": "b", "port": 22, "user": "ml"}]
+    assert config["ssh"] == {"key_path": str(tmp_path / "keys/k")}
+
+
+def test_a_broken_ansible_cfg_is_listed(tmp_path):
+    (tmp_path / "ansible.cfg").write_text("nonsense")
+    assert "ansible.cfg: it cannot be read" in imported(tmp_path, "a\n")[1]
+
+
+def test_expanding_and_mutated_files_are_imported_or_refused():
+    command = [sys.executable, "-P", import_fuzzer.__file__, "1", "200"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert (done.returncode, done.stdout) == (0, ""), done.stderr

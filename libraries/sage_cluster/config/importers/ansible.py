@@ -7,8 +7,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from sage_cluster.config.importers.ansible_cfg import ssh_defaults
 from sage_cluster.config.importers.ansible_inventory import Inventory
 from sage_cluster.config.importers.draft import USE_A_KEY, Data, Draft
+from sage_cluster.config.importers.limits import MAX_VALUE, check_limit
 from sage_cluster.config.workers import SSH_PORT, make_worker
 from sage_cluster.errors import ConfigError
 
@@ -28,6 +30,9 @@ _REASONS = {
 }
 _CONNECTIONS = frozenset({"ssh", "paramiko", "paramiko_ssh", "smart", "local"})
 _HEAD = re.compile(r"(?<![a-z])(head|master)(s|nodes?)?(?![a-z])", re.IGNORECASE)
+_CONTROL = re.compile(
+    r"control[_-]?plane|^(\w+[_-])?(controller|manager)s?$|^((k3s|rke2)_servers?|server)$", re.IGNORECASE
+)
 _WORKER = re.compile(r"worker", re.IGNORECASE)
 _REFERENCE = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 
@@ -40,7 +45,15 @@ def from_ansible(where: str, data: Mapping[Any, Any], group: str) -> Draft:
     chosen = inventory.hosts(group or "all")
     if others := sorted(set(inventory.hosts()) - set(chosen)):
         draft.leave_out(", ".join(others), f"not in the group {group}")
-    nodes = {host: node for host in chosen if (node := _node(where, host, inventory.variables(host), draft))}
+    defaults = ssh_defaults(Path(where), draft)
+    variables = {host: defaults | inventory.variables(host) for host in chosen}
+    nodes = {host: node for host in chosen if (node := _node(where, host, variables[host], draft))}
+    for name in dict.fromkeys(name for host in nodes for name in variables[host] if name not in _TAKEN):
+        draft.leave_out(name, next(why for pattern, why in _REASONS.items() if re.match(pattern, name)))
+    if inventory.groups == ["all", "ungrouped"] and {node.get("port", SSH_PORT) for node in nodes.values()} - {
+        SSH_PORT
+    }:
+        draft.notes.append("N in HOST:N is read as an SSH port. If it is an MPI process count, remove the ports.")
     if not nodes:
         raise ConfigError("is an Ansible inventory without SSH hosts", where=where, fix="add the machines there")
     for file in inventory.unread:
@@ -60,10 +73,11 @@ def _head(inventory: Inventory, hosts: list[str], draft: Draft) -> str:
     def in_groups(pattern: re.Pattern[str]) -> set[str]:
         return {host for group in inventory.groups if pattern.search(group) for host in inventory.hosts(group)}
 
-    heads, workers = in_groups(_HEAD), in_groups(_WORKER)
+    heads, controllers, workers = in_groups(_HEAD), in_groups(_CONTROL), in_groups(_WORKER)
     candidates = {
         "the first host in a group named for the head": [host for host in hosts if host in heads],
         "the first host named for the head": [host for host in hosts if _HEAD.search(host)],
+        "the first host in the control plane": [host for host in hosts if host in controllers],
         "the first host outside the groups of workers": [host for host in hosts if workers and host not in workers],
         "the first host": hosts,
     }
@@ -74,17 +88,16 @@ def _head(inventory: Inventory, hosts: list[str], draft: Draft) -> str:
 
 def _node(where: str, name: str, variables: Mapping[str, Any], draft: Draft) -> Data:
     """The entry of a host; empty if Ansible does not reach it over SSH."""
-    if (connection := str(variables.get("ansible_connection", "ssh")).rpartition(".")[2]) not in _CONNECTIONS:
+    if (connection := _text(where, variables.get("ansible_connection", "ssh")).rpartition(".")[2]) not in _CONNECTIONS:
         draft.leave_out(name, f"its connection is {connection}, not SSH")
         return {}
-    for variable in (variable for variable in variables if variable not in _TAKEN):
-        draft.leave_out(variable, next(why for pattern, why in _REASONS.items() if re.match(pattern, variable)))
     known = {**variables, "inventory_hostname": name, "inventory_dir": str(Path(where).absolute().parent)}
     node: Data = {"host": name}
     for key, names in _VARIABLES.items():
         if not (given := next((one for one in names if variables.get(one) not in (None, "")), None)):
             continue
-        value = _REFERENCE.sub(lambda found: str(known.get(found[1], found[0])), str(variables[given]))
+        template = _text(where, variables[given])
+        value = _text(where, _REFERENCE.sub(lambda found: _text(where, known.get(found[1], found[0])), template))
         if not re.search(r"\{[{%]", value):
             node[key] = int(value) if key == "port" and value.isdecimal() else value
         elif key in {"user", "key_path"}:
@@ -102,3 +115,9 @@ def _node(where: str, name: str, variables: Mapping[str, Any], draft: Draft) -> 
     except ConfigError as error:
         raise ConfigError(f"the Ansible host {name}: {error.what}", where=where, fix="correct it there") from error
     return node
+
+
+def _text(where: str, value: object) -> str:
+    text = str(value)
+    check_limit(where, len(text), MAX_VALUE, "characters in an SSH setting")
+    return text

@@ -6,10 +6,12 @@ import re
 import shlex
 from typing import Any
 
+from sage_cluster.config.importers.limits import check_limit
 from sage_cluster.errors import ConfigError
 
+MAX_LINE = 65_536
 _SECTION = re.compile(r"\[([^\s:\]]+)(?::(\w+))?\]\s*(?:[#;].*)?")
-_HOST_LINE = re.compile(r"[\w.:%\[\]-]*[\w\]](\s+\w+=.*|\s+#.*)?")
+_HOST_LINE = re.compile(r"([\w.-]+@)?[\w.:%\[\]-]*[\w\]](\s+\w+=.*|\s+#.*)?")
 _YAML_KEY = re.compile(r"[\w.-]+:(\s.*)?")
 
 
@@ -31,6 +33,7 @@ def parse_ini(where: str, text: str) -> dict[str, Any]:
     groups: dict[str, Any] = {}
     name, part = "ungrouped", "hosts"
     for number, line in _lines(text):
+        check_limit(f"{where}:{number}", len(line), MAX_LINE, "characters in a line")
         if header := _SECTION.fullmatch(line):
             name, part = header[1], header[2] or "hosts"
         group = groups.setdefault(name, {"hosts": {}, "children": {}, "vars": {}})
@@ -49,7 +52,7 @@ def _take(line: str, part: str, entries: dict[str, Any]) -> bool:
     if part == "vars":
         key, equals, value = (text.strip() for text in line.partition("="))
         quoted = re.fullmatch(r"""(["'])(.*)\1\s*(#.*)?""", value)
-        entries[key] = quoted[2] if quoted else re.sub(r"\s+#.*", "", value)
+        entries[key] = quoted[2] if quoted else re.sub(r"\s#.*", "", value).rstrip()
         return bool(equals)
     try:
         name, *variables = shlex.split(line, comments=True)

@@ -6,18 +6,20 @@ beside the inventory override the inventory's own.
 
 from __future__ import annotations
 
+import os
 import re
 import string
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from itertools import islice
+from graphlib import CycleError, TopologicalSorter
+from itertools import islice, product
 from pathlib import Path
 from typing import Any
 
 from sage_cluster.config.document import parse, read_text
+from sage_cluster.config.importers.limits import MAX_HOSTS, MAX_VALUE, MAX_VALUES, check_limit
 from sage_cluster.errors import ConfigError
 
-MAX_HOSTS = 10_000
 _PARTS = frozenset({"hosts", "children", "vars"})
 _RANGE = re.compile(r"\[(?:(\d*):(\d+)|([A-Za-z]):([A-Za-z]))(?::([1-9]\d*))?\]")
 _WITH_PORT = re.compile(r"((?:[^:\[\]]|\[[^\]]*\])+):(\d+)")
@@ -35,7 +37,7 @@ def is_inventory(data: Mapping[Any, Any]) -> bool:
 class Inventory:
     """The inventory in the file ``where``. ``unread`` collects the files of variables that could not be read.
 
-    Raises ConfigError for a malformed group or range.
+    Raises ConfigError for a malformed group or range, and for an inventory that exceeds the import limits.
     """
 
     def __init__(self, where: str, data: Mapping[Any, Any]) -> None:
@@ -44,7 +46,9 @@ class Inventory:
         self._members: dict[str, set[str]] = defaultdict(set)
         self._children: dict[str, set[str]] = defaultdict(set)
         self._variables: dict[str, dict[str, Any]] = {"all": {}}
-        self._files: dict[Path, dict[str, Any]] = {}
+        self._files: dict[tuple[str, str], dict[str, Any]] = {}
+        self._groups_of: dict[str, set[str]] = defaultdict(set)
+        self._values = 0
         self.unread: list[Path] = []
         for name, group in data.items():
             if name != "_meta":
@@ -53,8 +57,8 @@ class Inventory:
         for host in listed.keys() & self._hosts.keys():
             self._hosts[host] |= self._mapping(listed[host], host)
         self._depths = dict.fromkeys(self._variables, 1) | {"all": 0}
-        for name in self._variables:
-            self._descend(name, ())
+        self._resolve_children()
+        self._positions = {host: position for position, host in enumerate(self._hosts)}
 
     @property
     def groups(self) -> list[str]:
@@ -63,11 +67,11 @@ class Inventory:
 
     def hosts(self, group: str = "all") -> list[str]:
         """The hosts of a group and of its descendants, in the file's order."""
-        return [host for host in self._hosts if group == "all" or host in self._members[group]]
+        return sorted(self._hosts if group == "all" else self._members[group], key=self._positions.__getitem__)
 
     def variables(self, host: str) -> dict[str, Any]:
         """The effective variables of a host."""
-        groups = [group for group in self._variables if group == "all" or host in self._members[group]]
+        groups = list({"all", *self._groups_of[host]})
         groups.sort(key=lambda group: (self._depths[group], self._priority(group), group))
         layers = [
             *(self._variables[group] for group in groups),
@@ -75,11 +79,12 @@ class Inventory:
             self._hosts[host],
             self._from_files("host_vars", host),
         ]
+        self._count(sum(map(len, layers)))
         return {key: value for layer in layers for key, value in layer.items()}
 
     def _priority(self, group: str) -> int:
         priority = str(self._variables[group].get("ansible_group_priority", ""))
-        return int(priority) if priority.isdecimal() else 1
+        return int(priority) if len(priority) <= MAX_VALUE and priority.isdecimal() else 1
 
     def _add_group(self, name: str, content: object) -> None:
         group = self._mapping(content, name)
@@ -97,6 +102,9 @@ class Inventory:
             self._add_group(child, inner)
 
     def _add_hosts(self, group: str, pattern: str, variables: Mapping[str, Any]) -> None:
+        check_limit(self._where, len(pattern), MAX_VALUE, "characters in a host's name")
+        user, _, pattern = pattern.rpartition("@")
+        variables = {"ansible_user": user, **variables} if user else variables
         with_port = _WITH_PORT.fullmatch(pattern)
         hosts = list(islice(_expanded(with_port[1] if with_port else pattern), MAX_HOSTS + 1))
         if not 0 < len(hosts) <= MAX_HOSTS:
@@ -105,22 +113,40 @@ class Inventory:
                 where=self._where,
                 fix="write it as NAME[FIRST:LAST], such as node[01:12]",
             )
+        self._count(len(hosts) * (1 + len(variables) + pattern.count("[")))
         for host in hosts:
             name = host[1:-1] if re.fullmatch(r"\[[^\]]*\]", host) else host  # an IPv6 address
             self._hosts.setdefault(name, {}).update({"ansible_port": with_port[2]} if with_port else {}, **variables)
             self._members[group].add(name)
+        check_limit(self._where, len(self._hosts), MAX_HOSTS, "hosts")
 
-    def _descend(self, name: str, ancestors: tuple[str, ...]) -> None:
-        if name in ancestors:
-            raise ConfigError(f"the group {name} is its own child", where=self._where, fix="correct its children")
-        for child in self._children[name]:
-            self._depths[child] = max(self._depths[child], self._depths[name] + 1)
-            self._descend(child, (*ancestors, name))
-            self._members[name] |= self._members[child]
+    def _resolve_children(self) -> None:
+        try:
+            children_first = list(TopologicalSorter(self._children).static_order())
+        except CycleError as error:
+            name = error.args[1][0]
+            raise ConfigError(
+                f"the group {name} is its own child", where=self._where, fix="correct its children"
+            ) from error
+        for name in children_first:
+            for child in self._children[name]:
+                self._count(len(self._members[child]))
+                self._members[name] |= self._members[child]
+        for name in reversed(children_first):
+            for child in self._children[name]:
+                self._depths[child] = max(self._depths[child], self._depths[name] + 1)
+        for name, hosts in self._members.items():
+            for host in hosts:
+                self._groups_of[host].add(name)
+
+    def _count(self, values: int) -> None:
+        self._values += values
+        check_limit(self._where, self._values, MAX_VALUES, "group memberships and variables over all hosts")
 
     def _named(self, value: object, what: str) -> dict[str, Any]:
         """Hosts or children, which may also be a single name or a list of names."""
         names = [value] if isinstance(value, str) else value
+        names = [_unwrapped(name) for name in names] if isinstance(names, list) else names
         if isinstance(names, list) and all(isinstance(name, str) for name in names):
             return dict.fromkeys(names)
         return self._mapping(value, what)
@@ -128,35 +154,51 @@ class Inventory:
     def _mapping(self, value: object, what: str) -> dict[str, Any]:
         if value is not None and not isinstance(value, dict):
             raise ConfigError(f"{what} is not a mapping", where=self._where, fix="write 'key: value' lines below it")
-        return {str(key): item for key, item in (value or {}).items()}
+        return {str(key): _unwrapped(item) for key, item in (value or {}).items()}
 
     def _from_files(self, directory: str, name: str) -> dict[str, Any]:
-        base = Path(self._where).parent / directory / name
-        if base not in self._files:
-            self._files[base] = {}
-            files = sorted(base.rglob("*")) if base.is_dir() else [Path(f"{base}{suffix}") for suffix in _SUFFIXES]
-            for file in files:
-                if file.is_file() and (file == base or file.suffix in _SUFFIXES) and not file.name.startswith("."):
-                    try:
-                        self._files[base] |= self._mapping(parse(file, read_text(file)).data, str(file))
-                    except ConfigError:
-                        self.unread.append(file)
-        return self._files[base]
+        if (directory, name) not in self._files:
+            variables = self._files[directory, name] = {}
+            for file in _variable_files(Path(self._where).parent / directory, name):
+                try:
+                    variables |= self._mapping(parse(file, read_text(file)).data, str(file))
+                except ConfigError:
+                    self.unread.append(file)
+        return self._files[directory, name]
+
+
+def _variable_files(directory: Path, name: str) -> list[Path]:
+    if "/" in name or not name.strip(".") or not directory.is_dir():
+        return []
+    base = directory / name
+    # pathlib's tests raise an error for a name that is too long.
+    files = sorted(base.rglob("*")) if os.path.isdir(base) else [Path(f"{base}{end}") for end in _SUFFIXES]  # noqa: PTH112
+    return [
+        file
+        for file in filter(os.path.isfile, files)
+        if (file == base or file.suffix in _SUFFIXES) and not file.name.startswith(".")
+    ]
+
+
+def _unwrapped(value: object) -> object:
+    """A value without the wrapper that `ansible-inventory --list` puts around untrusted text."""
+    return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
 
 
 def _expanded(pattern: str) -> Iterator[str]:
     """The names of a pattern such as ``node[01:12]`` or ``rack-[a:f:2]``."""
-    found = _RANGE.search(pattern)
-    if not found:
-        yield pattern
-        return
+    parts: list[list[str]] = []
+    end = 0
+    for found in _RANGE.finditer(pattern):
+        parts += [[pattern[end : found.start()]], list(islice(_range_values(found), MAX_HOSTS + 1))]
+        end = found.end()
+    return map("".join, product(*parts, [pattern[end:]]))
+
+
+def _range_values(found: re.Match[str]) -> Iterator[str]:
     first, last, first_letter, last_letter, step = found.groups()
-    letters = string.ascii_letters
     if last:
         width = len(first) if first.startswith("0") else 0
-        values: Iterator[str] = (str(at).zfill(width) for at in range(int(first or 0), int(last) + 1, int(step or 1)))
-    else:
-        values = iter(letters[letters.index(first_letter) : letters.index(last_letter) + 1 : int(step or 1)])
-    for value in values:
-        for rest in _expanded(pattern[found.end() :]):
-            yield f"{pattern[: found.start()]}{value}{rest}"
+        return (str(at).zfill(width) for at in range(int(first or 0), int(last) + 1, int(step or 1)))
+    letters = string.ascii_letters
+    return iter(letters[letters.index(first_letter) : letters.index(last_letter) + 1 : int(step or 1)])

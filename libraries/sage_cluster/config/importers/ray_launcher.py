@@ -9,8 +9,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.limits import check_limit
 from sage_cluster.config.importers.start_commands import StartCommands
 from sage_cluster.config.shell.redaction import redacted
+from sage_cluster.config.shell.syntax import MAX_SCRIPT
 from sage_cluster.errors import ConfigError
 
 _AUTH = {"ssh_user": "user", "ssh_private_key": "key_path", "connect_timeout": "connect_timeout"}
@@ -26,9 +28,12 @@ def from_ray_launcher(where: str, data: Mapping[Any, Any]) -> Draft:
         draft.set("ssh", ours, auth.get(theirs), source=f"auth.{theirs}")
     for key, role in _START_COMMANDS.items():
         reader, commands = StartCommands(draft, role), data.get(key) or []
+        check_limit(where, len(str(commands)), MAX_SCRIPT, f"characters in {key}")
         for command in commands if isinstance(commands, list) else [commands]:
             try:
                 reader.take(_script(command))
+            except RecursionError as error:
+                raise ConfigError(f"{key} is nested too deeply", where=where, fix="simplify its commands") from error
             except ValueError as error:
                 raise ConfigError(
                     f"{key} has {redacted(str(command))!r}, expected a command ({error})",

@@ -11,7 +11,7 @@ from sage_cluster.config.shell.syntax import Command, ShellSyntaxError, Statemen
 CONTROLS_RAY = "starts or stops Ray"
 _SHELLS = frozenset({"sh", "bash", "dash", "zsh", "ksh", "eval", "source", ".", "xargs"})
 _BEGIN, _END = r"(?:^|(?<=[\s;&|(`'\"]))(?:\S*/)?", r"(?=$|[\s;&|)`'\"])"
-_ANY = r"(?: \S+)*? "
+_ANY = r"(?: \S++)*? "
 _PATTERNS = {
     CONTROLS_RAY: r"ray[\s'\",]+(?:start|stop|up|down)|(?:(?:re)?start|stop|kill)[_-]?ray\S*"
     r"|ray[_-](?:(?:re)?start|stop)\S*",
@@ -20,8 +20,8 @@ _PATTERNS = {
     rf"|tmux{_ANY}kill-\w+|scancel",
     "deletes or overwrites data": r"rm|rmdir|unlink|shred|truncate|dd|mv|mkfs\S*|wipefs|umount|ipcrm|-delete|--delete"
     rf"|git{_ANY}(?:clean|reset)|redis-cli{_ANY}(?i:flushall|flushdb|shutdown)|shutil\.rmtree\S*",
-    "removes or replaces installed packages": rf"(?:pip[\d.]*|conda|mamba|micromamba|apt|apt-get|yum|dnf){_ANY}"
-    rf"(?:uninstall|remove|purge|install{_ANY}ray(?:[\[=<>~]\S*)?)",
+    "removes or replaces installed packages": rf"(?:pip[\d.]*|conda|mamba|micromamba|apt|apt-get|yum|dnf)"
+    rf"(?:{_ANY}(?:uninstall|remove|purge)|(?>{_ANY}install(?= )){_ANY}ray(?:[\[=<>~]\S*)?)",
 }
 _HAZARDS = {hazard: re.compile(f"{_BEGIN}(?:{pattern}){_END}") for hazard, pattern in _PATTERNS.items()}
 
@@ -30,7 +30,7 @@ def hazard_of_script(script: str) -> str:
     """The harm that a script may do, as a predicate ("starts or stops Ray"); empty if none is recognised."""
     try:
         return hazard_of(parse_script(script))
-    except ShellSyntaxError:
+    except (ShellSyntaxError, RecursionError):
         return _hazard_in_text(script)  # bash may accept what the parser does not
 
 

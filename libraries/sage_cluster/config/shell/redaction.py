@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 
+from sage_cluster.config.shell.syntax import MAX_SCRIPT
+
 MASK = "***"
-_NAME = r"[\w.-]*(?:pass|pwd|secret|token|key|credential|auth)[\w.-]*"
+_NAME = r"(?=[\w.-]*?(?:pass|pwd|secret|token|key|credential|auth))[\w.-]++"
 _VALUE = r"""(?:'[^']*'|"[^"]*"|\S)+"""
 _SECRETS = tuple(
     re.compile(pattern, re.IGNORECASE)
@@ -24,6 +26,8 @@ _SECRETS = tuple(
 
 def redacted(command: str) -> str:
     """The command on one line of printable characters, without the values that look like secrets."""
+    if len(command) > MAX_SCRIPT:
+        return f"({len(command)} characters)"
     text = " ".join("".join(letter if letter.isprintable() else " " for letter in command).split())
     for secret in _SECRETS:
         text = secret.sub(rf"\g<1>{MASK}", text)

@@ -8,12 +8,18 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from tree_sitter import Node
 
 Kind = Literal["sequence", "and", "or", "pipeline", "subshell", "control"]
+
+MAX_SCRIPT = 32_768
+"""Characters of a script, or of an expanded word."""
+MAX_SUBSTITUTION_DEPTH = 6
+"""Quoted substitutions are also parsed as scripts, so each level doubles the work."""
 
 _KINDS: dict[str, Kind] = {
     "program": "sequence",
@@ -46,7 +52,7 @@ class Word:
 
     text: str
 
-    @property
+    @cached_property
     def unquoted(self) -> str:
         """The word without its quotes; expansions stay as written."""
         return "".join(part for part, _ in self._parts())
@@ -57,7 +63,7 @@ class Word:
         return bool(_ASSIGNMENT.match(self.unquoted))
 
     def value(self, variables: Mapping[str, str] | None = None) -> str | None:
-        """The text that the program receives; None if that depends on more than the given variables."""
+        """The text that the program receives; None if that depends on other variables, or is too long."""
         result = ""
         for part, quoting in self._parts():
             is_home = part == "~" and not quoting and result[-1:] in {"", "=", ":"}
@@ -65,7 +71,7 @@ class Word:
                 result += part
                 continue
             known = (variables or {}).get(part.strip("${}"))
-            if known is None or (not quoting and len(known.split()) != 1):
+            if known is None or len(result) + len(known) > MAX_SCRIPT or (not quoting and len(known.split()) != 1):
                 return None
             result += known
         return result
@@ -91,7 +97,7 @@ class Command:
     substitutions: tuple[Statement, ...] = ()
     redirections: tuple[str, ...] = ()
 
-    @property
+    @cached_property
     def arguments(self) -> list[str]:
         """The program and its arguments without quotes; empty if the command only assigns variables."""
         first = next((index for index, word in enumerate(self.words) if not word.is_assignment), len(self.words))
@@ -121,11 +127,14 @@ class Group:
 Statement = Command | Group
 
 
+@lru_cache(maxsize=256)  # a nested script is needed again at each level around it
 def parse_script(script: str) -> Statement:
     """The statements of a script. Raises ShellSyntaxError."""
     import tree_sitter  # noqa: PLC0415 - most configurations have no shell commands
     import tree_sitter_bash  # noqa: PLC0415
 
+    if len(script) > MAX_SCRIPT:
+        raise ShellSyntaxError(f"it has more than {MAX_SCRIPT} characters")
     # The grammar ends a word at a continuation, and joins a line that begins with a backslash to the one before.
     joined = _CONTINUATION.sub(lambda found: "" if found[0] == "\\\n" else found[0], script.replace("\r\n", "\n"))
     source = joined.replace("\n\\", "\n \\").encode(errors="replace")
@@ -133,9 +142,19 @@ def parse_script(script: str) -> Statement:
     if root.has_error:
         raise ShellSyntaxError("it is not valid bash, or a quote or bracket is not closed")
     try:
-        return _Reader(source).statement(root)
+        statement = _Reader(source).statement(root)
+        depth = _substitution_depth(statement)
     except RecursionError as error:
         raise ShellSyntaxError("it is nested too deeply") from error
+    if depth > MAX_SUBSTITUTION_DEPTH:
+        raise ShellSyntaxError("it is nested too deeply")
+    return statement
+
+
+def _substitution_depth(statement: Statement) -> int:
+    if isinstance(statement, Group):
+        return max(map(_substitution_depth, statement.parts), default=0)
+    return 1 + max(map(_substitution_depth, statement.substitutions), default=-1)
 
 
 def commands_in(statement: Statement) -> Iterator[Command]:

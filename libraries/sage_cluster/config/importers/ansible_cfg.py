@@ -1,0 +1,50 @@
+"""Reads the SSH defaults of an inventory from ansible.cfg."""
+
+from __future__ import annotations
+
+import configparser
+import os
+from pathlib import Path
+
+from sage_cluster.config.document import read_text
+from sage_cluster.config.importers.draft import Draft
+from sage_cluster.errors import ConfigError
+
+_VARIABLES = {
+    "remote_user": "ansible_user",
+    "remote_port": "ansible_port",
+    "private_key_file": "ansible_private_key_file",
+}
+
+
+def ssh_defaults(inventory: Path, draft: Draft) -> dict[str, str]:
+    """The defaults as Ansible's variables. The draft records their file, or that it could not be read."""
+    if (file := _find(inventory)) is None:
+        return {}
+    parser = configparser.ConfigParser(interpolation=None, strict=False, inline_comment_prefixes=(";",))
+    try:
+        parser.read_string(read_text(file))
+    except (ConfigError, configparser.Error):
+        draft.leave_out(str(file), "it cannot be read; check the users, ports and keys below")
+        return {}
+    values = {key: value for key in _VARIABLES if (value := parser.get("defaults", key, fallback="").strip("'\""))}
+    if (key_file := values.get("private_key_file")) and not key_file.startswith("~"):
+        values["private_key_file"] = str(file.absolute().parent / key_file)
+    if values:
+        draft.notes.append(f"Defaults from {file}: {', '.join(values)}.")
+    for key in ("ssh_args", "ssh_common_args", "ssh_extra_args"):
+        if parser.has_option("ssh_connection", key):
+            draft.leave_out(f"{key} of {file}", "write these options into ~/.ssh/config")
+    return {_VARIABLES[key]: value for key, value in values.items()}
+
+
+def _find(inventory: Path) -> Path | None:
+    """Search in Ansible's order, and also near the inventory. Like Ansible, skip world-writable directories."""
+    directories = (Path.cwd(), *inventory.absolute().parents[:3])
+    files = [
+        Path(os.environ.get("ANSIBLE_CONFIG", "")).expanduser(),
+        *(place / "ansible.cfg" for place in directories if place.is_dir() and not place.stat().st_mode & 0o002),
+        Path.home() / ".ansible.cfg",
+        Path("/etc/ansible/ansible.cfg"),
+    ]
+    return next(filter(os.path.isfile, files), None)
