@@ -73,7 +73,7 @@ fix:
   "two connections in a row broke before a command could be sent": Check whether the machine is overloaded or restarting, then try again.
   "the connection ended before the command": Check whether the machine is overloaded or restarting, then try again.
   RayDoesNotAnswerError: Check with `sage-cluster status` that the head is running; on a busy machine, try again.
-  RayStartFailedError: The message shows the end of Ray's own logs. On a busy machine, try again or lower cluster.start_concurrency.
+  RayStartFailedError: The message shows the end of Ray's own logs, and the remedy if the cause was a setting, memory, a limit or load.
   StartError: Do what the message says on this node, then start it again.
   ForeignRayError: "Set head.temp_dir or worker.temp_dir to a directory that only this cluster uses, or let the named user stop that Ray."
   VersionMismatchError: "Install the head's Ray and Python on this node, or correct ray_command, python_path or conda_env; when all nodes were upgraded, restart the whole cluster, without --rolling; cluster.version_check: false leaves the check to Ray."
@@ -133,9 +133,9 @@ why:
   "the SSH handshake failed: …": "sshd drops connections beyond `MaxStartups` (10 by default) when many log in at once. The connection is retried with backoff (`ssh.retries`); if that is not enough, lower `ssh.max_connections`."
   # Ray
   "'ray start' …… ……": "A failed start is retried once. If nodes share a machine, set `cluster.start_concurrency` to its cores plus one."
-  "the head's GCS at … does not answer from this node: …": "Usually a firewall on the head. The address is the one that the head is bound to; 127.0.0.1 means that it had no network when it started."
+  "the head's GCS at … does not answer from this node: …; set head.bind_host to an address of the head that the workers reach and restart, or let the head's firewall accept all TCP from them": "Usually a firewall on the head. The address is the one that the head is bound to; 127.0.0.1 means that it had no network when it started."
   "recovery.keep_workers needs Ray's RocksDB storage of the GCS (gcs_storage_path), which …; install a Ray for Linux that has it (…), or set recovery.keep_workers to false": "The head's Ray is too old for it, or not for Linux."
-  "Ray … on Python … would run here, but … Ray … on Python …; nothing was started. Ray joins only nodes that have both alike: install the same, or let ray_command, python_path or conda_env name the right one": "Ray needs exactly the same Ray and Python versions (3.11.7, not 3.11.8) on all nodes. If the head reports this, its `ray_command` and `python_path` name two installations."
+  "Ray … on Python … would run here, but … Ray … on Python …; nothing was started. All nodes need the same Ray and Python versions: install them, or let ray_command, python_path or conda_env name the right one…": "By default, Ray needs exactly the same Ray and Python versions (3.11.7, not 3.11.8) on all nodes. If the head reports this, its `ray_command` and `python_path` name two installations."
   # Deployment
   "… … here, but … on the head …; nothing was sent": "A project is resolved for one Python and one Ray."
   "the node sent no heartbeat for … s": "The node or its network failed during the transfer. Complete files are not sent again."

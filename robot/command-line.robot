@@ -239,11 +239,11 @@ A Head That Does Not Start Again Is Not Given Up
     And Configure    cluster.stop_timeout    60
     When Restart The Head
     Then The Operation Should Succeed    within=45 s
-    When Configure    head.ray_args    ["--no-such-option"]
+    When Configure    head.env    {RAY_START_HOOK: no_such_hook.run}
     And Restart The Head
-    Then The Operation Should Fail    head    no-such-option
+    Then The Operation Should Fail    head    no_such_hook
     When Restart The Cluster
-    Then The Operation Should Fail    head    no-such-option
+    Then The Operation Should Fail    head    no_such_hook
     [Teardown]    Restore The Configuration
 
 Workers That Could Not Start Again Are Not Restarted
@@ -310,19 +310,21 @@ What Is Configured Reaches Ray
     And Configure    worker.num_gpus    2
     And Configure    worker.memory    100000000
     And Configure    worker.resources    {fast_disk: 3}
-    And Configure    worker.bind_host    198.51.100.7
     Then Command Should End With    0    start --dry-run    --num-cpus=0    --labels=zone=east,disk=fast
-    ...    --num-gpus=2    --memory=100000000    "fast_disk": 3    --node-ip-address=198.51.100.7
+    ...    --num-gpus=2    --memory=100000000    "fast_disk": 3
     ...    /home/sage/.local/bin/ray start
+    When Configure    worker.bind_host    head
+    Then Command Should End With    1    start --dry-run    worker.bind_host    not an address of this machine
     [Teardown]    Remove The Link And Restore The Configuration
 
 Ray Gets The Address And The Directory Of A Node
     [Documentation]    Every worker gets the head's own address. Directories may contain the names of node and user.
     [Setup]    The Cluster Is Stopped
-    ${address}=    The Address That The Head Has For    worker-1
-    Given Configure    head.bind_host    worker-1
-    And Configure    worker.temp_dir    /tmp/ray_{user}_{name}
+    ${address}=    The Address That The Head Has For    head
+    Given Configure    worker.temp_dir    /tmp/ray_{user}_{name}
     Then Command Should End With    0    start --dry-run    --address=${address}:    --temp-dir=/tmp/ray_sage_worker-2
+    When Configure    head.bind_host    worker-1
+    Then Command Should End With    1    start --dry-run    head.bind_host    not an address of this machine
     [Teardown]    Restore The Configuration
 
 What Would Not Start Is Said Before
@@ -338,6 +340,7 @@ What Would Not Start Is Said Before
     head.temp_dir    /tmp/of-daemon    belongs to user 'daemon'
     head.ray_client_server_port    999    port 999 (head.ray_client_server_port) is for root alone
     head.ray_args    ["--metrics-export-port", "999"]    port 999 (--metrics-export-port in head.ray_args)
+    head.ray_args    ["--no-such-option"]    'ray start' would refuse    no-such-option
     worker.bind_host    no-such-node    worker-1    does not resolve on this node
     [Teardown]    Run On Node    head    rmdir /tmp/of-daemon
 

@@ -134,8 +134,8 @@
   subtle: true
 - name: the dry run of a restart spares the workers
   file: steps/plan.py
-  find: restart, session=session,
-  put: False, session=session,
+  find: fence=restart, session=session
+  put: fence=False, session=session
   harm: The plan says that nothing would be done to the workers; the restart then ends all jobs there.
   caught_by: command-line / A Plan Names Every Step
   subtle: true
@@ -195,8 +195,8 @@
   caught_by: recovery / A Person Goes Before A Repair
   subtle: true
 - name: the dry run of a first start compares no versions
-  file: steps/plan.py
-  find: head_versions=plan.get("versions")
+  file: nodes/agent.py
+  find: head_versions=versions
   put: head_versions={}
   harm: The dry run says that a worker with another Ray would start, and the start then refuses it.
   caught_by: field / A Worker With Another Python Is Refused

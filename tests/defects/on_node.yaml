@@ -8,8 +8,8 @@
   subtle: true
 - name: a taken port is not seen
   file: on_node/start.py
-  find: "    preflight.check_ports(spec, found.environment)\n    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    # One"
-  put: "    address = preflight.address_here(spec)\n    command = _command(spec, found, address)\n    # One"
+  find: "    preflight.check_ports(spec, found.environment)\n    address = addresses.address_here(spec)\n    command = _command(spec, found, address)\n    # One"
+  put: "    address = addresses.address_here(spec)\n    command = _command(spec, found, address)\n    # One"
   harm: Ray fails late, and does not say which program has its port.
   caught_by: lifecycle / A Taken Head Port Is Named
 - name: what runs is started again
@@ -39,8 +39,8 @@
   caught_by: lifecycle / Conda Environment Is Activated Where Configured
 - name: every Ray is as good as the head's
   file: on_node/versions.py
-  find: "    if here != wanted:"
-  put: "    if here.keys() != wanted.keys():"
+  find: "    if here == wanted:"
+  put: "    if here.keys() == wanted.keys():"
   harm: A worker with another Ray fails late, and with a message that is no help.
   caught_by: scaling / Another Ray Is Refused Before Anything Starts
 - name: of the saved logs the newest are deleted
@@ -139,7 +139,7 @@
   harm: Once the head's address stands in the file for its name, the cluster that runs cannot be stopped.
   caught_by: command-line / The Head May Be Written In Another Way
 - name: whether a worker reaches the head's raylet is not checked
-  file: on_node/preflight.py
+  file: on_node/addresses.py
   find: '    problem = ports.blocked(spec["head_raylet"], _towards_head(spec)) if spec["head_raylet"] else ""
 
     '
@@ -160,8 +160,8 @@
   caught_by: command-line / What Would Not Start Is Said Before
 - name: the token stays on a node where Ray did not start
   file: on_node/start.py
-  find: "    remove_token(temp_dir)\n    raise RayStartFailedError(f\"'ray start' {problem}"
-  put: "    raise RayStartFailedError(f\"'ray start' {problem}"
+  find: "    remove_token(temp_dir)\n    if REFUSAL"
+  put: "    if REFUSAL"
   harm: The cluster's secret lies on machines that never were in it.
   caught_by: field / What Ray Says When It Does Not Start Is Passed On
   subtle: true
@@ -217,9 +217,9 @@
   caught_by: command-line / Logs Of Earlier Sessions Are Kept
   subtle: true
 - name: the head's bind_host is ignored
-  file: on_node/preflight.py
-  find: "ports.resolve(spec[\"bind_host\"] or spec[\"head_host\"])"
-  put: "ports.resolve(spec[\"head_host\"])"
+  file: on_node/addresses.py
+  find: "_resolved(spec[\"bind_host\"] or spec[\"head_host\"])"
+  put: "_resolved(spec[\"head_host\"])"
   harm: A head with a fast and a slow network uses the slow one.
   caught_by: command-line / Ray Gets The Address And The Directory Of A Node
   subtle: true
@@ -286,8 +286,8 @@
   subtle: true
 - name: the version of Python is not compared
   file: on_node/versions.py
-  find: "if here != wanted:"
-  put: "if here[\"ray\"] != wanted[\"ray\"]:"
+  find: "if here == wanted:"
+  put: "if here[\"ray\"] == wanted[\"ray\"]:"
   harm: A worker with another Python is not refused with the reason; Ray fails there with its own words, or tasks do.
   caught_by: field / A Worker With Another Python Is Refused
 - name: a stop closes directories that a job's files only link to

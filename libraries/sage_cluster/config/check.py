@@ -17,12 +17,14 @@ from sage_cli.formats import UPGRADE, newer_format
 from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import format_of, needs_import
 from sage_cluster.config.migration import migrated
+from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.schema import FORMER_KEYS, Config, is_loopback
 from sage_cluster.config.setup_guard import SkippedCommand, skipped_commands, without
 from sage_cluster.config.shell.redaction import redacted
 from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.config.unread_hosts import unread_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
+from sage_cluster.on_node.ray_arguments import gpu_problem, worker_port_problem
 
 VALUE_CHARACTERS = 80
 BOOLEANS = frozenset({"true", "false", "yes", "no", "on", "off"})
@@ -109,6 +111,14 @@ def doubts(config: Config) -> Iterator[str]:
     for key, port in ports.items():
         if port == head.ssh_port:
             yield f"head.{key} is {port}, as head.ssh_port is: unless SSH is port-forwarded, change one of them"
+    workers = {config.names_by_place[worker.place]: config.worker_settings(worker) for worker in config.workers}
+    nodes: dict[str, NodeSettings] = {head.host: head, **workers}
+    affected: dict[str, list[str]] = {}
+    for name, node in nodes.items():
+        gpus = gpu_problem(node.num_gpus, node.ray_args, node.env)
+        for problem in filter(None, (gpus, worker_port_problem(node.num_cpus, node.ray_args))):
+            affected.setdefault(problem, []).append(name)
+    yield from (f"{', '.join(names)}: {problem}" for problem, names in affected.items())
 
 
 def dotted(key: Sequence[object]) -> str:

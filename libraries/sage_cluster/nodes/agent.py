@@ -24,6 +24,7 @@ from sage_cluster.nodes.answers import (
     new_nonce,
     shown,
 )
+from sage_cluster.nodes.clock import warns_of_skew
 from sage_cluster.nodes.fingerprint import fingerprint
 from sage_cluster.nodes.program import ANSWER, command_line
 from sage_cluster.nodes.prompted import PromptedCall
@@ -76,6 +77,13 @@ class StartRequest:
     head_raylet: protocol.ReachedRaylet | None = None
     head_versions: protocol.Versions | None = None
     alive: Sequence[protocol.RayRow] = ()
+    head_network: str = ""
+
+    @classmethod
+    def joining(cls, head: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:
+        """The request that plans a worker's start, given the plan of its head."""
+        address, versions, network = head["address"], head.get("versions"), head.get("network", "")
+        return cls(fence, session=session, head_address=address, head_versions=versions, head_network=network)
 
 
 class RayNodes:
@@ -85,6 +93,7 @@ class RayNodes:
         self._pool = pool
         self._versions = versions
 
+    @warns_of_skew
     def start(
         self, node: RayNode, request: StartRequest, timeout: float, held: PromptedCall[protocol.Started] | None = None
     ) -> protocol.Started:
@@ -101,6 +110,7 @@ class RayNodes:
         held.send(f"{json.dumps(spec['env'])}\n")
         return held
 
+    @warns_of_skew
     def plan_start(self, node: RayNode, request: StartRequest) -> protocol.StartPlan:
         """Plan a start. Nothing is changed, and no token is made."""
         timeout = node.spec["answer_timeout"]
@@ -111,6 +121,7 @@ class RayNodes:
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
 
+    @warns_of_skew
     def start_head(
         self, node: RayNode, request: StartRequest, timeout: float, on_stage: Callable[[str], None] | None = None
     ) -> protocol.HeadStarted:
@@ -138,6 +149,7 @@ class RayNodes:
             )
         return answer
 
+    @warns_of_skew
     def probe(self, node: RayNode, *, versions: bool = False) -> protocol.Probe:
         """The node's own view of itself, optionally with its ``versions``."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
@@ -279,6 +291,7 @@ class RayNodes:
             "ssh_address": self._pool.connection(node.target).peer_address,
             "head_host": request.head_address or node.spec["head_host"],
             "head_versions": request.head_versions or {},
+            "head_network": request.head_network,
             "peers": list(request.peers),
             "head_raylet": request.head_raylet,
             "counts_on": {row["node_id"]: row["node_ip"] for row in request.alive if row["node_name"] == node.name},

@@ -65,9 +65,7 @@ def answer_of(command: Callable[[Spec], Answer], text: str, where: str) -> Answe
     answer = checked(protocol.Problem | kind, text, where)
     if "kind" in answer:
         if answer["kind"] == RayStartFailedError.__name__:
-            fix = (
-                f"see 'sage-cluster logs {where}', then start again; on a busy machine lower cluster.start_concurrency"
-            )
+            fix = answer.get("advice") or f"see 'sage-cluster logs {where}', correct the cause, then start again"
             raise RayStartError(answer["problem"], where=where, fix=fix)
         if answer["kind"] == InputLostError.__name__:
             raise InputTakenError(answer["problem"], where=where, fix="let it do so in interactive shells only")

@@ -6,8 +6,10 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node.cgroups import oom_kills
 from sage_cluster.on_node.log_limits import large_log_warnings
 from sage_cluster.on_node.ray_arguments import argument
+from sage_cluster.on_node.sessions import is_own, write_private
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
@@ -16,6 +18,8 @@ if TYPE_CHECKING:
 FILES_MISSING = "files missing"
 """The health of such a raylet."""
 SHARED_MEMORY = "/dev/shm"  # noqa: S108 - where Ray keeps its object store
+OOM_KILLS = "session_latest/sage_cluster_oom_kills"
+"""The file below temp_dir with the count of OOM kills at Ray's start."""
 LOW_BYTES = 200_000_000
 LOW_SHARE = 0.05
 """With less of the disk free, Ray refuses to spill objects."""
@@ -45,12 +49,44 @@ def _is_missing(path: str) -> bool:
 
 def disk_space(directory: str) -> tuple[int, int]:
     """The free and the total bytes of the disk on which a directory is, or would be."""
+    disk = _disk_of(directory)
+    return (disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize) if disk else (0, 0)
+
+
+def _disk_of(directory: str) -> os.statvfs_result | None:
     names = directory.split("/")
     for end in range(len(names), 0, -1):
         with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-            space = os.statvfs("/".join(names[:end]) or "/")
-            return space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize
-    return 0, 0
+            return os.statvfs("/".join(names[:end]) or "/")
+    return None
+
+
+def noexec_warnings(temp_dir: str) -> list[str]:
+    """Warn if the programs and libraries of runtime environments cannot be executed."""
+    if not (disk := _disk_of(temp_dir)) or not disk.f_flag & os.ST_NOEXEC:
+        return []
+    return [
+        f"temp_dir {temp_dir} is mounted noexec, so programs and compiled packages in runtime environments (pip, uv, "
+        "conda, working_dir) fail; put temp_dir on another file system if jobs use them"
+    ]
+
+
+def record_oom_kills(temp_dir: str, count: int) -> None:
+    """Store the count of OOM kills in a new session, where it outlives a killed raylet."""
+    with suppress(OSError):
+        write_private(f"{temp_dir}/{OOM_KILLS}", str(count))
+
+
+def oom_warnings(temp_dir: str) -> list[str]:
+    """Warn of OOM kills since the start of the session."""
+    if is_own(path := f"{temp_dir}/{OOM_KILLS}"):
+        with suppress(OSError, ValueError), open(path) as file:
+            if (kills := oom_kills() - int(file.read())) > 0:
+                return [
+                    f"this node ran out of memory since Ray started (OOM kills: {kills}; dmesg names the processes); "
+                    "lower num_cpus or object_store_memory, or add memory"
+                ]
+    return []
 
 
 def warnings_of(spec: NodeSpec, raylet: Process | None) -> list[str]:

@@ -52,7 +52,9 @@ class RayEnvironment:
         self.environ = {name: value for name, value in environ.items() if name != STATE}
 
 
-def run(argv: Sequence[str], environ: Mapping[str, str], seconds: float) -> subprocess.CompletedProcess[str]:
+def run(
+    argv: Sequence[str], environ: Mapping[str, str], seconds: float, cwd: str | None = "/"
+) -> subprocess.CompletedProcess[str]:
     """Run a program with these variables beside those of this process. Raises OSError, subprocess.TimeoutExpired."""
     return subprocess.run(
         argv,
@@ -62,7 +64,7 @@ def run(argv: Sequence[str], environ: Mapping[str, str], seconds: float) -> subp
         encoding="utf-8",
         errors="replace",
         timeout=seconds,
-        cwd="/",
+        cwd=cwd,
         check=False,
     )
 

@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import preflight
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.session_files import link_session
 from sage_cluster.on_node.versions import VersionMismatchError, minor_release, ray_versions
 from sage_cluster.on_node.waiting import wait_until
@@ -79,8 +80,8 @@ def _lock(descriptor: int) -> bool:
 def _explained(directory: str) -> Iterator[None]:
     try:
         yield
-    except (preflight.StartError, OSError) as error:
-        raise preflight.StartError(
+    except (StartError, OSError) as error:
+        raise StartError(
             f"Ray before 2.55 makes a worker use the head's temp_dir {directory}, which is not possible here "
             f"({str(error).partition(';')[0]}); set head.temp_dir to a path that this user can own here, give nodes "
             "on one machine the same user, or install Ray 2.55 or newer"

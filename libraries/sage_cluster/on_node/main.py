@@ -34,7 +34,8 @@ def answer(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - t
             mark(spec)
         return command(with_directory_in_use(spec))
     except CannotError as error:
-        return {"problem": str(error), "kind": type(error).__name__}
+        advice = {"advice": error.advice} if error.advice else {}
+        return {"problem": str(error), "kind": type(error).__name__, **advice}
 
 
 def _user() -> str:

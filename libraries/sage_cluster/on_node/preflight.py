@@ -16,29 +16,35 @@ from sage_cluster.on_node import ports
 from sage_cluster.on_node.authentication import check_environment, check_running, usable_token
 from sage_cluster.on_node.conditions import has_lost_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
-from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import is_node
 from sage_cluster.on_node.gcs_storage import storage_environ
 from sage_cluster.on_node.node_lock import is_used_by_another
+from sage_cluster.on_node.processes import owner, variable
 from sage_cluster.on_node.ray_arguments import ALL_PORTS, CLIENT_PORT, RAYS_PORTS, argument, given_port
+from sage_cluster.on_node.resources import check_resources
 from sage_cluster.on_node.session_files import session_directories
-from sage_cluster.on_node.sessions import Process, find_processes, is_own, readable_processes, refuse_foreign, user_name
+from sage_cluster.on_node.sessions import (
+    HEAD,
+    Process,
+    find_processes,
+    is_own,
+    readable_processes,
+    refuse_foreign,
+    user_name,
+)
 from sage_cluster.on_node.versions import check_versions
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec, Versions
 
-MIN_STORE_BYTES = 75 * 1024 * 1024
 FREE_BYTES = 100_000_000
+FREE_INODES = 100
 OF_DASHBOARD = ("aiohttp", "aiohttp_cors", "grpc", "opencensus", "prometheus_client", "pydantic")
 """Modules that come with ``ray[default]``."""
 FIND_MISSING = "import sys; from importlib.util import find_spec; print(*(m for m in sys.argv[1:] if not find_spec(m)))"
 QUERY_SECONDS = 30.0
 OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
-
-
-class StartError(CannotError):
-    """Ray could not be started here; the message says why."""
 
 
 @dataclass(frozen=True)
@@ -81,11 +87,25 @@ def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
     if any(letter.isspace() for letter in place):
         raise StartError(f"Ray cannot start its own processes from '{place}', since the path has a space; move it")
     versions = check_versions(spec, environment)
+    check_resources(spec, environment)
     check_environment(environment, {**os.environ, **environment.environ}, token)
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)
     keep = storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
     return Found(None, running, environment, keep, versions, token)
+
+
+def other_ray_warnings(spec: StartSpec) -> list[str]:
+    """Warn of this user's raylets that offer this machine to another cluster."""
+    return [
+        f"another Ray of this user runs here (raylet {process.pid}, head {process.gcs_address}), so two clusters "
+        "offer the same CPUs, GPUs and memory; stop it, or divide them with num_cpus, num_gpus and memory"
+        for process in readable_processes(spec["temp_dir"])
+        if process.role == "raylet"
+        and not process.session
+        and variable(process.environ, HEAD) != spec["cluster"]
+        and owner(process.pid) == os.geteuid()
+    ]
 
 
 def make_directory(temp_dir: str) -> None:
@@ -95,7 +115,9 @@ def make_directory(temp_dir: str) -> None:
         _check_owner(temp_dir)
         close_directory(temp_dir)
     except OSError as error:
-        raise StartError(f"temp_dir {temp_dir} cannot be written: {error.strerror}") from error
+        raise StartError(
+            f"temp_dir {temp_dir} cannot be written: {error.strerror}; fix that, or change temp_dir"
+        ) from error
 
 
 def check_directory_to_be(temp_dir: str) -> None:
@@ -108,6 +130,8 @@ def check_directory_to_be(temp_dir: str) -> None:
         _check_owner(temp_dir)
         if not session_directories(temp_dir):
             check_directory(temp_dir)
+    else:
+        _check_space(temp_dir, str(place))
 
 
 def _check_owner(temp_dir: str) -> None:
@@ -137,42 +161,25 @@ def check_directory(temp_dir: str) -> None:
         with tempfile.TemporaryFile(dir=temp_dir):
             pass
     except OSError as error:
-        raise StartError(f"temp_dir {temp_dir} cannot be written: {error.strerror}") from error
-    space = os.statvfs(temp_dir)
+        raise StartError(
+            f"temp_dir {temp_dir} cannot be written: {error.strerror}; fix that, or change temp_dir"
+        ) from error
+    _check_space(temp_dir, temp_dir)
+
+
+def _check_space(temp_dir: str, existing: str) -> None:
+    space = os.statvfs(existing)
     free = space.f_bavail * space.f_frsize
     if free < FREE_BYTES:
         raise StartError(
-            f"the disk of temp_dir {temp_dir} is full: {free} bytes free, Ray needs {FREE_BYTES}; make room"
+            f"the disk of temp_dir {temp_dir} is full: {free} bytes free, Ray needs {FREE_BYTES}; make room, "
+            "or put temp_dir on another disk"
         )
-
-
-def check_store_size(spec: StartSpec) -> None:
-    """Raise StartError for an object store that `ray start` would refuse."""
-    if (size := spec["object_store_memory"]) and size < MIN_STORE_BYTES:
-        raise StartError(f"object_store_memory is {size} bytes, and Ray needs {MIN_STORE_BYTES}; set 75 MiB or more")
-
-
-def check_route_to_head(spec: StartSpec) -> None:
-    """Raise StartError when this worker does not reach the head's GCS, or its raylet."""
-    host, port = spec["head_host"], spec["head_port"]
-    problem = ports.can_connect(host, port, ports.CONNECT_SECONDS)
-    if problem:
-        raise StartError(f"the head's GCS at {ports.with_port(host, port)} does not answer from this node: {problem}")
-    problem = ports.blocked(spec["head_raylet"], _towards_head(spec)) if spec["head_raylet"] else ""
-    if problem:
-        raise StartError(problem)
-
-
-def address_here(spec: StartSpec) -> str:
-    """Where the other nodes are to reach this one. Raises StartError without a route to the head."""
-    if spec["role"] == "head":
-        return _head_address(spec)
-    own = _towards_head(spec)
-    try:
-        address = ports.resolve(spec["bind_host"]) if spec["bind_host"] else own
-    except OSError as error:
-        raise StartError(f"worker.bind_host '{spec['bind_host']}' does not resolve on this node: {error}") from error
-    return address if ports.is_for_others(address) or not ports.is_for_others(spec["head_host"]) else own
+    if space.f_files and space.f_favail < FREE_INODES:
+        raise StartError(
+            f"the disk of temp_dir {temp_dir} has only {space.f_favail} free inodes; delete files, "
+            "or put temp_dir on another disk"
+        )
 
 
 def check_ports(spec: StartSpec, environment: RayEnvironment, ending: Sequence[Process] = ()) -> None:
@@ -199,11 +206,11 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, ending: Sequence[P
                 )
     for key, port in wanted.items():
         try:
-            owner = "" if port in freed else ports.port_owner(port)
+            holder = "" if port in freed else ports.port_owner(port)
         except PermissionError as error:
             raise StartError(f"port {port} ({key}) is for root alone; configure one from 1024") from error
-        if owner:
-            raise StartError(f"port {port} ({key}) is taken by {owner}; stop it or configure another {key}")
+        if holder:
+            raise StartError(f"port {port} ({key}) is taken by {holder}; stop it or configure another {key}")
 
 
 def _is_free(port: int) -> bool:
@@ -265,31 +272,6 @@ def _refuse_moved(spec: StartSpec, running: list[Process]) -> None:
                 f"Ray runs here for this node already, but not in {spec['temp_dir']}: process {process.pid}; set the "
                 "former temp_dir and user again, and stop the node before you change them"
             )
-
-
-def _head_address(spec: StartSpec) -> str:
-    """Where the other nodes reach this one: by its name, where SSH reached it, or by the route to them.
-
-    A name is often one for this machine alone: "localhost", or 127.0.1.1 in /etc/hosts. Without any route it is
-    the loopback after all.
-    """
-    with suppress(OSError):
-        if ports.is_for_others(address := ports.resolve(spec["bind_host"] or spec["head_host"])):
-            return address
-    if ports.is_for_others(spec["ssh_address"]):
-        return spec["ssh_address"]
-    for peer in (*spec["peers"], ports.ANYWHERE):
-        with suppress(OSError):
-            if ports.is_for_others(address := ports.own_address(ports.resolve(peer), spec["head_port"])):
-                return address
-    return spec["ssh_address"]
-
-
-def _towards_head(spec: StartSpec) -> str:
-    try:
-        return ports.own_address(ports.resolve(spec["head_host"]), spec["head_port"])
-    except OSError as error:
-        raise StartError(f"there is no route from this node to the head {spec['head_host']}: {error}") from error
 
 
 def _check_dashboard_packages(environment: RayEnvironment) -> None:

@@ -8,11 +8,12 @@ from __future__ import annotations
 import json
 import os
 import signal
+import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.conditions import FILES_MISSING, disk_space, has_lost_files, warnings_of
+from sage_cluster.on_node.conditions import FILES_MISSING, disk_space, has_lost_files, oom_warnings, warnings_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.main import answer, send
@@ -49,7 +50,8 @@ def probe(spec: ProbeSpec) -> Probe:
         "ports": sorted(listening_ports([p.pid for p in processes], sockets=sockets)),
         "load": os.getloadavg()[0],
         "free_bytes": disk_space(temp_dir)[0],
-        "warnings": warnings_of(spec, raylet) if raylet else [],
+        "warnings": (warnings_of(spec, raylet) if raylet else []) + oom_warnings(temp_dir),
+        "clock": time.time(),
     }
 
 

@@ -103,6 +103,7 @@ class StartSpec(NodeSpec):
     without which it is refused, and the raylets that Ray ``counts_on`` by its name: the address of each by its id.
     Ray keeps the ``fingerprint`` of its settings. With ``token_fallback`` a Ray that has no tokens starts without one.
     A ``stage_frame`` precedes each line by which the start announces its progress.
+    ``head_network`` is the ``network`` in the plan of a head that does not run yet.
     """
 
     session: str
@@ -118,6 +119,7 @@ class StartSpec(NodeSpec):
     fingerprint: NotRequired[str]
     token_fallback: NotRequired[bool]
     stage_frame: NotRequired[str]
+    head_network: NotRequired[str]
 
 
 class StopSpec(NodeSpec):
@@ -375,6 +377,7 @@ class Started(RayletIdentity):
     raylet_pid: int
     fingerprint: NotRequired[str]
     command: Many[str]
+    clock: NotRequired[float]
     warnings: NotRequired[Many[str]]
 
 
@@ -389,6 +392,8 @@ class StartPlan(TypedDict):
     ends: Many[str]
     command: Many[str]
     versions: NotRequired[Versions]
+    network: NotRequired[str]
+    clock: NotRequired[float]
     warnings: NotRequired[Many[str]]
 
 
@@ -426,6 +431,7 @@ class OptionalProbe(TypedDict, total=False):
 
     nodes: Many[RayRow]
     ray_problem: str
+    clock: float
     versions: Versions
     warnings: Many[str]
     record: Record
@@ -488,6 +494,7 @@ class Problem(TypedDict):
 
     problem: str
     kind: str
+    advice: NotRequired[str]
 
 
 class Heartbeat(TypedDict):
@@ -515,6 +522,7 @@ class ProcessEnded(TypedDict):
 
     ended: str
     pid: int
+    after_oom_kill: NotRequired[bool]
 
 
 WatchMessage = HeartbeatMessage | ProcessEnded

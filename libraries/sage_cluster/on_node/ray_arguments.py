@@ -1,8 +1,8 @@
-"""The arguments of `ray start` that name ports, and how they are read."""
+"""The arguments of `ray start` that name ports and resources, and how they are read."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 CLIENT_PORT, AGENT_PORT = "--ray-client-server-port", "--dashboard-agent-listen-port"
 RAYS_PORTS = {CLIENT_PORT: 10001, AGENT_PORT: 52365}
@@ -34,3 +34,34 @@ def given_port(arguments: Sequence[str], option: str, default: int = 0) -> int:
     """The port that an option gives; the default where it gives none, or what is no number."""
     text = argument(arguments, option) or ""
     return int(text) if text.isdecimal() else default
+
+
+def amount(setting: int | None, arguments: Sequence[str], option: str) -> int | None:
+    """An amount that is given by an option or else by its setting."""
+    text = argument(arguments, option) or ""
+    return int(text) if text.isdecimal() else setting
+
+
+def gpu_problem(num_gpus: int | None, arguments: Sequence[str], environ: Mapping[str, str]) -> str:
+    """The reason for which Ray refuses this number of GPUs; empty if there is none."""
+    wanted, visible = amount(num_gpus, arguments, "--num-gpus") or 0, environ.get("CUDA_VISIBLE_DEVICES")
+    if visible is None or "$" in visible:
+        return ""
+    count = 0 if visible in ("", "NoDevFiles") else len(visible.split(","))
+    if wanted <= count:
+        return ""
+    return f"num_gpus is {wanted}, but CUDA_VISIBLE_DEVICES lists {count}; lower num_gpus, or list more GPUs there"
+
+
+def worker_port_problem(num_cpus: int | None, arguments: Sequence[str]) -> str:
+    """A warning if the worker ports do not suffice for a process on each CPU and a driver; else empty."""
+    cpus = amount(num_cpus, arguments, "--num-cpus") or 0
+    first, last = (given_port(arguments, option, default) for option, default in WORKER_PORTS.items())
+    listed = argument(arguments, WORKER_PORT_LIST)
+    count = len(set(listed.split(","))) if listed else last - first + 1 if first else 0
+    if not 0 < count <= cpus:
+        return ""
+    return (
+        f"ray_args allow {count} worker ports for {cpus} CPUs, but each task, actor and driver needs one and waits "
+        f"without it; allow at least {4 * cpus} with {WORKER_PORT_LIST if listed else '--max-worker-port'}"
+    )

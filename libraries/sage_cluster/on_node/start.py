@@ -16,7 +16,16 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node import agent_ports, default_address, head_directory, member_mark, preflight
+from sage_cluster.on_node import (
+    addresses,
+    agent_ports,
+    cgroups,
+    default_address,
+    head_directory,
+    member_mark,
+    preflight,
+)
+from sage_cluster.on_node.argument_check import check_arguments
 from sage_cluster.on_node.authentication import (
     NONE_YET,
     driver_advice,
@@ -26,9 +35,10 @@ from sage_cluster.on_node.authentication import (
     receive_token,
     remove_token,
 )
-from sage_cluster.on_node.conditions import warnings_of
+from sage_cluster.on_node.conditions import noexec_warnings, record_oom_kills, warnings_of
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.gcs_storage import RECONNECT, make_room_for_storage, remove_storage
 from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.logind import logout_warnings
@@ -38,8 +48,10 @@ from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner,
 from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_strings, variable
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
+from sage_cluster.on_node.resources import resource_warnings
 from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, session_logs
 from sage_cluster.on_node.sessions import COOKIE, FINGERPRINT, HEAD, Process, linked_sessions, named, session_processes
+from sage_cluster.on_node.start_advice import REFUSAL, advice_for
 from sage_cluster.on_node.stop import force_stop
 from sage_cluster.on_node.versions import as_environ, versions_in
 from sage_cluster.on_node.waiting import wait_until
@@ -69,8 +81,12 @@ RETRIES = {"RAY_raylet_client_connect_timeout_milliseconds": "100", "RAY_raylet_
 (2.60) it sleeps for a second in between, so each start took that much longer. Tasks inherit this, and try as long."""
 
 
-class RayStartFailedError(preflight.StartError):
+class RayStartFailedError(StartError):
     """`ray start` itself failed; what it left was cleared."""
+
+    def __init__(self, message: str, oom_kills_before: int) -> None:
+        super().__init__(message)
+        self.advice = advice_for(message, cgroups.oom_kills() - oom_kills_before)
 
 
 @unless_stopped
@@ -108,7 +124,7 @@ def start(spec: StartSpec) -> Started:
     """Start the head or a worker by its ``spec``, unless it runs already.
 
     A head with ``gcs_storage`` keeps the GCS's tables on disk; it begins with empty ones, or to ``recover`` with those
-    that its predecessor left. After any CannotError but RayStartFailedError nothing was done.
+    that its predecessor left. After a CannotError, no new process is left.
     """
     return start_node(spec)
 
@@ -129,6 +145,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
             "command": [],
             "raylet_pid": pid,
             "warnings": [],
+            "clock": time.time(),
             "fingerprint": variable(found.raylet.environ, FINGERPRINT),
             **identity,
         }
@@ -143,12 +160,13 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
         remove_storage(temp_dir)
     preflight.check_directory(temp_dir)
     if spec["role"] == "worker":
-        preflight.check_route_to_head(spec)
+        addresses.check_route_to_head(spec)
     preflight.check_ports(spec, found.environment)
-    address = preflight.address_here(spec)
+    address = addresses.address_here(spec)
     command = _command(spec, found, address)
     # One elsewhere is on the machine that had this node's name before, and has not ended.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
+    oom_kills = cgroups.oom_kills()
     turn = head_directory.joining(imposed, spec, time.monotonic() + spec["timeout"])
     with turn, ThreadPoolExecutor(max_workers=1) as executor:
         keep_token(temp_dir, found.token)
@@ -160,6 +178,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     for process in session_processes(temp_dir):
         if process.role == "raylet":
             adopt_sessions(temp_dir, [process])
+            record_oom_kills(temp_dir, oom_kills)
             pid, identity = process.pid, identity_of(process)
             return {
                 "already_running": False,
@@ -167,20 +186,20 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
                 "command": command,
                 "raylet_pid": pid,
                 "fingerprint": variable(process.environ, FINGERPRINT),
-                "warnings": [*warnings_of(spec, process), *logout_warnings()],
+                "warnings": _warnings(spec, address, process),
+                "clock": time.time(),
                 **identity,
             }
     causes, tails = _causes(temp_dir), _log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
-    raise RayStartFailedError(f"'ray start' succeeded, but no raylet runs in {temp_dir}{causes}{tails}")
+    raise RayStartFailedError(f"'ray start' succeeded, but no raylet runs in {temp_dir}{causes}{tails}", oom_kills)
 
 
 def plan_start(spec: StartSpec) -> StartPlan:
     """What `start` would do here now, found by the same checks; nothing is changed. Raises what it raises.
 
-    The route to the head is checked when the head runs. Where several nodes share a machine,
-    the ports in the command may be others then.
+    Where several nodes share a machine, the ports in the command may be others then.
     """
     token = receive_token() if spec["token_authentication"] else ""
     if token == NONE_YET:
@@ -188,15 +207,17 @@ def plan_start(spec: StartSpec) -> StartPlan:
     found = preflight.look(spec, token)
     if found.raylet:
         return {"already_running": True, "address": found.raylet.address, "ends": [], "command": []}
-    preflight.check_store_size(spec)
     preflight.check_directory_to_be(spec["temp_dir"])
     if imposed := head_directory.imposed_directory(spec, found.environment):
         head_directory.check(imposed)
     if spec["head_raylet"]:
-        preflight.check_route_to_head(spec)
+        addresses.check_route_to_head(spec)
+    elif spec.get("head_network"):
+        addresses.check_route_to_planned_head(spec)
     preflight.check_ports(spec, found.environment, found.running)
-    address = preflight.address_here(spec)
+    address = addresses.address_here(spec)
     command = _command(spec, found, address, {process.pid for process in found.running})
+    check_arguments(spec, found.environment, command, bool(found.running))
     ends = named(found.running)
     return {
         "already_running": False,
@@ -204,8 +225,21 @@ def plan_start(spec: StartSpec) -> StartPlan:
         "ends": ends,
         "command": command,
         "versions": found.versions,
-        "warnings": [*warnings_of(spec, None), *logout_warnings()],
+        "warnings": _warnings(spec, address, None),
+        "network": addresses.network_id(),
+        "clock": time.time(),
     }
+
+
+def _warnings(spec: StartSpec, address: str, raylet: Process | None) -> list[str]:
+    return [
+        *warnings_of(spec, raylet),
+        *noexec_warnings(spec["temp_dir"]),
+        *logout_warnings(),
+        *resource_warnings(spec),
+        *addresses.address_warnings(spec, address),
+        *preflight.other_ray_warnings(spec),
+    ]
 
 
 def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str) -> list[str]:
@@ -277,6 +311,7 @@ def environ_of_ray(spec: StartSpec, environment: RayEnvironment, own: Mapping[st
 def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: Launcher | None) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
     has_port_files = _waits_for_port_files(spec, found)
+    oom_kills = cgroups.oom_kills()
 
     def on_raylet(raylet: Process) -> None:
         if has_port_files:
@@ -304,7 +339,9 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: 
     causes, tails = _causes(temp_dir), _log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
-    raise RayStartFailedError(f"'ray start' {problem}{causes}\n{_last_lines(text)}{tails}")
+    if REFUSAL.search(text + causes):  # a confirmed refusal is reported without a traceback, and is not retried
+        check_arguments(spec, found.environment, command, is_running=False)
+    raise RayStartFailedError(f"'ray start' {problem}{causes}\n{_last_lines(text)}{tails}", oom_kills)
 
 
 def _spawn(
@@ -316,7 +353,7 @@ def _spawn(
             argv, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, start_new_session=True
         )
     except OSError as error:
-        raise preflight.StartError(f"cannot run {argv[0]}: {error.strerror}") from error
+        raise StartError(f"cannot run {argv[0]}: {error.strerror}") from error
 
 
 def _announce(spec: StartSpec, stage: str) -> None:

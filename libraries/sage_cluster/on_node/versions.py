@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from collections.abc import Iterable
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec, Versions
 
 QUERY_SECONDS = 30.0
+MATCH_LEVEL, MATCH_LEVEL_SINCE = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
 PYTHON_VERSION = "import sys; print('.'.join(map(str, sys.version_info[:3])))"
 BOTH_VERSIONS = f"""{PYTHON_VERSION}
 from importlib.util import find_spec
@@ -52,14 +54,14 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
     """
     if spec["role"] == "worker":
         if spec["head_versions"]:
-            _compare(ray_versions(environment), spec["head_versions"], "the head has")
+            _compare(ray_versions(environment), spec["head_versions"], "the head has", environment)
         return {}
     if not spec["version_check"]:
         return {}
     versions = ray_versions(environment)
     if Path(environment.python).parent != Path(environment.ray).parent:
         by_python = _query(environment.python, BOTH_VERSIONS, environment.environ)
-        _compare(versions, by_python, f"{environment.python} has")
+        _compare(versions, by_python, f"{environment.python} has", environment)
     return versions
 
 
@@ -110,13 +112,19 @@ def unknown_option(environment: RayEnvironment, option: str) -> str:
     return f"Ray {version} has not" if version else f"cannot be found: {done.stderr.strip()[-500:]}"
 
 
-def _compare(here: Versions, wanted: Versions, whose: str) -> None:
-    if here != wanted:
-        raise VersionMismatchError(
-            f"Ray {here['ray']} on Python {here['python']} would run here, but {whose} Ray {wanted['ray']} on Python "
-            f"{wanted['python']}; nothing was started. Ray joins only nodes that have both alike: install the same, or "
-            "let ray_command, python_path or conda_env name the right one"
-        )
+def _compare(here: Versions, wanted: Versions, whose: str, environment: RayEnvironment) -> None:
+    if here == wanted:
+        return
+    is_patch = here["ray"] == wanted["ray"] and minor_release(here["python"]) == minor_release(wanted["python"])
+    has_switch = is_patch and minor_release(here["ray"]) >= MATCH_LEVEL_SINCE
+    if has_switch and {**os.environ, **environment.environ}.get(MATCH_LEVEL) == "minor":
+        return
+    switch = f"; or allow another patch level with {MATCH_LEVEL}: minor in env" if has_switch else ""
+    raise VersionMismatchError(
+        f"Ray {here['ray']} on Python {here['python']} would run here, but {whose} Ray {wanted['ray']} on Python "
+        f"{wanted['python']}; nothing was started. All nodes need the same Ray and Python versions: install them, or "
+        f"let ray_command, python_path or conda_env name the right one{switch}"
+    )
 
 
 def _query(python: str, question: str, environ: dict[str, str]) -> Versions:

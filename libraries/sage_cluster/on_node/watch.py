@@ -19,6 +19,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import state_files
+from sage_cluster.on_node.cgroups import oom_kills
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import with_directory_in_use
 from sage_cluster.on_node.main import send
@@ -28,13 +29,15 @@ from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, query_ray
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, Process, session_processes
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import Heartbeat, RayRow, WatchMessage, WatchSpec
+    from sage_cluster.on_node.protocol import Heartbeat, ProcessEnded, RayRow, WatchMessage, WatchSpec
 
 WATCHED = ("raylet", "gcs", "dashboard")
 LOOK_SECONDS = 0.5
 QUERY_SECONDS = 1.0
 SERVES_NOTHING = "--disable-frontend"
 """With it Ray runs the dashboard's process where it was started without a dashboard (2.60)."""
+OOM_HEARTBEATS = 3
+"""An OOM kill within this many heartbeats is reported with the end of a process."""
 STDIN = 0
 # Errors of pidfd_open for a pid without a process, or of a thread: ENOENT, before Linux 6.9 EINVAL.
 NO_PROCESS = {errno.ESRCH, errno.ENOENT, errno.EINVAL}
@@ -48,6 +51,7 @@ class Watch:
         self._poll = select.poll()
         self._known: dict[int, Process] = {}
         """By pidfd or, without one, by the negative pid."""
+        self._oom_kills = [oom_kills()] * OOM_HEARTBEATS
         self._health = "none"
         self._nodes: list[RayRow] | None = None
 
@@ -63,6 +67,7 @@ class Watch:
             now = time.monotonic()
             if now >= next_heartbeat:
                 self._send({"heartbeat": self._state()})
+                self._oom_kills = [*self._oom_kills[1:], oom_kills()]
                 next_heartbeat = now + self._spec["heartbeat_interval"]
             for descriptor, _ in self._poll.poll(min(LOOK_SECONDS, next_heartbeat - now) * 1000):
                 if descriptor == STDIN:
@@ -115,7 +120,10 @@ class Watch:
         if descriptor >= 0:
             self._poll.unregister(descriptor)
             os.close(descriptor)
-        self._send({"ended": process.role, "pid": process.pid})
+        message: ProcessEnded = {"ended": process.role, "pid": process.pid}
+        if oom_kills() > self._oom_kills[0]:
+            message["after_oom_kill"] = True
+        self._send(message)
 
     def _keep_command(self, dashboard: Process) -> None:
         """Note how Ray runs the dashboard, for this user alone: it may end while nobody watches."""

@@ -45,9 +45,7 @@ class Plans:
         # What runs of the present session would be ended with it; anything else is another cluster's.
         raylet = self._nodes.probe(head, versions=False)["raylet"] if restart else None
         session = raylet["session"] if raylet else NEW_SESSION
-        request = StartRequest(
-            restart, session=session, head_address=plan["address"], head_versions=plan.get("versions")
-        )
+        request = StartRequest.joining(plan, fence=restart, session=session)
         return (first, *self._starts(workers, request, plans))
 
     def reconcile(self) -> tuple[NodeResult, ...]:

@@ -53,7 +53,7 @@ def _obstacles(context: ClusterContext, head: RayNode, workers: Sequence[RayNode
         plan = nodes.plan_start(head, StartRequest(True, session=own["session"] if own else "", peers=peers_of(config)))
     except (NodeError, SshError) as error:
         return [error]
-    request = StartRequest(fence=True, head_address=plan["address"], head_versions=plan.get("versions"))
+    request = StartRequest.joining(plan, fence=True)
 
     def check_worker(worker: RayNode) -> None:
         try:

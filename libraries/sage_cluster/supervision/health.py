@@ -62,6 +62,7 @@ class NodeRecord:
     heartbeat_at: float = 0.0
     contact_error: str = ""
     sshd_refuses: bool = False
+    oom_victims: set[str] = field(default_factory=set)  # roles that ended after an OOM kill, until they run again
     watch_error: str = ""  # an unexpected one, until it is reported
     state: Health | None = None
     reason: str = ""
@@ -96,7 +97,10 @@ class NodeRecord:
     def update(self, event: NodeEvent, now: float) -> None:
         if "heartbeat" in event:
             self.heartbeat, self.heartbeat_at, self.contact_error = event["heartbeat"], now, ""
+            self.oom_victims.difference_update(self.heartbeat["running"])
         elif "ended" in event:
+            if event.get("after_oom_kill"):
+                self.oom_victims.add(event["ended"])
             if self.heartbeat:
                 running = [role for role in self.heartbeat["running"] if role != event["ended"]]
                 self.heartbeat = {**self.heartbeat, "running": running}
@@ -125,10 +129,11 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
     if record.heartbeat is None or silence > settings.suspect_after:
         return _of_silence(record, ray, silence, settings)
     heartbeat = record.heartbeat
+    cause = " after an OOM kill" if record.oom_victims - {"dashboard"} else ""
     if record.role == "head" and "gcs" not in heartbeat["running"]:
-        return Verdict(Health.LOST, "its GCS ended", Repair.START)
+        return Verdict(Health.LOST, f"its GCS ended{cause}", Repair.START)
     if "raylet" not in heartbeat["running"]:
-        return Verdict(Health.LOST, "its raylet ended", Repair.START)
+        return Verdict(Health.LOST, f"its raylet ended{cause}", Repair.START)
     if heartbeat["health"] == FILES_MISSING:
         what = "its sockets or logs were deleted from temp_dir"
         # A raylet that is ending removes its sockets itself.

@@ -14,7 +14,7 @@ import pytest
 from sage_cluster import ConfigManager, HeadManager
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.authentication import FILE, TokenError, client_environ, keep_token, ray_environ
-from sage_cluster.on_node.preflight import StartError
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.ray_view import dashboard, ray_view
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.start import RayStartFailedError, start

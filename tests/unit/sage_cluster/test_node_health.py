@@ -182,3 +182,13 @@ def test_the_back_off_doubles_up_to_its_limit_and_is_never_the_same() -> None:
     for attempt, middle in ((1, 2.0), (2, 4.0), (3, 8.0), (4, 10.0), (9, 10.0)):
         delays = {backoff(attempt, settings) for _ in range(50)}
         assert 0.5 * middle <= min(delays) < max(delays) <= 1.5 * middle
+
+
+def test_an_oom_kill_is_named_until_the_raylet_runs_again():
+    node = record(last=beats("raylet"))
+    node.update({"ended": "raylet", "pid": 7, "after_oom_kill": True}, NOW)
+    node.update({"heartbeat": beats()}, NOW)
+    assert "OOM" in judge(node, ALIVE, NOW, SETTINGS).reason
+    node.update({"heartbeat": beats("raylet")}, NOW)
+    node.update({"ended": "raylet", "pid": 8}, NOW)
+    assert "OOM" not in judge(node, ALIVE, NOW, SETTINGS).reason

@@ -17,7 +17,7 @@ from types import SimpleNamespace
 import pytest
 
 from sage_cluster.on_node import conditions, default_address, logind, processes, state_files
-from sage_cluster.on_node.preflight import StartError
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.probe import raylet_health
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.start import plan_start, start

@@ -10,8 +10,8 @@ import pytest
 
 from sage_cluster.on_node import head_directory, preflight
 from sage_cluster.on_node import start as start_module
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.logs import read_log
-from sage_cluster.on_node.preflight import StartError
 from sage_cluster.on_node.probe import probe
 from sage_cluster.on_node.sessions import COOKIE, RAYLET_PID
 from sage_cluster.on_node.start import plan_start, start

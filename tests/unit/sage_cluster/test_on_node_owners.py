@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from sage_cluster.nodes.program import ANSWER, command_line
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.logs import read_log
-from sage_cluster.on_node.preflight import StartError
 from sage_cluster.on_node.probe import probe
 from sage_cluster.on_node.processes import read_process, send
 from sage_cluster.on_node.session_files import remove_sessions, session_directories

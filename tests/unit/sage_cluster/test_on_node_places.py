@@ -14,12 +14,12 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.on_node import ports, preflight, session_files
+from sage_cluster.on_node import addresses, ports, preflight, session_files
 from sage_cluster.on_node import start as start_module
 from sage_cluster.on_node.environment import RayEnvironment
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import answer
 from sage_cluster.on_node.ports import ANYWHERE, all_blocked, is_for_others
-from sage_cluster.on_node.preflight import StartError
 from sage_cluster.on_node.protocol import ReachedRaylet
 from sage_cluster.on_node.session_files import remove_sessions, waiting_logs
 from tests.support.ports import free_port
@@ -54,13 +54,13 @@ def test_what_does_not_pass_is_reported_with_port_direction_and_rule() -> None:
     assert "ufw allow proto tcp from 10.0.0.1" in problems["b"]
 
 
-def at(addresses: dict[str, str]) -> Callable[..., str]:
+def at(known: dict[str, str]) -> Callable[..., str]:
     """Plays a name server, or the ways from this machine."""
 
     def look(name: str, _port: int = 0) -> str:
-        if name not in addresses:
+        if name not in known:
             raise OSError(f"unknown: {name}")
-        return addresses[name]
+        return known[name]
 
     return look
 
@@ -81,7 +81,8 @@ def test_a_head_runs_where_its_workers_reach_it(
     monkeypatch.setattr(ports, "resolve", at(names))
     monkeypatch.setattr(ports, "own_address", at(routes))
     spec: Any = head_spec(Path("/none"), "", head_host="box", ssh_address=ssh_address, peers=["w"])
-    assert preflight.address_here(spec) == expected
+    monkeypatch.setattr(addresses, "is_local", lambda _: True)
+    assert addresses.address_here(spec) == expected
 
 
 @pytest.mark.parametrize(
@@ -92,7 +93,8 @@ def test_a_worker_gives_the_head_no_address_that_only_it_can_use(
 ) -> None:
     monkeypatch.setattr(ports, "own_address", at({"10.0.0.5": "10.0.0.6"}))
     spec: Any = worker_spec(Path("/none"), "", 6379, head_host="10.0.0.5", bind_host=bind_host)
-    assert preflight.address_here(spec) == expected
+    monkeypatch.setattr(addresses, "is_local", lambda _: True)
+    assert addresses.address_here(spec) == expected
 
 
 def test_the_port_of_rays_client_is_reported_with_its_owner(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from sage_cluster.on_node import start as start_module
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, RayEnvironment
-from sage_cluster.on_node.preflight import StartError
+from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.sessions import COOKIE, session_processes
 from sage_cluster.on_node.start import RayStartFailedError, plan_start, ray_start_command, start
 from tests.support.ports import free_port
@@ -102,11 +102,15 @@ def test_a_raylet_waits_no_second_for_its_store_but_where_the_configuration_says
     assert (temp_dir / "pause").read_text() == "2000\n"
 
 
-def test_a_head_starts_and_answers_with_its_raylets_identity(tmp_path: Path, temp_dir: Path) -> None:
+def test_a_head_starts_and_answers_with_its_raylets_identity(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, temp_dir: Path
+) -> None:
+    monkeypatch.setattr("sage_cluster.on_node.addresses.is_local", lambda _: True)
     spec = head_spec(temp_dir, fake_ray(tmp_path, "raylet; gcs"), ssh_address="10.9.8.7")
     answer = start(spec)
     raylet = session_processes(str(temp_dir))[0]
     # "localhost" is the head's own idea of itself: the others reach it where SSH did.
+    assert answer.pop("clock")
     assert answer == {
         "already_running": False,
         "cleared": [],
@@ -131,7 +135,7 @@ def test_a_second_start_changes_nothing(tmp_path: Path, temp_dir: Path) -> None:
     before = pids(temp_dir)
     second = start(spec)
     assert second["already_running"] is True
-    assert {**second, "already_running": False, "command": first["command"]} == first
+    assert {**second, "already_running": False, "command": first["command"], "clock": first["clock"]} == first
     assert pids(temp_dir) == before
 
 

@@ -1,0 +1,142 @@
+"""Chooses the address that Ray uses on this node, and checks a worker's route to the head."""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+import socket
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node import ports
+from sage_cluster.on_node.errors import StartError
+from sage_cluster.on_node.ray_arguments import given_port
+from sage_cluster.on_node.sessions import session_processes
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import StartSpec
+
+LOOP_SECONDS = 1.0
+
+
+def address_here(spec: StartSpec) -> str:
+    """The address at which other nodes reach this one. Raises StartError for a wrong bind_host, or without a route."""
+    address = _head_address(spec) if spec["role"] == "head" else _worker_address(spec)
+    if spec["bind_host"] and not leads_here(spec, address):
+        raise StartError(
+            f"{spec['role']}.bind_host '{spec['bind_host']}' is {address}, which is not an address of this machine; "
+            "set it to one that 'ip -br address' shows there, or remove it"
+        )
+    return address
+
+
+def address_warnings(spec: StartSpec, address: str) -> list[str]:
+    """Warn if the head uses another ``address`` than the one that its name stands for."""
+    named = _resolved(spec["head_host"]) if spec["role"] == "head" and not spec["bind_host"] else ""
+    if named in ("", address):
+        return []
+    return [
+        f"head.host is {named} here, which is not an address of this machine (a stale /etc/hosts, NAT or a port "
+        f"forward), so Ray uses {address}; set head.bind_host to choose the address"
+    ]
+
+
+def check_route_to_head(spec: StartSpec) -> None:
+    """Raise StartError when this worker does not reach the head's GCS, or its raylet."""
+    gcs = ports.with_port(spec["head_host"], spec["head_port"])
+    if problem := ports.can_connect(spec["head_host"], spec["head_port"], ports.CONNECT_SECONDS):
+        raise _unreachable(gcs, problem)
+    problem = ports.blocked(spec["head_raylet"], _towards_head(spec)) if spec["head_raylet"] else ""
+    if problem:
+        raise StartError(problem)
+
+
+def check_route_to_planned_head(spec: StartSpec) -> None:
+    """Raise StartError if this worker would not reach a head that does not run yet. A refusal proves a route."""
+    gcs = ports.with_port(spec["head_host"], spec["head_port"])
+    if spec["head_network"] != network_id() and is_local(spec["head_host"]):
+        raise _unreachable(gcs, "this node has that address itself, as with a container bridge or the loopback")
+    problem = ports.can_connect(spec["head_host"], spec["head_port"], ports.CONNECT_SECONDS)
+    if problem not in ("", os.strerror(errno.ECONNREFUSED)):
+        raise _unreachable(gcs, problem)
+
+
+def network_id() -> str:
+    """An id that nodes share if they have the same network interfaces; empty if unknown."""
+    with suppress(OSError), open("/proc/sys/kernel/random/boot_id") as boot:
+        return f"{boot.read().strip()} {os.readlink('/proc/self/ns/net')}"
+    return ""
+
+
+def is_local(address: str) -> bool:
+    """Whether an interface of this machine has the address. No packet is sent."""
+    with suppress(OSError), socket.socket(_family(address), socket.SOCK_DGRAM) as probe:
+        probe.bind((address, 0))
+        probe.connect((address, 9))  # with ip_nonlocal_bind, only this fails
+        return True
+    return False
+
+
+def leads_here(spec: StartSpec, address: str) -> bool:
+    """Whether connections to an address arrive at this machine, directly or through NAT."""
+    if is_local(address):
+        return True
+    port = given_port(spec["ray_args"], "--node-manager-port")  # NAT may forward only fixed ports
+    try:
+        with socket.create_server(("", port), family=_family(address)) as server:
+            problem = ports.can_connect(address, server.getsockname()[1], LOOP_SECONDS)
+            return not problem and bool(select.select([server], [], [], LOOP_SECONDS)[0])
+    except (OSError, OverflowError):  # before a restart, the running raylet has that port
+        return any(process.address == address for process in session_processes(spec["temp_dir"]))
+
+
+def _family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET
+
+
+def _resolved(host: str) -> str:
+    """The address of a host; empty if it has none that other machines could use, such as 127.0.1.1."""
+    with suppress(OSError):
+        if ports.is_for_others(address := ports.resolve(host)):
+            return address
+    return ""
+
+
+def _head_address(spec: StartSpec) -> str:
+    """The first usable one of: its configured name, the address that SSH reached, its routes, the loopback."""
+    named = _resolved(spec["bind_host"] or spec["head_host"])
+    if named and (spec["bind_host"] or leads_here(spec, named)):
+        return named
+    by_ssh = spec["ssh_address"]
+    if by_ssh != named and ports.is_for_others(by_ssh) and leads_here(spec, by_ssh):
+        return by_ssh
+    for peer in (*spec["peers"], ports.ANYWHERE):
+        with suppress(OSError):
+            if ports.is_for_others(address := ports.own_address(ports.resolve(peer), spec["head_port"])):
+                return address
+    return "127.0.0.1" if ports.is_for_others(by_ssh) else by_ssh
+
+
+def _worker_address(spec: StartSpec) -> str:
+    own = _towards_head(spec)
+    try:
+        address = ports.resolve(spec["bind_host"]) if spec["bind_host"] else own
+    except OSError as error:
+        raise StartError(f"worker.bind_host '{spec['bind_host']}' does not resolve on this node: {error}") from error
+    return address if ports.is_for_others(address) or not ports.is_for_others(spec["head_host"]) else own
+
+
+def _towards_head(spec: StartSpec) -> str:
+    try:
+        return ports.own_address(ports.resolve(spec["head_host"]), spec["head_port"])
+    except OSError as error:
+        raise StartError(f"there is no route from this node to the head {spec['head_host']}: {error}") from error
+
+
+def _unreachable(gcs: str, problem: str) -> StartError:
+    return StartError(
+        f"the head's GCS at {gcs} does not answer from this node: "
+        f"{problem}; set head.bind_host to an address of the head that the workers reach and restart, or let the "
+        "head's firewall accept all TCP from them"
+    )

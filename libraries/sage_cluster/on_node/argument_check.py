@@ -1,0 +1,103 @@
+"""Lets this node's own Ray validate the arguments of `ray start`, without starting anything."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node import cgroups
+from sage_cluster.on_node.authentication import WITHOUT_TOKEN
+from sage_cluster.on_node.conditions import SHARED_MEMORY, disk_space
+from sage_cluster.on_node.environment import RayEnvironment, run
+from sage_cluster.on_node.errors import StartError
+from sage_cluster.on_node.launcher import launcher_prefix
+from sage_cluster.on_node.ray_arguments import argument
+from sage_cluster.on_node.versions import unknown_option
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from sage_cluster.on_node.protocol import StartSpec
+
+ALWAYS_VALID = frozenset({"--no-monitor", "--include-log-monitor=false", "--disable-usage-stats"})
+DEFAULT_STORE_SHARE = 0.3
+COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+REFUSED = "sage-cluster-refused:"
+PROGRAM = f"""
+import gc, os, sys
+gc.disable()
+del sys.path[0]
+is_running = sys.argv.pop(1) == "True"
+os.environ.pop("RAY_START_HOOK", None)
+if is_running:
+    os.environ["RAY_OBJECT_STORE_ALLOW_SLOW_STORAGE"] = "1"
+sys.modules.update(dict.fromkeys(("ray.serve.scripts", "ray.dashboard.modules.job.cli", "ray.util.state.state_cli")))
+import click
+from ray._private import node, services
+from ray._private.resource_and_label_spec import ResourceAndLabelSpec
+from ray.scripts.scripts import cli_logger, start
+
+def validate(self, params, head=False, **_):
+    assert head or not params._system_config, "--system-config is valid only on the head"
+    params.update_pre_selected_port()
+    memory = 1 if is_running else params.memory
+    spec = ResourceAndLabelSpec(
+        num_cpus=params.num_cpus, num_gpus=params.num_gpus, memory=memory,
+        object_store_memory=params.object_store_memory, resources=params.resources, labels=params.labels,
+    ).resolve(is_head=head, node_ip_address=params.node_ip_address)
+    if params.object_store_memory or params.plasma_directory:
+        services.determine_plasma_store_config(spec.object_store_memory, "/", plasma_directory=params.plasma_directory)
+    if place := params.object_spilling_directory:
+        place = os.path.abspath(place)
+        while not os.path.exists(place):
+            place = os.path.dirname(place)
+        assert os.access(place, os.W_OK), "--object-spilling-directory: cannot write to " + place
+    os._exit(0)
+
+node.Node.__init__ = validate
+services.start_ray_process = None
+services.find_bootstrap_address = lambda *_: None
+messages = []
+cli_logger._error = lambda text, *values, **_: messages.append(text.format(*values) if values else text)
+try:
+    start.main(sys.argv[1:], standalone_mode=False)
+except (click.ClickException, ValueError, AssertionError) as error:
+    print("{REFUSED}", *messages or [getattr(error, "format_message", error.__str__)()])
+"""
+"""Runs Ray's command up to the creation of its node. Any other failure, as of a changed interface, is no refusal.
+
+A Ray that is running frees its memory before the next start, so free memory is not checked then.
+"""
+
+
+def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Sequence[str], is_running: bool) -> None:
+    """Raise StartError if Ray would refuse the command. Importing Ray takes a second, so plain ones are not checked."""
+    if _is_plain(spec):
+        return
+    python = launcher_prefix(environment, environment.environ)[:1]
+    if not python:  # a wrapper may change the arguments
+        return
+    argv = [*environment.shell_state, *environment.activate, *python, "-c", PROGRAM, str(is_running), *command[2:]]
+    with suppress(OSError, subprocess.TimeoutExpired):
+        done = run(argv, {**environment.environ, **WITHOUT_TOKEN}, spec["answer_timeout"], cwd=None)
+        reason = " ".join(COLOUR.sub("", done.stdout.partition(REFUSED)[2]).split()) or _unknown_key(spec, environment)
+        if reason:
+            raise StartError(f"'ray start' would refuse this node's ray_args or resources; correct them: {reason}")
+
+
+def _is_plain(spec: StartSpec) -> bool:
+    safe_store = min(DEFAULT_STORE_SHARE * cgroups.memory()[1], disk_space(SHARED_MEMORY)[1])
+    has_resources = spec["num_gpus"] or spec["resources"] or (spec["object_store_memory"] or 0) > safe_store
+    return ALWAYS_VALID.issuperset(spec["ray_args"]) and not has_resources
+
+
+def _unknown_key(spec: StartSpec, environment: RayEnvironment) -> str:
+    """Name a key of --system-config on which the GCS would abort."""
+    with suppress(ValueError, TypeError):
+        for key in json.loads(argument(spec["ray_args"], "--system-config") or "{}"):
+            if unknown_option(environment, key).endswith(" has not"):
+                return f"--system-config has the unknown key {key}"
+    return ""

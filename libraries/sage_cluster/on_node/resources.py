@@ -1,0 +1,76 @@
+"""Compares the resources that Ray is to offer with those that this node has."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node import cgroups
+from sage_cluster.on_node.errors import StartError
+from sage_cluster.on_node.ray_arguments import amount, gpu_problem, worker_port_problem
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.environment import RayEnvironment
+    from sage_cluster.on_node.protocol import StartSpec
+
+MIN_STORE_BYTES = 75 * 1024 * 1024
+DEVICES = "/dev"
+NOTABLE_SHARE = 0.9
+"""A limit above this share of the machine's memory is not worth a warning."""
+
+
+def check_resources(spec: StartSpec, environment: RayEnvironment) -> None:
+    """Raise StartError for an object store or a number of GPUs that `ray start` would refuse."""
+    if (size := spec["object_store_memory"]) and size < MIN_STORE_BYTES:
+        raise StartError(f"object_store_memory is {size} bytes, and Ray needs {MIN_STORE_BYTES}; set 75 MiB or more")
+    problem = gpu_problem(spec["num_gpus"], spec["ray_args"], {**os.environ, **environment.environ})
+    # Conda's activation may change the variable, and AMD's GPUs have another one. Then Ray decides.
+    if problem and not environment.activate and not os.path.exists(f"{DEVICES}/kfd"):
+        raise StartError(problem)
+
+
+def resource_warnings(spec: StartSpec) -> list[str]:
+    """Warn of resources that Ray accepts, but that its tasks cannot use."""
+    usable, detected = cgroups.cpus()
+    configured = amount(spec["num_cpus"], spec["ray_args"], "--num-cpus")
+    offered = detected if configured is None else configured
+    warnings = [worker_port_problem(offered, spec["ray_args"]), _memory_warning(spec), _gpu_warning(spec)]
+    if configured is None and not detected:
+        warnings.append(
+            f"a cgroup limits this node to {usable:g} CPUs, which Ray rounds down to 0, so no task runs here; "
+            "set num_cpus to 1, or raise the limit"
+        )
+    elif usable < (os.cpu_count() or 1) and offered >= usable + 1:
+        warnings.append(
+            f"Ray offers {offered} CPUs, but a cgroup or CPU affinity limits it to {usable:g}, so tasks are "
+            f"throttled; set num_cpus to {max(1, int(usable))}, or raise the limit"
+        )
+    return list(filter(None, warnings))
+
+
+def _memory_warning(spec: StartSpec) -> str:
+    usable, detected = cgroups.memory()
+    tasks = amount(spec["memory"], spec["ray_args"], "--memory")
+    store = amount(spec["object_store_memory"], spec["ray_args"], "--object-store-memory")
+    offered = detected if tasks is None else tasks + (store or 0)
+    if usable >= NOTABLE_SHARE * offered:
+        return ""
+    return (
+        f"Ray counts on {offered / 1e6:.0f} MB of memory, but this node or its cgroup allows {usable / 1e6:.0f} MB, "
+        "so the OOM killer may end its processes; set memory and object_store_memory to fit, or raise the limit"
+    )
+
+
+def _gpu_warning(spec: StartSpec) -> str:
+    if not (wanted := amount(spec["num_gpus"], spec["ray_args"], "--num-gpus")):
+        return ""
+    devices = os.listdir(DEVICES)
+    count = sum(bool(re.fullmatch(r"nvidia\d+", name)) for name in devices)
+    is_countable = count or not any(os.path.exists(f"{DEVICES}/{name}") for name in ("kfd", "dxg", "dri/renderD128"))
+    if wanted <= count or not is_countable:
+        return ""
+    return (
+        f"num_gpus is {wanted}, but this node has {count} GPU devices, so tasks may get GPUs that do not exist; "
+        "check the driver (nvidia-smi), or lower num_gpus"
+    )

@@ -1,0 +1,44 @@
+"""Finds the remedy for a failed `ray start`."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from sage_cluster.on_node import cgroups
+
+REFUSAL = re.compile(r"^(Error|ValueError|AssertionError): |unexpected config parameter", re.MULTILINE)
+TIMEOUT = re.compile(r"gave up after \d+ s$|not ready in time|timed out", re.MULTILINE | re.IGNORECASE)
+EXHAUSTED = {
+    "No space left on device|Disk quota exceeded": "a disk is full: make room, or put temp_dir on another disk",
+    "Too many open files": "raise the limit on open files: add 'ulimit -n 65536' to setup_commands",
+    "Resource temporarily unavailable|can't start new thread": "raise the limit on processes (ulimit -u, TasksMax)",
+    "failed to map segment": "install Ray on a file system that is not mounted noexec, and check 'ulimit -v'",
+}
+
+
+def advice_for(output: str, oom_kills: int) -> str:
+    """The remedy, given Ray's output and the number of OOM kills during the start; empty if the cause is unknown."""
+    if oom_kills:
+        return (
+            f"the OOM killer ended a process during the start, with {cgroups.memory()[0] / 1e6:.0f} MB allowed here: "
+            "free or add memory, lower num_cpus, or set head.dashboard to false"
+        )
+    for pattern, advice in EXHAUSTED.items():
+        if re.search(pattern, output):
+            return advice
+    if REFUSAL.search(output):
+        return "Ray refused a setting: correct this node's ray_args, env or resources as its message says"
+    return _timeout_advice() if TIMEOUT.search(output) else ""
+
+
+def _timeout_advice() -> str:
+    usable, load, total = cgroups.cpus()[0], os.getloadavg()[0], os.cpu_count() or 1
+    if usable < 1:
+        return f"a cgroup limits this node to {usable:g} CPUs: raise that limit, or cluster.start_timeout"
+    if load > total + 1:
+        return (
+            f"the machine is busy (load {load:.1f} on {total} CPUs): raise cluster.start_timeout, or lower "
+            "cluster.start_concurrency if nodes share it"
+        )
+    return ""

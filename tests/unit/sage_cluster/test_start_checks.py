@@ -1,0 +1,162 @@
+"""Settings and machines with which Ray cannot work are reported before it starts, with the right remedy."""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from sage_cluster.config.check import doubts
+from sage_cluster.config.schema import Config
+from sage_cluster.nodes.clock import warns_of_skew
+from sage_cluster.on_node import addresses, cgroups, conditions, ports, preflight, resources, versions
+from sage_cluster.on_node.environment import RayEnvironment
+from sage_cluster.on_node.errors import StartError
+from sage_cluster.on_node.start_advice import advice_for
+from tests.support.ports import free_port
+from tests.support.ray_program import head_spec, worker_spec
+
+NOWHERE = Path("/none")
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    """A machine with eight CPUs and no GPU. Returns a function that writes its cgroup files."""
+    monkeypatch.setattr(os, "cpu_count", lambda: 8)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: range(8))
+    monkeypatch.setattr(cgroups, "ROOT", str(tmp_path))
+    monkeypatch.setattr(cgroups, "OWN_GROUPS", str(tmp_path / "own"))
+    monkeypatch.setattr(resources, "DEVICES", str(tmp_path))
+
+    def write(files):
+        for name, text in {"own": "0::/user/session", **files}.items():
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / name).write_text(text)
+
+    return write
+
+
+@pytest.mark.parametrize(
+    ("files", "settings", "expected"),
+    [
+        ({"user/cpu.max": "max 100"}, {"num_cpus": 16}, ""),
+        ({"cpu.max": "200 100"}, {}, ""),
+        ({"cpu.max": "50 100"}, {}, "rounds down to 0"),
+        ({"cpu.max": "50 100"}, {"num_cpus": 1}, ""),
+        ({"user/cpu.max": "200 100"}, {}, "set num_cpus to 2"),
+        ({"own": "1:cpu,cpuacct:/a", "cpu/a/cpu.cfs_quota_us": "3", "cpu/a/cpu.cfs_period_us": "1"}, {}, "to 3"),
+        ({"memory.max": "500000000"}, {}, ""),
+        ({"user/memory.max": "500000000"}, {}, "allows 500 MB"),
+        ({"user/memory.max": "500000000"}, {"memory": 10**8, "object_store_memory": 10**8}, ""),
+        ({"nvidia0": "", "nvidiactl": ""}, {"num_gpus": 2}, "has 1 GPU"),
+        ({"kfd": ""}, {"num_gpus": 2}, ""),
+        ({}, {"ray_args": ["--max-worker-port", "10005"]}, "4 worker ports for 8 CPUs"),
+        ({}, {"ray_args": ["--min-worker-port=0", "--max-worker-port=0"]}, ""),
+    ],
+)
+def test_resources_are_compared_with_the_machine(machine, files, settings, expected):
+    machine(files)
+    warnings = "".join(resources.resource_warnings(head_spec(NOWHERE, "", **settings)))
+    assert expected in warnings if expected else not warnings
+
+
+@pytest.mark.usefixtures("machine")
+def test_more_gpus_than_are_visible_are_refused():
+    environment = RayEnvironment("ray", "python", (), {"CUDA_VISIBLE_DEVICES": "0,1"})
+    resources.check_resources(head_spec(NOWHERE, "", num_gpus=2), environment)
+    with pytest.raises(StartError, match="CUDA_VISIBLE_DEVICES lists 2"):
+        resources.check_resources(head_spec(NOWHERE, "", ray_args=["--num-gpus=3"]), environment)
+
+
+def test_config_check_warns_of_gpus_and_ports():
+    head = {"num_gpus": 1, "env": {"CUDA_VISIBLE_DEVICES": ""}}
+    worker = {"num_cpus": 2, "ray_args": ["--worker-port-list=12000,12001"]}
+    gpus, few = doubts(Config.model_validate({"head": head, "worker": worker, "workers_ssh_hosts": "a,b"}))
+    assert "lists 0" in gpus
+    assert few.startswith("a, b: ray_args allow 2 worker ports")
+
+
+@pytest.mark.usefixtures("machine")
+@pytest.mark.parametrize(
+    ("output", "kills", "load", "expected"),
+    [
+        ("gave up after 120 s", 0, 30, "start_concurrency"),
+        ("gave up after 120 s", 0, 1, ""),
+        ("gave up after 3 s: the raylet had ended", 0, 30, ""),
+        ("gave up after 120 s", 1, 30, "OOM killer"),
+        ("Error: No such option", 0, 30, "ray_args"),
+        ("No space left on device", 0, 30, "disk is full"),
+    ],
+)
+def test_the_advice_follows_the_cause(monkeypatch, output, kills, load, expected):
+    monkeypatch.setattr(os, "getloadavg", lambda: (load, 0, 0))
+    advice = advice_for(output, kills)
+    assert expected in advice if expected else not advice
+
+
+def test_only_oom_kills_since_the_start_count(machine, tmp_path):
+    machine({"memory.events": "oom 9\noom_kill 3", "session_latest/logs": ""})
+    conditions.record_oom_kills(str(tmp_path), cgroups.oom_kills())
+    assert not conditions.oom_warnings(str(tmp_path))
+    machine({"memory.events": "oom_kill 5"})
+    assert "OOM kills: 2" in conditions.oom_warnings(str(tmp_path))[0]
+
+
+@pytest.mark.parametrize(("blocks", "inodes", "expected"), [(1, 999, "is full"), (10**9, 0, "0 free inodes")])
+def test_the_disk_of_a_missing_directory_is_checked(tmp_path, monkeypatch, blocks, inodes, expected):
+    disk = SimpleNamespace(f_bavail=blocks, f_frsize=1, f_files=999, f_favail=inodes, f_flag=os.ST_NOEXEC)
+    monkeypatch.setattr(os, "statvfs", lambda _: disk)
+    assert conditions.noexec_warnings(str(tmp_path / "ray"))
+    with pytest.raises(StartError, match=expected):
+        preflight.check_directory_to_be(str(tmp_path / "ray"))
+
+
+@pytest.mark.parametrize("ssh_address", ["192.0.2.5", "192.0.2.8", "127.0.0.1"])
+def test_the_head_does_not_take_another_machines_address(monkeypatch, ssh_address):
+    monkeypatch.setattr(addresses, "leads_here", lambda _, address: address == "192.0.2.5")
+    monkeypatch.setattr(ports, "own_address", lambda *_: "192.0.2.5")
+    spec = head_spec(NOWHERE, "", head_host="192.0.2.9", ssh_address=ssh_address)
+    assert addresses.address_here(spec) == "192.0.2.5"
+    assert "head.bind_host" in addresses.address_warnings(spec, "192.0.2.5")[0]
+    with pytest.raises(StartError, match="not an address of this machine"):
+        addresses.address_here({**spec, "bind_host": "192.0.2.9"})
+
+
+def test_an_address_that_is_forwarded_here_is_accepted(monkeypatch):
+    monkeypatch.setattr(addresses, "is_local", lambda _: False)
+    assert addresses.leads_here(head_spec(NOWHERE, ""), "127.0.0.1")
+
+
+def test_only_a_worker_on_the_heads_machine_may_have_its_address():
+    spec = worker_spec(NOWHERE, "", free_port(), head_network=addresses.network_id())
+    addresses.check_route_to_planned_head(spec)
+    with pytest.raises(StartError, match="has that address itself"):
+        addresses.check_route_to_planned_head({**spec, "head_network": "another"})
+
+
+@pytest.mark.parametrize(
+    ("ray", "python", "level", "error"),
+    [
+        ("2.51.0", "3.11.2", "minor", ""),
+        ("2.51.0", "3.11.2", "patch", versions.MATCH_LEVEL),
+        ("2.51.0", "3.12.7", "minor", "right one$"),
+        ("2.50.1", "3.11.2", "minor", "right one$"),
+    ],
+)
+def test_rays_switch_allows_another_patch_level(monkeypatch, ray, python, level, error):
+    monkeypatch.setattr(versions, "ray_versions", lambda _: {"ray": ray, "python": python})
+    spec = worker_spec(NOWHERE, "", 1, head_versions={"ray": ray, "python": "3.11.7"})
+    environment = RayEnvironment("ray", "python", (), {versions.MATCH_LEVEL: level})
+    if error:
+        with pytest.raises(versions.VersionMismatchError, match=error):
+            versions.check_versions(spec, environment)
+    else:
+        assert versions.check_versions(spec, environment) == {}
+
+
+@pytest.mark.parametrize(("skew", "expected"), [(2, "{}"), (-300, "s behind"), (300, "s ahead")])
+def test_a_skewed_clock_is_a_warning(skew, expected):
+    assert expected in str(warns_of_skew(lambda: {"clock": time.time() + skew})())
