@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.context import ClusterContext
 from sage_lab import Lab
 
 
@@ -33,6 +35,9 @@ def config_manager(lab: Lab, tmp_path: Path) -> ConfigManager:
     path.write_bytes(lab.config_path.read_bytes())
     manager = ConfigManager(path)
     manager.set("recovery.enabled", False)
+    with closing(ClusterContext.of(manager)) as context:  # else an earlier test's edits count as a colleague's
+        context.coordinator.refresh()
+        context.config.claim(context.config.compare().outdated)
     return manager
 
 
