@@ -47,6 +47,12 @@ OF_RAY_CORE = {
         "an object was lost: return it from a task, which Ray can run again, instead of putting it with ray.put"
     ),
 }
+OF_FILES = {
+    "FileNotFoundError": (
+        "a file is missing: upload its directory with working_dir=, and if git ignores it, add !NAME to .rayignore; "
+        "files that one node writes for another belong in $SHARED_DIR"
+    ),
+}
 AFTER_POWER_CUT = (
     "Ray learns of a task on a node that lost its power only by gRPC's keepalive, after 5 minutes: "
     "set RAY_grpc_client_keepalive_time_ms=60000 in the job's environment, or allow 'finish within 10 min'"
@@ -60,7 +66,7 @@ def advice_for_hang(output: str) -> list[str]:
 
 def advice_for(output: str) -> list[str]:
     """What to change in the application or its test; nothing for errors that are not known."""
-    for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE):
+    for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
         if found := [text for errors, text in table.items() if re.search(errors, output)]:
             return found
     return []

@@ -1,4 +1,4 @@
-"""Ray Serve's own view of the applications, as `on_node/serve_driver.py` writes it."""
+"""Ray Serve's own view of the applications, as `on_node/sage_serve_driver.py` writes it."""
 
 from __future__ import annotations
 

@@ -49,6 +49,11 @@ class Pulse(threading.Thread):
         """The longest standstill since `begin`, in seconds."""
         return self._worst
 
+    def usable_seconds(self, begin: float, seconds: float) -> float:
+        """How many of the seconds after a moment (monotonic) the lab certainly had its CPUs."""
+        end = begin + seconds + 2 * SAMPLE_SECONDS
+        return seconds - self.lost_since(begin) + (self.lost_since(end) if end < time.monotonic() else 0.0)
+
     def lost_since(self, moment: float) -> float:
         """The seconds that the lab was starved or this machine stood still, from a moment (monotonic) until now."""
         samples = list(self._samples)

@@ -14,7 +14,7 @@ from functools import cached_property, partial
 from sage_cli.waiting import Deadline, poll
 from sage_results.recording.events import Event, of_text
 from sage_results.recording.findings import with_advice
-from sage_results.recording.verdict import ApplicationError, InconclusiveError
+from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkFigures
 from SageLibrary.application.access_log import without_successful_requests
 from SageLibrary.application.advice import LOST_ACTOR, advice_for, without_fault_advice
@@ -41,7 +41,7 @@ from SageLibrary.work.judge import judge
 from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import by_this_clock
 
-SERVE_DRIVER = ON_NODE / "serve_driver.py"
+SERVE_DRIVER = ON_NODE / "sage_serve_driver.py"
 REPLICAS_SECONDS = 120.0
 """How long replicas may take to return when the row sets no longer limit."""
 SHUTDOWN_SECONDS = 45.0
@@ -182,7 +182,11 @@ class ServedApplication:
             self._record_output()
         (figures,) = judgement.figures
         self._has_failed = bool(judgement.broken)
-        judgement.prove(*(advice or [LOST_REQUESTS] * bool(figures.lost)))
+        advice = advice or [LOST_REQUESTS] * bool(figures.lost)
+        own_stall = context.pulse.usable_seconds(figures.stalled, figures.stall)
+        if judgement.broken and any(one.stall is not None and own_stall > scaled(one.stall) for one in should):
+            raise WrongResultError(with_advice(judgement.report(), *advice))  # a busy machine does not explain it
+        judgement.prove(*advice)
         return figures
 
     def _deploy(self) -> None:
@@ -190,7 +194,7 @@ class ServedApplication:
         await_cluster(self._context)
         config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
         self._driver = self._stage.launch(
-            f"python ../{SERVE_DRIVER.name} {self._service.program}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
+            f"python -m {SERVE_DRIVER.stem} {self._service.program}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
         )
         self._progress = Progress(is_running=True, output="", errors="")
         gcs = watch_gcs(self._context, all_jobs=True)

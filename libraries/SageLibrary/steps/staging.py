@@ -33,6 +33,7 @@ from SageLibrary.work.driver import Driver
 ON_NODE = Path(SageLibrary.application.__file__).parent / "on_node"
 OWN_SHARED_DIRECTORY = "SAGE_LAB_SHARED_DIRECTORY"
 RECEIVE = 'umask 077 && mkdir -p "$0" && base64 --decode >"$0/$1" && sync "$0/$1" "$0"'
+UNPACK = '"$0" -S -c "$1" "$2" && sync -f "$2"'
 COPY_SECONDS = 120.0
 
 
@@ -93,6 +94,8 @@ class Stage:
         install_requirements(context, sources.requirements)
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(self._copy, archive), context.lab.nodes))
+        for node in context.lab.nodes[1:]:  # in turn, as nodes may share a file system
+            _on_node(node, [UNPACK, node.python, (ON_NODE / "launcher.py").read_text("utf-8"), self._archive])
 
     @property
     def uri(self) -> str:
@@ -106,7 +109,7 @@ class Stage:
     def launch(self, command: str, programs: Sequence[Path] = (), variables: Mapping[str, str] | None = None) -> Driver:
         """Run a shell command in a fresh copy of the working directory, with an empty shared directory.
 
-        The ``programs`` lie in the directory above it; only the command itself gets the ``variables``.
+        The ``programs`` can be run with ``python -m``; only the command itself gets the ``variables``.
         """
         context = self._context
         context.application_logs = logs = LogOffsets()
@@ -131,12 +134,15 @@ class Stage:
         return not any(node.run(["test", "-w", self._shared], user="sage").returncode for node in others)
 
     def _copy(self, archive: Archive, node: Machine) -> None:
-        argv = ["sh", "-c", RECEIVE, self._directory, archive.name]
-        done = node.run(argv, user="sage", timeout=COPY_SECONDS, stdin=base64.b64encode(archive.data).decode())
-        if done.returncode:
-            raise InfraError(f"the application's files cannot be copied to {node.name}: {done.stderr.strip()}")
+        _on_node(node, [RECEIVE, self._directory, archive.name], base64.b64encode(archive.data).decode())
 
     def _remove(self) -> None:
         for node in self._context.lab.nodes:
             with suppress(NodeStateError):
                 node.run(["rm", "-rf", "--", self._directory, self._shared], user="sage")
+
+
+def _on_node(node: Machine, script: Sequence[str], stdin: str = "") -> None:
+    done = node.run(["sh", "-c", *script], user="sage", timeout=COPY_SECONDS, stdin=stdin)
+    if done.returncode:
+        raise InfraError(f"the application's files cannot be copied to {node.name}: {done.stderr.strip()}")

@@ -45,7 +45,11 @@ def discover(
         entries = [module_path(root, one["import_path"]) for one in service.config["applications"]]
     elif (at := _script_position(words)) is not None:
         entry = locate(words[at], "script", *([find_directory(working_dir)] if working_dir else []))
-        root, entries, script = find_directory(working_dir) if working_dir else _root_of(entry), [entry], Script(entry)
+        root, entries, script = (
+            find_directory(working_dir) if working_dir else _root_of(entry, words[at + 1 :]),
+            [entry],
+            Script(entry),
+        )
         may_serve = is_service or (is_service is None and at == 0)
         variable = "" if script.calls_serve_run or not may_serve else script.bound_application
         is_service = bool(may_serve and (variable or any(one.calls_serve_run for one in _scripts(root, entries))))
@@ -60,7 +64,7 @@ def discover(
         entries = [module_path(root, f"{module}{end}:_") for module in modules for end in ("", ".__main__")]
     used = {".".join(name.split(".")[:2]) for script in _scripts(root, entries) for name in script.imports}
     extras = ",".join(extra for extra in EXTRAS if f"ray.{extra}" in used)
-    needed = [*(requirements or _dependency_file(root)), *([f"ray[{extras}]"] if extras else [])]
+    needed = [*(requirements or _dependency_file(root, entries)), *([f"ray[{extras}]"] if extras else [])]
     return Application(name, is_service, working_dir, tuple(dict.fromkeys(needed)))
 
 
@@ -71,23 +75,24 @@ def _script_position(words: Sequence[str]) -> int | None:
     return at if words[at].endswith(".py") else None
 
 
-def _root_of(script: Path) -> Path:
-    """The nearest project above a script within the current directory, or else where its imports resolve."""
+def _root_of(script: Path, arguments: Sequence[str]) -> Path:
+    """The current directory if the script's inputs are there; else its project, or where its imports resolve."""
     here = Path.cwd().resolve()
     places = [place for place in script.parents if place.is_relative_to(here)]
     projects = [place for place in places if any(_is_of_application(place / name) for name in DEPENDENCY_FILES)]
-    is_run_from_here = places and (
-        _names_file(here, Script(script).possible_inputs) or len(_scripts(here, [script])) > 1
-    )
-    return next(iter(projects), here if is_run_from_here else script.parent)
+    if places and _names_input(here, script, arguments):
+        return here
+    imports_from_here = places and len(_scripts(here, [script])) > 1
+    return next(iter(projects), here if imports_from_here else script.parent)
 
 
 def _needs_other_files(root: Path, script: Path, arguments: Sequence[str]) -> bool:
+    has_inputs = any(_names_input(place, script, arguments) for place in (root, script.parent))
+    return has_inputs or len(_scripts(root, [script])) > 1
+
+
+def _names_input(directory: Path, script: Path, arguments: Sequence[str]) -> bool:
     texts = {*Script(script).possible_inputs, *(word.rpartition("=")[2] for word in arguments)}
-    return len(_scripts(root, [script])) > 1 or any(_names_file(place, texts) for place in (root, script.parent))
-
-
-def _names_file(directory: Path, texts: set[str]) -> bool:
     names = {entry.name for entry in directory.iterdir()} - {"results"}
     return any(text.removeprefix("./").partition("/")[0] in names for text in texts)
 
@@ -109,8 +114,9 @@ def _scripts(root: Path, entries: Sequence[Path]) -> list[Script]:
     return list(found.values())
 
 
-def _dependency_file(root: Path) -> list[str]:
-    for path in (root / name for name in DEPENDENCY_FILES):
+def _dependency_file(root: Path, entries: Sequence[Path]) -> list[str]:
+    places = [place for entry in entries[:1] for place in entry.parents if place.is_relative_to(root)] or [root]
+    for path in (place / name for place in places for name in DEPENDENCY_FILES):
         if _is_of_application(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
             return [os.path.relpath(path)]
     return []

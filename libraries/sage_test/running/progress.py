@@ -39,7 +39,7 @@ class Remaining:
     It begins with the run. Setups of suites are not counted: what they take is little beside the tests.
     """
 
-    def __init__(self, tests: Iterable[running.TestCase], results: Path) -> None:
+    def __init__(self, tests: Iterable[running.TestCase], results: Path, elapsed: float = 0.0) -> None:
         durations = earlier_durations(recordings(results))
         expectations = {test.full_name: expected(durations, test) for test in tests}
         self._seconds = {name: one.seconds for name, one in expectations.items()}
@@ -48,7 +48,7 @@ class Remaining:
         self._doubt = f" ({guesses} of them never ran here, a guess)" if guesses else ""
         self._measured = any(one.measured for one in expectations.values())
         self._tests = len(self._seconds)
-        self._began = time.monotonic()
+        self._began = time.monotonic() - elapsed
         self._due = 0.0
         """When the test that runs should end."""
         self._over = self._failed = 0
@@ -103,7 +103,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         """The first suite knows all tests; each suite that has tests of its own gets a heading."""
         if result.parent is None:
             results = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
-            self._remaining = Remaining(data.all_tests, Path(results))
+            importing = time.time() - result.start_time.timestamp() if result.start_time else 0.0
+            self._remaining = Remaining(data.all_tests, Path(results), importing)
             self._print(Text(self._remaining.announced, style="dim"))
             if self._out.is_terminal and not self._out.is_dumb_terminal:
                 self._live = Live(

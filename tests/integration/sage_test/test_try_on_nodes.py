@@ -14,14 +14,14 @@ pytestmark = pytest.mark.lab
 
 LAB = "t-try"
 SWALLOWS = """
-import contextlib, ray, time
+import contextlib, os, ray, time
 ray.init("127.0.0.1:6379", runtime_env={"pip": ["paramiko<4"]})
 @ray.remote(max_retries=0)
-def step():
+def step(path):
     import mine, paramiko
-    assert paramiko.__version__ < "4"
+    assert paramiko.__version__ < "4" and os.path.exists(path)
     time.sleep(4)
-for ref in [step.remote() for _ in range(6)]:
+for ref in [step.remote(os.path.abspath("app.py")) for _ in range(6)]:
     with contextlib.suppress(ray.exceptions.WorkerCrashedError, ray.exceptions.NodeDiedError):
         ray.get(ref)
 """

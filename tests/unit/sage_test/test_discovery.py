@@ -29,6 +29,7 @@ FILES = {
         ("reads.py", ("reads.py", False, ".", ())),
         ("python -m alone", ("python -m alone", False, ".", ("ray[data]",))),
         ("p/bin/main.py -v", ("bin/main.py -v", False, "p", ("p/pyproject.toml", "ray[tune]"))),
+        ("p/bin/main.py --in=data", ("p/bin/main.py --in=data", False, ".", ("p/pyproject.toml",))),
         ("runs.py", ("runs.py", True, "", ("ray[serve]",))),
         ("python runs.py", ("python runs.py", False, "", ("ray[serve]",))),
         ("binds.py", ("binds:app", True, ".", ("ray[serve]",))),

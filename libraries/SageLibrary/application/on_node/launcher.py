@@ -2,6 +2,7 @@
 
 The variable SAGE_LAUNCH has a JSON object: the shell ``command``, the ``archive`` of the working directory, the
 ``environment``, the ``ray_directory`` of the cluster's raylet, and the ``shared`` directory to empty first, if any.
+With an archive as its argument, it only unpacks that.
 """
 
 from __future__ import annotations
@@ -31,16 +32,19 @@ def raylet_environment(ray_directory: str) -> dict[str, str]:
     return {}
 
 
-def unpack(archive: str, directory: Path) -> None:
-    directory.mkdir()
+def unpack(archive: str) -> Path:
+    """Unpack afresh, at the same path on every node: drivers pass absolute paths to their tasks."""
+    directory = Path(archive).with_name("work")
+    shutil.rmtree(directory, ignore_errors=True)
     with zipfile.ZipFile(archive) as files:
         for member in files.infolist():
             Path(files.extract(member, directory)).chmod(member.external_attr >> 16 & 0o777 | 0o600)
+    return directory
 
 
 def launch(order: dict[str, Any]) -> None:
-    directory = Path("work").absolute()
-    unpack(order["archive"], directory)
+    directory = unpack(order["archive"])
+    Path("work").symlink_to(directory)
     if order["shared"]:
         shutil.rmtree(order["shared"], ignore_errors=True)
         Path(order["shared"]).mkdir()
@@ -60,4 +64,7 @@ def launch(order: dict[str, Any]) -> None:
 
 
 if __name__ == "__main__":
-    launch(json.loads(os.environ.pop("SAGE_LAUNCH")))
+    if sys.argv[1:]:
+        unpack(sys.argv[1])
+    else:
+        launch(json.loads(os.environ.pop("SAGE_LAUNCH")))

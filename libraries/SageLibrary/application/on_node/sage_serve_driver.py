@@ -1,6 +1,6 @@
 """Deploys a Ray Serve application, and writes each change of its status as a line of JSON.
 
-Usage: serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH]; by default it deploys the config in SAGE_SERVE_CONFIG.
+Usage: sage_serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH]; by default it deploys the config in SAGE_SERVE_CONFIG.
 It shuts Serve down when the file ``enough`` appears beside it.
 """
 
