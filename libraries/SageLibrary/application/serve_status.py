@@ -27,13 +27,10 @@ class ServeStatus:
     @property
     def is_complete(self) -> bool:
         """Whether every application runs with all replicas. An autoscaling deployment needs only its minimum."""
-        states = [application["state"] for application in self.applications.values()]
-        for _, deployment in self.deployments:
-            if (minimum := deployment.get("min_replicas")) is None:
-                states += deployment["replicas"]
-            elif deployment["replicas"].get(RUNNING, 0) < minimum:
-                return False
-        return set(states) == {RUNNING}
+        # After a loss, Serve calls an application unhealthy until it has all replicas that the autoscaler wants.
+        allowed = {RUNNING, "UNHEALTHY"} if self.autoscales else {RUNNING}
+        states = {application["state"] for application in self.applications.values()}
+        return bool(states) and states <= allowed and all(_has_its_replicas(one) for _, one in self.deployments)
 
     @property
     def autoscales(self) -> bool:
@@ -68,3 +65,9 @@ class ServeStatus:
             elif count and on_targets.get(name) == count:
                 found.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")
         return found
+
+
+def _has_its_replicas(deployment: Mapping[str, Any]) -> bool:
+    if (minimum := deployment.get("min_replicas")) is None:
+        return deployment["state"] != "UNHEALTHY" and set(deployment["replicas"]) <= {RUNNING}
+    return bool(deployment["replicas"].get(RUNNING, 0) >= minimum)

@@ -267,10 +267,11 @@ class ServedApplication:
         return with_advice("\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:]]), *advice_for(reason))
 
     def _most_replicas_on(self, nodes: Sequence[str]) -> Counter[str]:
-        most: Counter[str] = Counter()
-        for node in map(self._context.lab.node, nodes):
-            most |= Counter(replicas_on(node))
-        return most
+        """The most replicas on one of these nodes, for each deployment that has none elsewhere."""
+        found = {node.name: Counter(replicas_on(node)) for node in members(self._context)}
+        spared = {name for node, replicas in found.items() if node not in nodes for name in replicas}
+        names = {name for replicas in found.values() for name in replicas} - spared
+        return Counter({name: max(replicas[name] for replicas in found.values()) for name in names})
 
     def _proxy_outside_of(self, targets: Sequence[str]) -> str:
         """The address of a proxy that the faults spare, as a load balancer would choose; the head's if they hit all."""

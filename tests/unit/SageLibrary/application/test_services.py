@@ -169,7 +169,7 @@ def test_successful_requests_do_not_bury_what_a_service_wrote():
 
 
 def test_an_autoscaling_service_needs_only_its_minimum():
-    assert [status(minimum=2, RUNNING=count, STARTING=5).is_complete for count in (1, 2)] == [False, True]
+    assert [status("UNHEALTHY", minimum=2, RUNNING=count, STARTING=5).is_complete for count in (1, 2)] == [False, True]
     assert "set autoscaling_config.min_replicas" in status(minimum=1, RUNNING=1).advice({"Prices": 1})[0]
 
 
