@@ -60,7 +60,7 @@ class ServeStatus:
         for name, deployment in self.deployments:
             count = deployment["replicas"].get(RUNNING, 0)
             setting = "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
-            if count == 1 and on_targets.get(name):
+            if count == 1 and on_targets:
                 found.append(f"{name} has one replica: set {setting} to 2 or more, and max_replicas_per_node to 1")
             elif count and on_targets.get(name) == count:
                 found.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")

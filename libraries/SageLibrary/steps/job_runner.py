@@ -14,6 +14,7 @@ from robot.api import logger
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.events import Event
+from sage_results.recording.progress import STEP
 from sage_results.report.log import links
 from SageLibrary.application.activity import Activity, ActivityWatch
 from SageLibrary.application.components import HEAD, TASK, Placement, PlacementHistory
@@ -72,6 +73,7 @@ class JobRunner:
         context = self._context
         await_cluster(context)
         of_others = {node.name: set(working_processes(node)) for node in members(context)}
+        logger.info(f"{STEP}running the job")
         samplers, gcs = ActivityWatch(context.lab, list(of_others)), watch_gcs(context)
         try:
             driver = self._stage.launch(self._job.command)

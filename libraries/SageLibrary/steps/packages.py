@@ -12,6 +12,7 @@ from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.errors import DeploymentError
 from sage_results.recording.findings import with_advice
+from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.versions import (
     LAB_RAY,
@@ -45,6 +46,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
         return
     homes = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     replaceable = context.cluster.config.get(REPLACEABLE) or None
+    logger.info(f"{STEP}installing the requirements")
     deployment = context.deployment
     context.allow_files()
     context.configure_for_suite({KEY: wanted, **dict.fromkeys(homes, HOME), "deploy.timeout": scaled(DEPLOY_SECONDS)})

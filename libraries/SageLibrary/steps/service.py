@@ -11,9 +11,12 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import cached_property, partial
 
+from robot.api import logger
+
 from sage_cli.waiting import Deadline, poll
 from sage_results.recording.events import Event, of_text
 from sage_results.recording.findings import with_advice
+from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkFigures
 from SageLibrary.application.access_log import without_successful_requests
@@ -120,6 +123,7 @@ class ServedApplication:
     @cached_property
     def _baseline(self) -> history.History:
         """The requests of some seconds at the full rate without faults."""
+        logger.info(f"{STEP}measuring the service without faults")
         deadline = Deadline(scaled(UPSCALE_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
         while True:
             traffic = Traffic(self._probe, self._proxy_outside_of([]), self._port)
@@ -162,6 +166,7 @@ class ServedApplication:
         targets = row.target.nodes(context.lab.nodes)
         advice = [*self._status.advice(self._most_replicas_on(targets)), *advice]
         address = self._proxy_outside_of(targets)
+        logger.info(f"{STEP}sending requests")
         limits = [scaled(one.replicas) for one in should if one.replicas is not None]
         work = Work(context)
 
@@ -192,6 +197,7 @@ class ServedApplication:
     def _deploy(self) -> None:
         self.shut_down()
         await_cluster(self._context)
+        logger.info(f"{STEP}deploying the service")
         config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
         self._driver = self._stage.launch(
             f"python -m {SERVE_DRIVER.stem} {self._service.program}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}

@@ -18,6 +18,7 @@ import SageLibrary.application
 from sage_lab.errors import NodeStateError
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
+from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import InfraError
 from SageLibrary.application.files import Archive, pack
 from SageLibrary.application.gcs_watch import GcsWatch
@@ -59,6 +60,7 @@ def _cluster_environ(context: Context) -> dict[str, str]:
 def await_cluster(context: Context) -> None:
     """Wait until the supervisor has repaired all nodes, or start them where none runs."""
     if not context.is_supervised or not context.supervision.is_running():
+        logger.info(f"{STEP}starting the cluster")
         # A kept result is compared with the nodes at the keyword's end, when the application has changed them.
         last_result = context.last_result
         ensure_running(context)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+STEP = "step: "
+"""The prefix of a log message that names the current step of a long keyword, for the console."""
 ONGOING = re.compile(r"deploying|installing|checking|rolling back|sending .+|sent \d+ %|waiting for .+")
 """Steps that another message about the same node follows."""
 FINAL = re.compile(

@@ -9,6 +9,7 @@ from rich.text import Text
 from robot import result, running
 
 from sage_results.recording.findings import ADVICE, SETUP_FAILED, Finding
+from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import LEFT_OUT, outcome_of
 from sage_test.running.progress import STYLES, Progress
 
@@ -21,7 +22,7 @@ class TrialProgress(Progress):
     def __init__(self) -> None:
         super().__init__()
         self._ended = threading.Event()
-        self._step = "setting up the lab and running the application without faults"
+        self._step = "setting up the lab"
 
     def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         super().start_suite(data, result)
@@ -30,7 +31,11 @@ class TrialProgress(Progress):
 
     def start_test(self, data: running.TestCase, result: result.TestCase) -> None:
         super().start_test(data, result)
-        self._step = data.name
+        self._step = "waiting for the cluster"
+
+    def log_message(self, message: result.Message) -> None:
+        if (text := message.message or "").startswith(STEP):
+            self._step = self._row = text.removeprefix(STEP)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         self._test, self._step = "", "cleaning up"
@@ -50,7 +55,7 @@ class TrialProgress(Progress):
 
     def _beat(self) -> None:
         while not self._ended.wait(HEARTBEAT_SECONDS):
-            self._print(Text(f"  [{self._remaining.elapsed}] {self._step}"))
+            self._print(Text(f"  [{self._remaining.elapsed}] {': '.join(filter(None, (self._test, self._step)))}"))
 
 
 def summary_lines(findings: Sequence[Finding]) -> Iterator[str]:
