@@ -10,6 +10,7 @@ from robot.libraries.BuiltIn import BuiltIn
 
 from SageLibrary.listeners import dry_run_arguments
 from SageLibrary.listeners.dry_run_characters import likely_cause
+from SageLibrary.listeners.keyword_suggestions import with_suggestions
 
 REPEATED = re.compile(r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: ")
 ARGUMENT = r"\1: "  # what is wrong with its value follows
@@ -52,7 +53,7 @@ class PlacesListener:
         if not result.failed or _has_failed_part(result):
             return
         if BuiltIn().dry_run_active:
-            self._found.append(_located(data, REPEATED.sub(ARGUMENT, result.message)))
+            self._found.append(_located(data, REPEATED.sub(ARGUMENT, with_suggestions(result.message))))
         elif MISREAD.match(result.message) and (cause := likely_cause(data.source, data.lineno)):
             self._found.append(f"{place(data.source, data.lineno)}: {cause}")
 
