@@ -11,6 +11,7 @@ from typing import Any, Self
 
 from sage_cli.data import project_root
 from sage_cli.yaml_reader import YamlReader
+from sage_cluster.config.ray_yaml import RayConstructor
 from SageLibrary.application.files import locate
 from SageLibrary.application.job import Job
 from SageLibrary.application.ray_service import serve_config_in
@@ -109,7 +110,7 @@ def module_path(directory: Path, import_path: str) -> Path:
 
 def _read_config(file: Path) -> dict[str, Any]:
     try:
-        config = serve_config_in(file) or YamlReader().read(file)[1]
+        config = serve_config_in(file) or YamlReader(constructor=RayConstructor).read(file)[1]
     except OSError as error:
         raise ValueError(f"{file} cannot be read: {error.strerror}") from error
     applications = config.get("applications") if isinstance(config, dict) else None

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Union, get_args, get_origin
 from pydantic import BaseModel
 
 from sage_cli.scalars import as_number, as_text, is_octal_or_sexagesimal
+from sage_cluster.config.ray_yaml import ENV_VARS
 from sage_cluster.config.schema import FORMER_KEYS, Config
 
 
@@ -54,6 +55,8 @@ class _AnyText:
 
 def _inside(outer: Any, part: object) -> Any:  # noqa: ANN401 - a type
     """The type of the value at a key or an index of a type; None where the schema does not say."""
+    if part == ENV_VARS and outer in (None, Any, dict[str, Any]):  # in a runtime environment
+        return dict[str, str]
     if get_origin(outer) is dict:
         inner = _bare(get_args(outer)[1])
         return _AnyText if inner is str else inner

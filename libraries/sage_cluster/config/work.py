@@ -10,6 +10,7 @@ from pydantic import AfterValidator, BeforeValidator, Field
 from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import Section
+from sage_cluster.config.ray_yaml import RayConstructor, as_ray_data
 from sage_cluster.errors import ConfigError
 
 EXPECTED_SERVE = "a Serve config: a mapping with a list 'applications', each with an 'import_path'"
@@ -22,7 +23,7 @@ def check_serve_config(config: object) -> object:
     applications = config.get("applications") if isinstance(config, dict) else None
     if not isinstance(applications, list) or not all(isinstance(a, dict) and "import_path" in a for a in applications):
         raise ValueError(EXPECTED_SERVE)
-    return config
+    return as_ray_data(config)
 
 
 def read_serve_config(config_path: Path, name: str) -> object:
@@ -30,7 +31,7 @@ def read_serve_config(config_path: Path, name: str) -> object:
     path = config_path.resolve().parent / Path(name).expanduser()
     fix = "let work.serve name a file such as 'serve build' writes"
     try:
-        _, content = YamlReader(ConfigError).read(path)
+        _, content = YamlReader(ConfigError, RayConstructor).read(path)
     except OSError as error:
         raise ConfigError(f"the Serve config cannot be read: {error.strerror}", where=str(path), fix=fix) from error
     try:
@@ -44,8 +45,10 @@ class DeclaredJob(Section):
 
     entrypoint: values.Line
     """The shell command, such as `python -m ingest`."""
-    runtime_env: Annotated[dict[str, Any], Field(description="a Ray runtime environment")] = {}  # noqa: RUF012
-    """As in Ray's Jobs API: `working_dir` and `py_modules` are URIs that the nodes can reach."""
+    runtime_env: Annotated[
+        dict[str, Any], AfterValidator(as_ray_data), Field(description="a Ray runtime environment")
+    ] = {}  # noqa: RUF012
+    """As in Ray's Jobs API. Local directories, relative to the configuration file, are uploaded."""
 
 
 JobName = Annotated[

@@ -251,3 +251,16 @@ def test_a_serve_config_is_read_beside_the_configuration(tmp_path):
 def test_a_wrong_declaration_is_refused(tmp_path, text, message):
     with pytest.raises(ConfigError, match=message):
         declared(tmp_path, text)
+
+
+@pytest.mark.parametrize("is_inline", [False, True])
+def test_variables_and_dates_stay_as_typed(tmp_path, is_inline):
+    environment = "{env_vars: {<<: {A: 3.10}, B: no, C: 0022, D: 4, E: true, ON: 2027-01-01}}"
+    serve = f"{{applications: [{{import_path: a.b, args: {{2027-01-01: 2.50}}, runtime_env: {environment}}}]}}"
+    (tmp_path / "serve.yaml").write_text(serve)
+    jobs = f"{{a: {{entrypoint: x, runtime_env: {environment}}}}}"
+    result = declared(tmp_path, f"work: {{serve: {serve if is_inline else 'serve.yaml'}, jobs: {jobs}}}")
+    (application,) = result["serve"]["applications"]
+    expected = {"env_vars": {"A": "3.10", "B": "no", "C": "0022", "D": "4", "E": "true", "ON": "2027-01-01"}}
+    assert application["runtime_env"] == result["jobs"]["a"]["runtime_env"] == expected
+    assert application["args"] == {"2027-01-01": 2.5}
