@@ -14,8 +14,8 @@
   subtle: true
 - name: secrets are packaged
   file: deployment/source_tree.py
-  find: "from sage_cluster.deployment.never_packaged import holds_access_token, holds_private_key, is_never_packaged"
-  put: "from sage_cluster.deployment.never_packaged import holds_access_token, holds_private_key\n\n\ndef is_never_packaged(*_: object) -> bool:\n    return False\n"
+  find: "if is_unwanted_data or self._is_denied(name):"
+  put: "if is_unwanted_data:"
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / A Changed File Is Sent And Nothing Else
   subtle: true

@@ -15,12 +15,13 @@ from pathlib import Path
 from robot.api import SkipExecution, logger
 
 import SageLibrary.application
+from sage_cluster.deployment.archive import Archive
 from sage_lab.errors import NodeStateError
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
 from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import InfraError
-from SageLibrary.application.files import Archive, pack
+from SageLibrary.application.files import pack
 from SageLibrary.application.gcs_watch import GcsWatch
 from SageLibrary.application.sources import SHARED, Sources
 from SageLibrary.context import Context
@@ -77,10 +78,10 @@ class Stage:
         token = f"sage-application-{secrets.token_hex(4)}"
         self._directory = f"/var/tmp/{token}"
         self._shared = f"{os.environ.get(OWN_SHARED_DIRECTORY) or SHARED_DIRECTORY}/{token}"
-        archive = pack(sources.path)
+        archive = pack(sources.path, context.cluster.config)
         self._archive = f"{self._directory}/{archive.name}"
         if archive.left_out:
-            logger.info(f"not sent to the nodes: {', '.join(archive.left_out[:20])}")
+            logger.info(f"not sent to the nodes: {'; '.join(archive.left_out)}")
         context.allow_files()
         context.cleanups.add(self._remove)
         self.has_shared_directory = self._make_shared_directory()

@@ -253,7 +253,7 @@ class DeployConfig(Section):
     """Settings of `sage-cluster deploy`. Paths are on this machine."""
 
     project: values.OptionalLocalPath = None
-    """Project directory or wheel to deploy."""
+    """Package directory, plain directory or wheel to deploy."""
     requirements: Specifiers = ()
     """Packages to deploy, with or without a project: `["ray[serve]", requirements.txt]`."""
     replaceable: Specifiers = ()
@@ -264,6 +264,8 @@ class DeployConfig(Section):
     """Directory of the wheel cache."""
     exclude: Patterns = ()
     """Files to exclude, in addition to git-ignored files, secrets, caches and data."""
+    max_size: values.OptionalBytes = 500 * 1024**2
+    """Size limit for the files of a project directory; null for none."""
     keep: Count = 3
     """Number of releases that each node keeps, for `--rollback`."""
     timeout: Seconds = 300.0

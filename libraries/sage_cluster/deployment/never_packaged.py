@@ -4,6 +4,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
 from functools import cache
 from itertools import product
 from pathlib import Path
@@ -15,7 +17,7 @@ DIRECTORIES = """
     .env/ .aws/ .azure/ .gcloud/ **/.config/gcloud/ .ssh/ .kube/ .docker/ .gnupg/ .password-store/ .terraform/ .vault/
     .chef/ .fly/ .huggingface/ .kaggle/ .ngrok2/ .oci/ .rclone/ .snowsql/ .secrets/ .credentials/ *.agilekeychain/
     __pycache__/ .venv/ venv/ node_modules/ *.egg-info/ .eggs/ .tox/ .nox/ .cache/ .*_cache/
-    /build/ /dist/ /data/ /datasets/ /results/ /logs/ .idea/ .vscode/
+    /build/ /dist/ /results/ /logs/ .idea/ .vscode/ .sage/ .ray/ .*.private/ .vagrant/ **/.config/gh/
 """.split()
 FILES = """
     .env .env.* .env~ *.env .envrc
@@ -32,9 +34,11 @@ FILES = """
     wp-config.php localsettings.php .*_history cookies.txt cookies.sqlite *.har *.pcap *.pcapng
     *.secret *.secrets *.cred *.creds *.credentials *.password *.token .secret .token .password
     !.env.example !.env.sample !.env.template !.env.dist !.env.defaults
-    *.log *.sqlite* *.db *.parquet *.h5 *.ckpt *.safetensors
     *.pyc *.pyo .coverage* .ds_store *.swp
 """.split()
+DATA = "*.log *.sqlite* *.db *.parquet *.h5 *.ckpt *.safetensors".split()
+DATA_DIRECTORIES = ("data/", "datasets/")
+"""A deployment omits data, but a working directory includes it."""
 WORDS = "credential credentials secret secrets password passwords passwd apikey apikeys".split()
 WORDS += "api_key api_keys api-key api-keys access_key access_keys access-key access-keys accesskeys auth_token".split()
 EXACT = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
@@ -96,11 +100,29 @@ def _patterns(of_directories: bool) -> GitIgnoreSpec:
 
 
 def is_never_packaged(path: str) -> bool:
-    """Whether a path below a source tree is a secret, a cache or data by its name. A directory's ends with "/".
+    """Whether a path below a source tree is a secret or a cache by its name. A directory's ends with "/".
 
     Case does not matter.
     """
     return _patterns(path.endswith("/")).match_file(path.lower())
+
+
+def is_data(path: str) -> bool:
+    """Whether a path below a source tree is data by its name. A directory's ends with "/"."""
+    name = path.lower().rpartition("/")[2]
+    is_data_file = not name.endswith(_NEEDED_FOR_A_BUILD) and any(fnmatchcase(name, pattern) for pattern in DATA)
+    return is_data_file or path.lower() in DATA_DIRECTORIES
+
+
+def holds_any(path: Path, tokens: Sequence[bytes]) -> bool:
+    """Whether the file contains one of the tokens. Raises OSError."""
+    text = b""
+    with path.open("rb") as file:
+        while tokens and (chunk := file.read(_CHUNK_BYTES)):
+            text = text[-max(map(len, tokens)) :] + chunk
+            if any(token in text for token in tokens):
+                return True
+    return False
 
 
 def holds_access_token(path: Path) -> bool:

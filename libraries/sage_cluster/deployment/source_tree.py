@@ -1,17 +1,27 @@
-"""Which files of a source tree belong in a package: git's ignore rules, and what never leaves this machine."""
+"""Selects the files of a directory that may leave this machine. Every upload uses these exclusions."""
 
 from __future__ import annotations
 
 import hashlib
 import os
 import shutil
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from pathspec import GitIgnoreSpec
 
-from sage_cluster.deployment.never_packaged import holds_access_token, holds_private_key, is_never_packaged
+from sage_cluster.config_manager import ConfigManager
+from sage_cluster.deployment.cluster_secrets import ClusterSecrets
+from sage_cluster.deployment.ignore_files import IgnoreRules, git_rules_above
+from sage_cluster.deployment.never_packaged import (
+    holds_access_token,
+    holds_any,
+    holds_private_key,
+    is_data,
+    is_never_packaged,
+)
 from sage_cluster.errors import DeploymentError
 
 IGNORED = "ignored by git"
@@ -21,6 +31,29 @@ OUTSIDE = "a link to what is not in the package, or not a regular file"
 PRIVATE_KEY = "contains a private key"
 ACCESS_TOKEN = "contains an access token"  # noqa: S105 - a reason, not a token
 UNREADABLE = "cannot be read"
+RAY_IGNORED = "excluded by .rayignore or excludes"
+OF_CLUSTER = "the cluster's configuration or state"
+CLUSTER_TOKEN = "contains a cluster's token"  # noqa: S105 - a reason, not a token
+PERSONAL = "hidden file of the home directory"
+MAX_BYTES = 500 * 1024**2
+NAMES_PER_REASON = 20
+LARGEST_FILES = 5
+
+
+@dataclass(frozen=True)
+class Selection:
+    """The options of an upload.
+
+    ``exclude`` is deploy.exclude, and ``ray_excludes`` are those of a runtime environment. ``config`` names the cluster
+    whose secrets are withheld. ``limit_key`` is the setting for ``max_bytes``, if there is one.
+    """
+
+    exclude: Sequence[str] = ()
+    ray_excludes: Sequence[str] = ()
+    keeps_data: bool = False
+    config: ConfigManager | None = None
+    max_bytes: int | None = MAX_BYTES
+    limit_key: str = ""
 
 
 @dataclass(frozen=True, order=True)
@@ -63,31 +96,65 @@ class SourceTree:
             ) from error
 
 
-def read_source_tree(root: Path, exclude: Sequence[str] = ()) -> SourceTree:
-    """Read a project's directory. Raises DeploymentError when it is none.
-
-    A .gitignore counts wherever git reads one: in the tree, above it up to the repository, and in .git/info/exclude.
-    """
-    if not any((root / name).is_file() for name in ("pyproject.toml", "setup.py")):
+def read_source_tree(root: Path, exclude: Sequence[str] = (), config: ConfigManager | None = None) -> SourceTree:
+    """Read a project's directory for a deployment. Raises DeploymentError."""
+    if not any(any(root.glob(name)) for name in ("pyproject.toml", "requirements.txt", "*.py", "*/__init__.py")):
         raise DeploymentError(
-            "this is not a Python project: it has neither pyproject.toml nor setup.py",
+            "this is not a Python project: it has no pyproject.toml, requirements.txt, module or package",
             where=str(root),
             fix="name the directory of a project, or a wheel (deploy.project, --project)",
         )
-    return read_directory(root, exclude)
+    limit = config.load().deploy.max_size if config else MAX_BYTES
+    return read_directory(root, Selection(exclude, config=config, max_bytes=limit, limit_key="deploy.max_size"))
 
 
-def read_directory(root: Path, exclude: Sequence[str] = ()) -> SourceTree:
-    """As `read_source_tree`, for any directory."""
-    found = dict(_walk(root, "", _rules_above(root), GitIgnoreSpec.from_lines(exclude)))
-    files = {name for name, reason in found.items() if not reason}
-    for name in sorted(files):
-        # The target of a link must itself be in the package: else a link could carry a secret along.
-        if not _leads_to_one_of(root, name, files):
-            files.remove(name)
-            found[name] = OUTSIDE
-    left_out = sorted(LeftOut(name, reason) for name, reason in found.items() if reason)
-    return SourceTree(root, tuple(sorted(files)), tuple(left_out))
+def read_directory(root: Path, selection: Selection) -> SourceTree:
+    """Select the files of any directory. Raises DeploymentError if they are too large, before any is read.
+
+    A .gitignore counts wherever git reads one: in the tree, above it up to the repository, and in .git/info/exclude.
+    """
+    root = root.resolve()
+    scan = _Scan(root, selection)
+    reasons = dict(scan.walk("", git_rules_above(root), IgnoreRules()))
+    files = {name for name, reason in reasons.items() if not reason}
+    # The target of a link must itself be in the package: else a link could carry a secret along.
+    outside = {name for name in files - scan.named if not _leads_to_one_of(root, name, files)}
+    reasons |= dict.fromkeys(outside, OUTSIDE)
+    files -= outside
+    if selection.max_bytes and sum((root / name).stat().st_size for name in files) > selection.max_bytes:
+        setting = f" ({selection.limit_key})" if selection.limit_key else ""
+        raise too_large(root, files, _in_mib(selection.max_bytes) + setting)
+    reasons |= {name: scan.secret_in(name) for name in files}
+    left_out = sorted(LeftOut(name, reason) for name, reason in reasons.items() if reason)
+    return SourceTree(root, tuple(sorted(name for name in files if not reasons[name])), tuple(left_out))
+
+
+def too_large(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
+    """Return the error for an upload above its limit, with the largest files."""
+    sizes = sorted((((root / name).stat().st_size, name) for name in files), reverse=True)
+    largest = ", ".join(f"{name} ({_in_mib(size)})" for size, name in sizes[:LARGEST_FILES])
+    return DeploymentError(
+        f"the files to upload have {_in_mib(sum(size for size, _ in sizes))}, and the limit is {limit}",
+        where=str(root),
+        fix=f"choose a smaller directory, or list large files in its .rayignore, such as {largest}",
+    )
+
+
+def summarize(left_out: Iterable[LeftOut]) -> tuple[str, ...]:
+    """Return a line for each reason, with its first paths. Bytecode and git's own directory are not mentioned."""
+    paths: dict[str, list[str]] = {}
+    for entry in left_out:
+        if Path(entry.path).name not in {"__pycache__", ".git"}:
+            paths.setdefault(entry.reason, []).append(entry.path)
+    lines = []
+    for reason, names in paths.items():
+        more = f" and {len(names) - NAMES_PER_REASON} more" if names[NAMES_PER_REASON:] else ""
+        lines.append(f"{', '.join(names[:NAMES_PER_REASON])}{more} ({reason})")
+    return tuple(lines)
+
+
+def _in_mib(size: int) -> str:
+    return f"{size / 1024**2:,.1f}".removesuffix(".0") + " MiB"
 
 
 def _leads_to_one_of(root: Path, name: str, files: Set[str]) -> bool:
@@ -97,68 +164,87 @@ def _leads_to_one_of(root: Path, name: str, files: Set[str]) -> bool:
     return target.is_relative_to(root.resolve()) and target.relative_to(root.resolve()).as_posix() in files
 
 
-Rules = list[tuple[Path, GitIgnoreSpec]]
+class _Scan:
+    """One walk through a tree. ``named`` collects the paths that a ``!`` pattern of .rayignore spells out."""
+
+    def __init__(self, root: Path, selection: Selection) -> None:
+        self.named: set[str] = set()
+        self._root = root
+        self._selection = selection
+        self._exclude = GitIgnoreSpec.from_lines(selection.exclude)
+        self._secrets = ClusterSecrets.of(selection.config)
+        self._home = Path.home().resolve()
+
+    def walk(self, inside: str, git: IgnoreRules, ray: IgnoreRules, inherited: str = "") -> Iterator[tuple[str, str]]:
+        """Yield each path with the reason for omitting it, or "". ``inherited`` is the directory's own reason."""
+        directory = self._root / inside
+        git, ray = git.with_file(directory, ".gitignore"), ray.with_file(directory, ".rayignore")
+        ray = ray if inside else ray.with_lines(directory, self._selection.ray_excludes)
+        real = directory.resolve()
+        for path in sorted(directory.iterdir()):
+            is_directory = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises for a link into a closed directory
+            pattern = ray.match(path, is_directory=is_directory)
+            is_named = _spells_out(pattern, path.name)
+            if is_directory and path.is_symlink():
+                is_directory = is_named and not any(p.resolve().is_relative_to(path.resolve()) for p in path.parents)
+            name = inside + path.name + "/" * is_directory
+            if is_named:
+                self.named.add(name)
+            reason = self._reason(name, real / path.name, pattern)
+            if not reason and not pattern.startswith("!"):
+                reason = inherited or IGNORED * git.ignores(path, is_directory=is_directory)
+            if not is_directory:
+                yield name, reason or ("" if os.path.isfile(path) else OUTSIDE)  # noqa: PTH113 - as above
+            elif not os.access(path, os.R_OK | os.X_OK):
+                yield name, reason or UNREADABLE  # such as a database's files, which a container has made
+            elif not reason:
+                yield from self.walk(name, git, ray)
+            elif ray.includes_below(path) or (reason == IGNORED and ray.includes_anywhere()):
+                below = dict(self.walk(name, git, ray, reason))
+                yield from [(name, reason)] if all(below.values()) else below.items()
+            else:
+                yield name, reason
+
+    def secret_in(self, name: str) -> str:
+        """Return the reason for omitting a file because of its content, or ""."""
+        path = self._root / name
+        try:
+            if holds_private_key(path):
+                return PRIVATE_KEY
+            if holds_any(path, self._secrets.tokens):
+                return CLUSTER_TOKEN
+            is_asked_for = name in self.named or self._exclude.check_file(name).include is False
+            return ACCESS_TOKEN if not is_asked_for and holds_access_token(path.resolve()) else ""
+        except OSError:
+            return UNREADABLE
+
+    def _reason(self, name: str, path: Path, pattern: str) -> str:
+        """Return the reason for omitting a path, apart from git's rules. ``pattern`` is its match in .rayignore."""
+        if (excluded := self._exclude.check_file(name).include) is not None:
+            return EXCLUDED if excluded else ""
+        if name in self.named:
+            return ""
+        if pattern and not pattern.startswith("!"):
+            return RAY_IGNORED
+        if path in self._secrets.paths:
+            return OF_CLUSTER
+        is_unwanted_data = not (self._selection.keeps_data or pattern) and is_data(name)
+        if is_unwanted_data or self._is_denied(name):
+            return DENIED_REASON
+        return PERSONAL if path.parent == self._home and path.name.startswith(".") else ""
+
+    def _is_denied(self, name: str) -> bool:
+        path = self._root / name
+        if not name.endswith("/"):
+            return is_never_packaged(name)
+        if any(os.path.lexists(path / mark) for mark in ("pyvenv.cfg", "conda-meta")):
+            return True
+        # Below a directory that was included on request, only the subdirectory's own name counts.
+        parent = name.removesuffix(f"{path.name}/")
+        return is_never_packaged(f"included/{path.name}/" if parent and is_never_packaged(parent) else name)
 
 
-def _walk(root: Path, inside: str, rules: Rules, exclude: GitIgnoreSpec) -> Iterator[tuple[str, str]]:
-    """Each file with an empty reason, and each entry left out with its reason; such directories are not entered."""
-    directory = root / inside
-    rules = [*rules, *_rules_of(directory, directory / ".gitignore")]
-    for entry in sorted(os.scandir(directory), key=lambda one: one.name):
-        name = f"{inside}{entry.name}"
-        is_directory = entry.is_dir(follow_symlinks=False)
-        shown = f"{name}/" if is_directory else name
-        excluded = exclude.check_file(shown).include
-        if excluded:
-            yield shown, EXCLUDED
-        elif excluded is None and is_never_packaged(shown):
-            yield shown, DENIED_REASON
-        elif _is_ignored(Path(entry.path), is_directory, rules):
-            yield shown, IGNORED
-        elif is_directory and not os.access(entry.path, os.R_OK | os.X_OK):
-            yield shown, UNREADABLE  # such as a database's files, which a container has made
-        elif is_directory:
-            yield from _walk(root, shown, rules, exclude)
-        elif not entry.is_file():
-            yield shown, OUTSIDE
-        else:
-            yield name, _why_not(Path(entry.path), is_asked_for=excluded is False)
-
-
-def _why_not(path: Path, *, is_asked_for: bool) -> str:
-    try:
-        if holds_private_key(path):
-            return PRIVATE_KEY
-        return ACCESS_TOKEN if not is_asked_for and holds_access_token(path) else ""
-    except OSError:
-        return UNREADABLE
-
-
-def _is_ignored(path: Path, is_directory: bool, rules: Rules) -> bool:
-    """The rule nearest to the file decides, as in git."""
-    for directory, spec in reversed(rules):
-        relative = path.relative_to(directory).as_posix() + ("/" if is_directory else "")
-        decided = spec.check_file(relative).include
-        if decided is not None:
-            return decided
-    return False
-
-
-def _rules_above(root: Path) -> Rules:
-    """Git's rules that hold for the tree from outside of it: none when it is in no repository."""
-    root = root.absolute()
-    repository = next((one for one in (root, *root.parents) if (one / ".git").exists()), None)
-    if repository is None:
-        return []
-    rules = _rules_of(repository, repository / ".git/info/exclude")
-    for directory in reversed(root.parents):
-        if directory.is_relative_to(repository):
-            rules += _rules_of(directory, directory / ".gitignore")
-    # A tree that the repository ignores as a whole is a project of its own.
-    return [] if _is_ignored(root, True, rules) else rules
-
-
-def _rules_of(directory: Path, file: Path) -> Rules:
-    if not file.is_file():
-        return []
-    return [(directory.absolute(), GitIgnoreSpec.from_lines(file.read_text("utf-8", "replace").splitlines()))]
+def _spells_out(pattern: str, name: str) -> bool:
+    """Whether a pattern asks for this very name. ``!.env`` and ``!*.pem`` do; ``!config/`` and ``!*.json`` do not."""
+    last = pattern[1:].rstrip("/").rpartition("/")[2]
+    return pattern.startswith("!") and (last == name or (fnmatchcase(name, last) and is_never_packaged(last)))

@@ -229,7 +229,7 @@ def test_the_copy_has_the_packaged_files_and_nothing_else(tmp_path: Path) -> Non
 
 
 def test_a_directory_without_a_project_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(DeploymentError, match=r"neither pyproject\.toml nor setup\.py"):
+    with pytest.raises(DeploymentError, match="not a Python project"):
         read_source_tree(tmp_path)
 
 

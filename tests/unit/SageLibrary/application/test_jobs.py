@@ -82,7 +82,7 @@ def test_data_is_packed_and_secrets_are_not(project):
 
 
 def test_a_directory_that_is_too_large_names_its_largest_file(project, monkeypatch):
-    monkeypatch.setattr(files, "MAX_BYTES", 100)
+    monkeypatch.setattr("sage_cluster.deployment.archive.MAX_BYTES", 100)
     (project / "app/model.bin").write_bytes(bytes(101))
     with pytest.raises(ValueError, match=r"\.rayignore, such as model\.bin"):
         files.pack(project / "app")

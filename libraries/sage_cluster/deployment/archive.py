@@ -1,0 +1,76 @@
+"""Packs a working directory or a module as a zip file for Ray."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+import shutil
+import zipfile
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from sage_cluster.config_manager import ConfigManager
+from sage_cluster.deployment.source_tree import Selection, SourceTree, read_directory, summarize, too_large
+from sage_cluster.errors import DeploymentError
+
+MAX_BYTES = 100 * 1024**2
+"""The largest request that Ray's dashboard accepts."""
+
+
+@dataclass(frozen=True)
+class Archive:
+    """A zip file. ``left_out`` has a line for each reason for which files were omitted."""
+
+    data: bytes
+    left_out: tuple[str, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """The file name. It depends on the content, because Ray caches a working directory by its name."""
+        return f"{hashlib.sha256(self.data).hexdigest()[:16]}.zip"
+
+
+def pack(
+    source: Path, config: ConfigManager | None = None, excludes: Sequence[str] = (), *, is_module: bool = False
+) -> Archive:
+    """Pack a single file, or a directory without secrets, caches and ignored files. Raises DeploymentError.
+
+    ``excludes`` are those of a runtime environment. A directory that ``is_module`` keeps its own name.
+    """
+    if not isinstance(excludes, list | tuple) or not all(isinstance(pattern, str) for pattern in excludes):
+        raise DeploymentError(
+            "'excludes' of the runtime environment is not a list of patterns",
+            where=str(source),
+            fix='write it like ["*.csv", "/tmp/"]',
+        )
+    buffer, prefix = io.BytesIO(), f"{Path(os.path.normpath(source.absolute())).name}/" if is_module else ""
+    try:
+        if source.is_file():
+            tree = SourceTree(source.parent, (source.name,), ())
+        else:
+            tree = read_directory(source, Selection(ray_excludes=excludes, keeps_data=True, config=config))
+        with zipfile.ZipFile(buffer, "w") as archive:
+            for name in tree.files:
+                _add(archive, tree.root / name, prefix + name)
+                if buffer.tell() > MAX_BYTES:
+                    break
+            # Ray strips the top directory from an archive that has nothing else.
+            archive.writestr(zipfile.ZipInfo(".sage-working-dir"), b"")
+    except (OSError, UnicodeError) as error:
+        raise DeploymentError(
+            f"the directory cannot be packed: {error}", where=str(source), fix="correct the path, or exclude that file"
+        ) from error
+    if buffer.tell() > MAX_BYTES:
+        raise too_large(tree.root, tree.files, f"{MAX_BYTES >> 20} MiB after compression")
+    return Archive(buffer.getvalue(), summarize(tree.left_out))
+
+
+def _add(archive: zipfile.ZipFile, path: Path, name: str) -> None:
+    """Add a file without its time, so that equal content gives an equal archive."""
+    member = zipfile.ZipInfo(name)
+    member.external_attr = (path.stat().st_mode & ~0o022) << 16
+    member.compress_type = zipfile.ZIP_DEFLATED
+    with path.open("rb") as source, archive.open(member, "w") as target:
+        shutil.copyfileobj(source, target)

@@ -1,0 +1,36 @@
+"""The controller's own secrets, which may have any name: tokens, the configuration and its state files."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from sage_cluster.config.exposure import TOKENS
+from sage_cluster.config_manager import ConfigManager
+from sage_cluster.state.auth_token import TOKEN
+from sage_cluster.state.paths import StatePaths
+
+
+@dataclass(frozen=True)
+class ClusterSecrets:
+    """The resolved ``paths`` of private files, and the ``tokens`` that no uploaded file may contain."""
+
+    paths: frozenset[Path]
+    tokens: tuple[bytes, ...] = field(repr=False)
+
+    @classmethod
+    def of(cls, config: ConfigManager | None) -> ClusterSecrets:
+        """Collect the tokens in the default directory, and the secrets of a configuration. Raises ConfigError."""
+        token_files, paths, tokens = list(Path(TOKENS).expanduser().glob("*")), [], []
+        if config:
+            paths = [config.path, *StatePaths.beside(config.path).files()]
+            paths += config.path.parent.glob(f".{config.path.name}.*")
+            if configured := config.load().cluster.auth_token_path:
+                token_files.append(Path(configured).expanduser())
+        for file in token_files:
+            with suppress(OSError):
+                if file.is_file() and TOKEN.fullmatch(token := file.read_text("ascii", "replace").strip()):
+                    tokens.append(token.encode())
+        return cls(frozenset(Path(os.path.realpath(path)) for path in paths), tuple(tokens))
