@@ -14,10 +14,11 @@ from sage_cluster.config.workers import make_worker
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.package import Package, make_package, node_configuration
+from sage_cluster.deployment.plain_directory import as_wheel, is_plain
 from sage_cluster.deployment.platform import NodePlatform, check_versions
 from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.deployment.session import DeploymentNodes, NodeSession
-from sage_cluster.deployment.source_tree import EXCLUDED, IGNORED, LeftOut, read_source_tree
+from sage_cluster.deployment.source_tree import EXCLUDED, LeftOut, read_source_tree, summarize
 from sage_cluster.deployment.wheel import Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import DeploymentError, NodeError, SageError
@@ -32,9 +33,6 @@ from sage_cluster.steps.parallel import on_all
 
 CONFIG = "config.yaml"
 CONTROLLER = "controller"
-EXPECTED = (IGNORED, EXCLUDED)
-"""Why something is left out that the project or the configuration itself names."""
-SHOWN = 20
 
 
 @former_arguments(compat.part_arguments)
@@ -86,8 +84,8 @@ class DeploymentManager:
         """Deploy to the head and all workers at once, or to the named nodes. A node that fails keeps its old release.
 
         Each node's ``details``: ``release``, ``previous``, ``unchanged``, ``files_sent``, ``files_skipped``,
-        ``bytes_sent``, ``restart_needed``, ``left_out`` (what of the project is not in the package though git does not
-        ignore it, and why, the first SHOWN) and more; with ``dry_run`` what would be sent, and nothing is changed.
+        ``bytes_sent``, ``restart_needed``, ``left_out`` (a line for each reason, other than ``deploy.exclude``, for
+        which files were omitted) and more; with ``dry_run`` what would be sent, and nothing is changed.
         Raises ClusterBusyError, ConfigError, NodeError for an unknown name.
         """
         check_options(names=names, wait=wait, dry_run=dry_run)
@@ -160,7 +158,7 @@ class DeploymentManager:
         wheel, left_out = self._project_wheel(project)
         name = wheel.path.name if wheel else ""
         self._context.journal.record("package", wheel=name, left_out=[one.path for one in left_out])
-        unexpected = [f"{one.path} ({one.reason})" for one in left_out if one.reason not in EXPECTED][:SHOWN]
+        omitted = list(summarize(entry for entry in left_out if entry.reason != EXCLUDED))
         head = head_node(config)
         targets = {node.name: node for node in (head, *nodes)}
         timeout = config.deploy.timeout
@@ -192,7 +190,7 @@ class DeploymentManager:
                     report=partial(self._context.report, node.name),
                     dry_run=dry_run,
                 )
-                return {**deployed, "left_out": unexpected}
+                return {**deployed, "left_out": omitted}
 
             return on_all(self._context, nodes, work, doing="deploying", done="planned" if dry_run else "deployed")
 
@@ -218,16 +216,18 @@ class DeploymentManager:
         path = Path(named).absolute()
         if path.suffix == ".whl":
             return read_wheel(path), ()
-        tree = read_source_tree(path, settings.exclude)
-        return read_wheel(self._wheels().build(tree)), tree.left_out
+        tree = read_source_tree(path, settings.exclude, self.config)
+        return as_wheel(tree) if is_plain(path) else read_wheel(self._wheels().build(tree)), tree.left_out
 
     def _package(self, wheel: Wheel | None, left_out: tuple[LeftOut, ...], platform: NodePlatform) -> Package:
         return make_package(wheel, [read_wheel(path) for path in self._needed(wheel, platform)], left_out)
 
     def _needed(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
-        return self._wheels().needed_by(
-            wheel, platform, read_requirements(self._context.config.load().deploy.requirements)
-        )
+        entries = self._context.config.load().deploy.requirements
+        if wheel and wheel.path.is_dir():  # a plain directory, which pip cannot read
+            entries, wheel = (*entries, *wheel.requires), None
+        requirements = read_requirements(entries)
+        return self._wheels().needed_by(wheel, platform, requirements) if wheel or requirements.specifiers else []
 
     def _wheels(self) -> WheelCache:
         settings = self._context.config.load().deploy

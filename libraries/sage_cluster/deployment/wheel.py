@@ -47,7 +47,11 @@ class PackageFile:
     @classmethod
     def of(cls, path: str, data: bytes) -> PackageFile:
         """A file with this content, which is sent as it is."""
-        return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, lambda: [data])
+
+        def chunks() -> Iterator[bytes]:
+            return (data[start : start + CHUNK_BYTES] for start in range(0, len(data) or 1, CHUNK_BYTES))
+
+        return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, chunks)
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from sage_cluster import ClusterManager, ConfigManager, DeploymentManager
 from sage_cluster.config.schema import Config
 from sage_cluster.deployment.package import Package, node_configuration
 from sage_cluster.deployment.session import DeploymentNodes
+from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import ClusterBusyError, ConfigError, DeploymentError, NodeError
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from tests.support.cluster_command import call, unreachable_cluster
@@ -221,3 +222,25 @@ def test_a_node_gets_its_own_values_and_no_path_of_the_controller() -> None:
 def test_wrong_values_of_the_section_are_refused(config: Path, key: str, value: object) -> None:
     with pytest.raises(ConfigError, match=key):
         ConfigManager(config).set(f"deploy.{key}", value)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"requirements.txt": "needed"},
+        {"requirements.txt": "needed", "pyproject.toml": "[tool.ruff]"},
+        {"pyproject.toml": "[project]\ndependencies = ['needed']", "other.py": ""},
+    ],
+)
+def test_a_plain_directory_is_packaged_with_its_requirements(config, tmp_path, monkeypatch, files) -> None:
+    asked = []
+    monkeypatch.setattr(WheelCache, "needed_by", lambda _, wheel, __, more: asked.append((wheel, more.names)) or [])
+    project = lay_out(tmp_path / "my shop", {**files, "shop.py": "", ".env": ""})
+    package = DeploymentManager(ConfigManager(config)).create_deployment_package(project, HERE)
+    assert {file.path for file in package.files} == {f"site/{name}" for name in (*files, "shop.py")}
+    assert (asked, package.imports) == ([(None, ["needed"])], ())
+
+
+def test_a_plain_directory_must_not_hide_a_module_that_ray_needs(config: Path, tmp_path: Path) -> None:
+    result = call("--config", config, "deploy", "--project", lay_out(tmp_path / "project", {"queue.py": ""}))
+    assert "would hide the module 'queue'" in result.output

@@ -1,0 +1,64 @@
+"""A project that is no installable package: its files are deployed as they are, with its requirements."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import tomllib
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from sage_cluster.deployment.source_tree import SourceTree
+from sage_cluster.deployment.wheel import PackageFile, Wheel
+from sage_cluster.errors import DeploymentError
+
+_NOT_PACKAGED_BY_SETUPTOOLS = {"conftest", "noxfile", "tasks", "manage", "test", "tests", "build", "example"}
+
+
+def is_plain(root: Path) -> bool:
+    """Whether pip cannot or should not build this directory. Raises DeploymentError."""
+    if (root / "setup.py").is_file():
+        return False
+    content = _pyproject(root)
+    tools = content.get("tool", {})
+    if tools.get("uv", {}).get("package") is False:
+        return True
+    if "build-system" in content or "setuptools" in tools or (content and (root / "setup.cfg").is_file()):
+        return False
+    # Without a package, setuptools refuses to choose among several modules.
+    has_package = (root / "src").is_dir() or any(path.parent.name != "tests" for path in root.glob("*/__init__.py"))
+    modules = {path.stem for path in root.glob("*.py")} - _NOT_PACKAGED_BY_SETUPTOOLS
+    return "project" not in content or (len(modules) > 1 and not has_package)
+
+
+def as_wheel(tree: SourceTree) -> Wheel:
+    """Describe the directory as a wheel whose ``requires`` are entries for `read_requirements`.
+
+    Nodes import nothing to test it, since importing a script would run it. Raises DeploymentError.
+    """
+    root = tree.root
+    for name in tree.files:
+        if (module := re.fullmatch(r"(\w+)(/__init__)?\.py", name)) and module[1] in {"ray", *sys.stdlib_module_names}:
+            raise DeploymentError(
+                f"this file would hide the module '{module[1]}' from Ray's own processes",
+                where=str(root / name),
+                fix="rename it, or list it in .rayignore",
+            )
+    members = tuple(
+        replace(PackageFile.of(f"site/{name}", (root / name).read_bytes()), executable=os.access(root / name, os.X_OK))
+        for name in tree.files
+    )
+    file = root / "requirements.txt"
+    requires = [str(file)] if file.is_file() else _pyproject(root).get("project", {}).get("dependencies", ())
+    name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
+    return Wheel(root, name, "0", tuple(requires), members, (), (), {})
+
+
+def _pyproject(root: Path) -> dict[str, Any]:
+    path = root / "pyproject.toml"
+    try:
+        return tomllib.loads(path.read_text("utf-8-sig")) if path.is_file() else {}
+    except (OSError, ValueError) as error:
+        raise DeploymentError(f"the project file cannot be read: {error}", where=str(path), fix="correct it") from error
