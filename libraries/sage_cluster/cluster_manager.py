@@ -33,7 +33,7 @@ from sage_cluster.steps.former_heads import FormerHeads
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.start import ClusterStart
 from sage_cluster.supervision.process import SupervisorProcess
-from sage_cluster.work_manager import WorkManager, declaration
+from sage_cluster.work_manager import WorkManager, prepare_work
 from sage_cluster.worker_manager import WorkerManager
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ class ClusterManager:
         Returns when Ray calls every node ALIVE and the declared work runs; a worker that fails delays no other.
         """
         check_options(wait=wait, dry_run=dry_run)
-        declaration(self._shared)  # a wrong Serve config is reported before anything starts
+        prepare_work(self._shared)  # a wrong Serve config is reported before anything starts
         if dry_run:
             return self._planned("start cluster", self._plans.start)
         return self._operate(_on_cluster("start"), wait, self._start)
@@ -118,7 +118,7 @@ class ClusterManager:
             raise ValueError(
                 "restart_cluster: auth restarts the head and changes the file; leave out rolling and dry_run"
             )
-        declaration(self._shared)
+        prepare_work(self._shared)
         if dry_run:
             roll = self._plans.roll
             return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
@@ -153,7 +153,7 @@ class ClusterManager:
         Changes of other operators that the file predates stay in effect, except ``from_file``.
         """
         check_options(wait=wait, dry_run=dry_run, from_file=from_file)
-        declaration(self._shared)
+        prepare_work(self._shared)
 
         def claimed() -> list[Key]:
             return list(self._shared.compare().outdated) if from_file else self._shared.compare().uncertain
@@ -196,7 +196,7 @@ class ClusterManager:
         """
         check_options(wait=wait, check=check)
         target = parse_worker(address)
-        declaration(self._shared)
+        prepare_work(self._shared)
 
         def move() -> list[OperationResult]:
             steps = HeadMove(self._context, target)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import json
+import logging
 import time
 from typing import Any
 
@@ -13,16 +15,21 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK
 from sage_cluster.coordination.shared_config import SharedConfig
-from sage_cluster.errors import ConfigError, NodeError, SshError
+from sage_cluster.deployment.archive import Archive
+from sage_cluster.deployment.local_work import PackedWork, pack_work
+from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node.protocol import WorkSpec
+from sage_cluster.on_node.protocol import PackageSpec, WorkSpec
 from sage_cluster.on_node.work import FILE, RECORDED, apply_work
+from sage_cluster.on_node.work_packages import DATA, store_package
 
+log = logging.getLogger(__name__)
 OPERATION = "start work"
+CHUNK_BYTES = 8 * 1024**2
 ADVICE = {
-    "application": "see 'sage-cluster dashboard'; its code has to be on the nodes, as by 'sage-cluster deploy'",
-    "job": "correct it, then start again; 'sage-cluster dashboard' has its output",
+    "application": "see 'sage-cluster dashboard'; its code needs a working_dir, or 'sage-cluster deploy'",
+    "job": "correct it, then start again; 'sage-cluster job logs NAME' has its output",
 }
 
 
@@ -33,6 +40,12 @@ def declaration(config: ConfigManager | SharedConfig) -> dict[str, Any]:
     jobs = {name: {"entrypoint": job.entrypoint, "runtime_env": job.runtime_env} for name, job in work.jobs.items()}
     declared: dict[str, Any] = json.loads(json.dumps({"serve": serve, "jobs": jobs}, default=str))
     return declared
+
+
+def prepare_work(config: ConfigManager | SharedConfig) -> PackedWork:
+    """Read the declared work and pack its local directories. Raises ConfigError, DeploymentError."""
+    file = config.file if isinstance(config, SharedConfig) else config
+    return pack_work(file, declaration(file), declaration(config))
 
 
 def digest_of(declared: dict[str, Any]) -> str:
@@ -60,8 +73,9 @@ class WorkManager:
             return OperationResult(OPERATION)
         self._context.report("work", "starting")
         try:
-            parts = self._apply(declared, restores=False) if self._context.config.load().head.dashboard else []
-        except (NodeError, SshError) as error:
+            has_dashboard = self._context.config.load().head.dashboard
+            parts = self._apply(self._upload(), restores=False) if has_dashboard else []
+        except (ConfigError, DeploymentError, NodeError, SshError) as error:
             self._context.report("work", "starting failed")
             return OperationResult(OPERATION, error=str(error))
         self._coordinator.decide({WORK: digest})
@@ -79,6 +93,26 @@ class WorkManager:
         except ConfigError:  # the head has its own copy, unless its disk was replaced
             fallback = {"serve": None, "jobs": {}}
         return self._apply(fallback, restores=True)
+
+    def _upload(self) -> dict[str, Any]:
+        """Send the work's local directories to the head, and return the declaration with their URIs."""
+        packed = prepare_work(self._context.config)
+        for (path, *_), archive in packed.archives.items():
+            for line in archive.left_out:
+                log.warning("not uploaded from %s: %s", path, line)
+            self._send(archive)
+        return packed.declared
+
+    def _send(self, archive: Archive) -> None:
+        config = self._context.config.load()
+        head, timeout = head_node(config), config.deploy.timeout
+        spec: PackageSpec = {**head.spec, "env": {}, "package": archive.name, "size": len(archive.data), "offset": 0}
+        if self._nodes.call(head, store_package, spec, timeout)["is_complete"]:
+            return
+        for offset in range(0, len(archive.data), CHUNK_BYTES):
+            spec["offset"] = offset
+            spec["env"] = {DATA: base64.b64encode(archive.data[offset : offset + CHUNK_BYTES]).decode()}
+            self._nodes.call(head, store_package, spec, timeout)
 
     def _recorded(self) -> dict[str, Any] | None:
         """The work in the cluster's record; None if only the head knows it, as after a start by release 0.2.0."""

@@ -210,9 +210,9 @@ def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
 
     loaded = manager.validate()
     if loaded.work.is_declared:
-        from sage_cluster.work_manager import declaration
+        from sage_cluster.work_manager import prepare_work
 
-        declaration(manager)
+        prepare_work(manager)
     exposure = [] if loaded.cluster.auth_token_path else [open_ports_warning(loaded, manager.path)]
     for doubt in (*doubts(loaded), *exposure):
         click.echo(f"{manager.path}: warning: {doubt}", err=True)

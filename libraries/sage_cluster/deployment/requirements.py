@@ -117,3 +117,14 @@ def _specifier(text: str, where: str) -> str:
             where=where,
             fix="write it like 'pandas>=2' or 'ray[serve]'; build a local or editable project into a wheel first",
         ) from error
+
+
+def requirement_lines(path: Path, including: tuple[Path, ...] = ()) -> list[str]:
+    """Return a file's lines for pip on a node, with ``-r`` files inlined. Raises DeploymentError."""
+    lines = []
+    for _, line in () if path.resolve() in including else _lines(path):
+        if (include := _INCLUDE.fullmatch(line)) and include[1] in {"-r", "--requirement"}:
+            lines += requirement_lines(path.parent / include[2], (*including, path.resolve()))
+        else:
+            lines.append(line)
+    return lines

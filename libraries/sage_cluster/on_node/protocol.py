@@ -203,6 +203,20 @@ class WorkSpec(TimedSpec):
     restores: bool
 
 
+class PackageSpec(NodeSpec):
+    """An archive of ``size`` bytes. ``env`` may have its chunk at ``offset``, in base64."""
+
+    package: str
+    size: int
+    offset: int
+
+
+class StoredPackage(TypedDict):
+    """Whether the head has the whole archive."""
+
+    is_complete: bool
+
+
 class WorkRow(TypedDict):
     """A declared "application" or "job", its ``state`` in Ray's words, and Ray's ``message`` if it is not well."""
 

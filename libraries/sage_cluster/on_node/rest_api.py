@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 SERVE = "/api/serve/applications/"
 JOBS = "/api/jobs/"
+PACKAGES = "/api/packages/"
 NOT_FOUND = 404
 NOT_IMPLEMENTED = 501
 MESSAGE_CHARACTERS = 1000
@@ -45,13 +46,14 @@ class RestApi:
         """Send a request, and return its answer; None for a job that Ray does not know. Raises WorkError."""
         connection = HTTPConnection(*self._place, timeout=self._timeout)
         try:
-            connection.request(method, path, None if content is None else json.dumps(content), self._headers)
+            body = content if content is None or isinstance(content, bytes) else json.dumps(content)
+            connection.request(method, path, body, self._headers)
             response = connection.getresponse()
             text = response.read().decode(errors="replace")
             if response.status == NOT_FOUND and method == "GET" and path.startswith(JOBS) and path != JOBS:
                 return None
             if response.status == OK:
-                self.was_changed |= method != "GET"
+                self.was_changed |= method != "GET" and not path.startswith(PACKAGES)
                 return json.loads(text) if text else None
         except (OSError, HTTPException, ValueError) as error:
             raise WorkError(

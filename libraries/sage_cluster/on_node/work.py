@@ -19,6 +19,8 @@ from sage_cluster.on_node.rest_api import JOBS, MESSAGE_CHARACTERS, SERVE, RestA
 from sage_cluster.on_node.serve_options import ignored_changes
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.waiting import wait_until
+from sage_cluster.on_node.work_packages import publish, remove_unused, reuse_uploads
+from sage_cluster.on_node.work_paths import references
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -50,10 +52,17 @@ def apply_work(spec: WorkSpec) -> WorkState:
     ray, declared = RestApi(spec, raylet, spec["timeout"]), json.loads(spec["env"][FILE])
     with _locked(spec) as stored:
         is_applied = stored.get("applied_on") == ray.node_id
+        declared = stored.get("declared", declared) if spec["restores"] else declared
+        if missing := reuse_uploads(declared, stored.get("declared")):
+            raise WorkError(
+                f"this head lacks the local files of {missing[0]}; "
+                "run 'sage-cluster reconcile' with the configuration that names them"
+            )
         if spec["restores"]:
-            declared = stored.get("declared", declared)
             return {"work": [] if is_applied else _rows(spec, ray, declared, _change(spec, ray, declared, None))}
         previous = stored["declared"] if is_applied else json.loads(spec["env"][RECORDED]) or stored.get("declared")
+        if previous and reuse_uploads(previous, stored.get("declared")):
+            previous = None  # its files were lost with the former head
         working = (stored.get("working") if is_applied else None) or previous
         runs = _change_or_revert(spec, ray, declared, previous, working, is_applied=is_applied)
     rows = _settled(spec, ray, declared, runs)
@@ -64,6 +73,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
         if not (failed and working):
             if all(row["state"] not in UNSETTLED for row in rows):
                 _store(spec, ray, declared, runs)
+                remove_unused(spec, raylet.address, declared, previous)
             return {"work": rows}
         runs = _change(spec, ray, working, declared)
     _settled(spec, ray, working, runs)
@@ -97,6 +107,7 @@ def _change(
     spec: WorkSpec, ray: RestApi, declared: Work, current: Work | None, working: Work | None = None
 ) -> list[str]:
     """Replace the ``current`` work, and store the new one once Ray has accepted it. Returns the jobs' runs."""
+    publish(spec, ray, declared)
     if declared["serve"]:
         ray.call("PUT", SERVE, declared["serve"])
     elif current and current["serve"] and ray.applications():
@@ -176,10 +187,11 @@ def _apply_jobs(spec: WorkSpec, ray: RestApi, declared: dict[str, Any], deadline
         states = [run["status"] for run in runs]
         if runs:
             latest[identity] = runs[-1]["submission_id"]
-        if identity in finished or {*ACTIVE, "SUCCEEDED"} & set(states) or (states and spec["restores"]):
+        success = _success_key(identity.rpartition("-")[0], job)
+        if success in finished or {*ACTIVE, "SUCCEEDED"} & set(states) or (states and spec["restores"]):
             continue
         # The job itself records its success: the head may die before anybody has asked Ray.
-        mark = shlex.quote(f"{cluster_files.directory_of(spec)}/{FINISHED}{identity}")
+        mark = shlex.quote(f"{cluster_files.directory_of(spec)}/{FINISHED}{success}")
         # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
         latest[identity] = f"{identity}-{ray.head}-{run_number(runs[-1]) + 1 if runs else 1}"
         request = {
@@ -203,7 +215,7 @@ def _rows(spec: NodeSpec, ray: RestApi | None, declared: dict[str, Any], runs: l
     finished = finished_jobs(spec)
     for name, job in declared["jobs"].items():
         run = latest.get(_identity(name, job), {})
-        state = "SUCCEEDED" if _identity(name, job) in finished else run.get("status", "NOT_STARTED")
+        state = "SUCCEEDED" if _success_key(name, job) in finished else run.get("status", "NOT_STARTED")
         rows.append(_row("job", name, state, run.get("message")))
     return rows
 
@@ -217,6 +229,15 @@ def _row(kind: str, name: str, state: str, message: str | None) -> WorkRow:
 def _identity(name: str, job: dict[str, Any]) -> str:
     """A job with another definition is another job."""
     return f"{name}-{zlib.crc32(json.dumps(job, sort_keys=True).encode()):08x}"
+
+
+def _success_key(name: str, job: dict[str, Any]) -> str:
+    """The job's identity without its uploads: an edit in a directory must not repeat a job that has succeeded."""
+    job = json.loads(json.dumps(job))
+    for reference in references({"serve": None, "jobs": {name: job}}).values():
+        if reference.package:
+            reference.replace("")
+    return _identity(name, job)
 
 
 def _store(spec: NodeSpec, ray: RestApi, declared: Work, runs: list[str], working: Work | None = None) -> None:

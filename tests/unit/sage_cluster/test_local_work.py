@@ -1,0 +1,47 @@
+"""Local directories and requirements files in declared work."""
+
+from __future__ import annotations
+
+import pytest
+
+from sage_cluster import ConfigManager
+from sage_cluster.deployment.local_work import pack_work
+from sage_cluster.on_node.work_packages import reuse_uploads
+from sage_cluster.on_node.work_paths import PACKAGE_URI
+from sage_cluster.work_manager import declaration, prepare_work
+from tests.support.cluster_command import call, unreachable_cluster
+from tests.support.projects import lay_out
+
+WORK = "work: {serve: app/serve.yaml, jobs: {a: {entrypoint: x, runtime_env: {working_dir: app, pip: r.txt}}}}"
+SERVE = "applications: [{import_path: 'a:b', runtime_env: {working_dir: ., pip: {packages: r.txt}}}]"
+
+
+@pytest.fixture
+def config(tmp_path):
+    lay_out(tmp_path / "app", {"serve.yaml": SERVE, "r.txt": "one # why\n-r s.txt", "s.txt": "two"})
+    return ConfigManager(unreachable_cluster(tmp_path, WORK))
+
+
+def test_paths_are_relative_to_the_file_that_names_them(config):
+    packed = prepare_work(config)
+    (uri,) = [PACKAGE_URI + archive.name for archive in packed.archives.values()]
+    assert packed.declared["jobs"]["a"]["runtime_env"] == {"working_dir": uri, "pip": ["one", "two"]}
+    (application,) = packed.declared["serve"]["applications"]
+    assert application["runtime_env"] == {"working_dir": uri, "pip": {"packages": ["one", "two"]}}
+
+
+def test_a_path_from_the_record_is_not_read_and_keeps_its_last_upload(config):
+    packed = pack_work(config, {"serve": None, "jobs": {}}, declaration(config))
+    assert not packed.archives
+    assert set(reuse_uploads(packed.declared, None)) == {"job a", "application default"}
+    uploaded = prepare_work(config).declared
+    assert not reuse_uploads(packed.declared, uploaded)
+    assert packed.declared == uploaded
+
+
+@pytest.mark.parametrize("command", ["config check", "start --dry-run", "restart"])
+def test_a_missing_directory_is_found_before_any_node_is_touched(config, command):
+    config.set("work.jobs.a.runtime_env.working_dir", "absent")
+    result = call("--config", config.path, *command.split())
+    assert result.exit_code == 1
+    assert "working_dir of job a is not a directory" in result.output
