@@ -10,16 +10,18 @@ from typing import ClassVar
 import click
 
 from sage_cli import CommandLine, json_option, log_options, print_json, quiet_option, wants_json
-from sage_cluster.cli.access import dashboard, submit
+from sage_cluster.cli.access import dashboard
 from sage_cluster.cli.call import WAIT, Call, no_check_option, operate, operation, query, sure, yes_option
 from sage_cluster.cli.config import config as config_group
 from sage_cluster.cli.deploy import deploy
 from sage_cluster.cli.former_names import add_former_names
+from sage_cluster.cli.jobs import job
 from sage_cluster.cli.login import ssh
 from sage_cluster.cli.logs import logs
 from sage_cluster.cli.nodes import head, worker
 from sage_cluster.cli.setup_ssh import setup_ssh
 from sage_cluster.cli.status import status, wait
+from sage_cluster.cli.submit import submit
 from sage_cluster.cli.supervision import pause, resume, supervise, supervisor
 from sage_cluster.errors import SageError
 
@@ -29,7 +31,7 @@ dry_run_option = click.option("--dry-run", is_flag=True, help="Show the planned 
 SECTIONS = {
     "Setup": ("config", "setup-ssh", "completion"),
     "Lifecycle": ("start", "stop", "restart", "scale", "reconcile", "head", "worker"),
-    "Application": ("deploy", "submit"),
+    "Application": ("deploy", "submit", "job"),
     "Inspection": ("status", "wait", "info", "logs", "journal", "dashboard", "ssh"),
     "Supervision": ("supervisor", "supervise", "pause", "resume"),
 }
@@ -195,7 +197,7 @@ def _allow_open_files() -> None:
 
 
 for command in (
-    *(config_group, dashboard, deploy, head, logs, pause, resume, setup_ssh),
+    *(config_group, dashboard, deploy, head, job, logs, pause, resume, setup_ssh),
     *(ssh, status, submit, supervise, supervisor, wait, worker),
 ):
     main.add_command(command)

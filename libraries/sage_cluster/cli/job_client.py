@@ -1,0 +1,96 @@
+"""Ray's Jobs API and `ray job`, through an SSH tunnel and with the cluster's token."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+
+from sage_cluster.errors import NodeError
+from sage_cluster.ssh.text import printable
+
+if TYPE_CHECKING:
+    from sage_cluster.cli.call import Call
+    from sage_cluster.deployment.archive import Archive
+
+
+@dataclass(frozen=True)
+class JobClient:
+    """A client for the dashboard behind a local port. Its requests raise NodeError."""
+
+    port: int
+    timeout: float
+    token: str = field(repr=False)
+
+    def run(self, command: str, *arguments: str) -> int:
+        """Run a subcommand of `ray job`, and return its exit status."""
+        address = f"http://127.0.0.1:{self.port}"
+        bypass = ",".join(filter(None, (os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1")))
+        environ = {**os.environ, "RAY_ADDRESS": address, "RAY_API_SERVER_ADDRESS": address, "no_proxy": bypass}
+        environ |= {"RAY_AUTH_MODE": "token" if self.token else "disabled", "PYTHONUNBUFFERED": "1"}
+        if self.token:  # the header is for a Ray on this machine that is older than tokens
+            environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._headers)}
+        ray = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", command, "--address", address]
+        return subprocess.run([*ray, *arguments], env=environ, check=False).returncode
+
+    def jobs(self) -> list[dict[str, Any]]:
+        """Return all jobs, oldest first."""
+        return sorted(json.loads(self._request("GET", "jobs/") or "[]"), key=lambda job: job.get("start_time") or 0)
+
+    def find(self, name: str) -> str:
+        """Return the submission id of a job, given an id or the name of a declared job."""
+        if answer := self._request("GET", f"jobs/{quote(name or ' ', safe='')}"):
+            jobs = [json.loads(answer)]
+        else:
+            jobs = [
+                j for j in self.jobs() if (j.get("metadata") or {}).get("sage_job", "/-").rpartition("-")[0] == name
+            ]
+        if not jobs or not jobs[-1].get("submission_id"):
+            raise NodeError(f"there is no submitted job '{name}'", where="head", fix="see 'sage-cluster job list'")
+        return str(jobs[-1]["submission_id"])
+
+    def upload(self, archive: Archive) -> str:
+        """Upload an archive unless Ray has it, and return its URI."""
+        name = f"_ray_pkg_{archive.name}"
+        if self._request("GET", f"packages/gcs/{name}") is None:  # this also pins the package until the job starts
+            self._request("PUT", f"packages/gcs/{name}", archive.data)
+        return f"gcs://{name}"
+
+    @property
+    def _headers(self) -> dict[str, str]:
+        return {"Authorization": f"Bearer {self.token}"} if self.token else {}
+
+    def _request(self, method: str, path: str, body: bytes | None = None) -> bytes | None:
+        try:
+            with closing(HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)) as connection:
+                connection.request(method, f"/api/{path}", body, self._headers)
+                response = connection.getresponse()
+                answer = response.read()
+        except (OSError, HTTPException) as error:
+            problem = str(error)
+        else:
+            if response.status == HTTPStatus.OK:
+                return answer
+            if response.status == HTTPStatus.NOT_FOUND and method == "GET":
+                return None
+            problem = f"status {response.status}: {answer[-500:].decode(errors='replace')}"
+        raise NodeError(
+            f"the dashboard failed at {method} /api/{path}: {printable(problem)}",
+            where="head",
+            fix="see 'sage-cluster logs head --log dashboard.log'; on a slow link, raise deploy.timeout",
+        )
+
+
+@contextmanager
+def connect(call: Call) -> Iterator[JobClient]:
+    """Open the tunnel. Raises NodeError, SshError."""
+    with closing(call.manager()) as manager, manager.head.tunnel() as port:
+        yield JobClient(port, call.config.load().deploy.timeout, manager.head.token())

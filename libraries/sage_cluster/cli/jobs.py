@@ -1,0 +1,84 @@
+"""`sage-cluster job`: list, follow and stop the cluster's jobs."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from sage_cli import json_option, print_table
+from sage_cli.command import Group
+from sage_cluster.cli.call import Call, print_value
+
+FIELDS = ("submission_id", "job_id", "status", "entrypoint", "message", "start_time", "end_time", "driver_exit_code")
+"""The runtime environment is omitted, because its variables may be secrets."""
+job_argument = click.argument("name", metavar="JOB")
+
+
+@click.group(cls=Group)
+def job() -> None:
+    """List, follow and stop jobs.
+
+    JOB is a submission id, or the name of a declared job.
+
+    \b
+    Examples:
+      sage-cluster job list
+      sage-cluster job logs --follow train-1
+      sage-cluster job stop train-1
+    """
+
+
+@job.command("list")
+@json_option()
+@click.pass_obj
+def list_jobs(call: Call) -> None:
+    """List the jobs, oldest first."""
+    from datetime import UTC, datetime
+
+    from sage_cluster.cli.console import local_time
+    from sage_cluster.cli.job_client import connect
+    from sage_cluster.ssh.text import printable
+
+    with connect(call) as client:
+        jobs = [{key: entry.get(key) for key in FIELDS} for entry in client.jobs()]
+    rows = []
+    for entry in jobs:
+        started = local_time(datetime.fromtimestamp((entry["start_time"] or 0) / 1000, UTC).isoformat())
+        command = str(entry["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # a declared job's is wrapped
+        cells = entry["submission_id"] or entry["job_id"], entry["status"], started, command
+        rows.append([printable(str(cell)) for cell in cells])
+    print_value(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, text=True))
+
+
+@job.command()
+@job_argument
+@click.pass_obj
+def status(call: Call, name: str) -> None:
+    """Show the state of a job."""
+    _run(call, name, "status")
+
+
+@job.command()
+@click.option("--follow", "-f", is_flag=True, help="Keep printing until the job ends.")
+@job_argument
+@click.pass_obj
+def logs(call: Call, follow: bool, name: str) -> None:
+    """Print the output of a job."""
+    _run(call, name, "logs", *["--follow"] * follow)
+
+
+@job.command()
+@click.option("--no-wait", is_flag=True, help="Return before the job has ended.")
+@job_argument
+@click.pass_obj
+def stop(call: Call, no_wait: bool, name: str) -> None:
+    """Stop a job and wait until it has ended."""
+    _run(call, name, "stop", *["--no-wait"] * no_wait)
+
+
+def _run(call: Call, name: str, *command: str) -> None:
+    from sage_cluster.cli.job_client import connect
+
+    with connect(call) as client:
+        sys.exit(client.run(*command, "--", client.find(name)))

@@ -1,0 +1,163 @@
+"""`sage-cluster submit`: uploads a working directory without its secrets, and runs `ray job submit`."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from sage_cluster.cli.call import Call
+
+if TYPE_CHECKING:
+    from sage_cluster.deployment.archive import Archive
+    from sage_cluster.on_node.work_paths import Reference
+
+
+def _check_json(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
+    try:
+        is_object = text is None or isinstance(json.loads(text), dict)
+    except (ValueError, RecursionError) as error:
+        raise click.BadParameter(f"invalid JSON: {error}") from error
+    if not is_object:
+        raise click.BadParameter('expected a JSON object, such as {"name": "value"}')
+    return text
+
+
+def _refuse(_context: click.Context, _option: click.Parameter, value: str | None) -> None:
+    if value is not None:
+        raise click.BadParameter("omit it: the job goes over SSH to the cluster of --config, with its token")
+
+
+JSON: dict[str, Any] = {"metavar": "JSON", "callback": _check_json}
+REFUSED: dict[str, Any] = {"hidden": True, "expose_value": False, "callback": _refuse}
+
+
+class SubmitCommand(click.Command):
+    """Refuses unknown options before the job's command. Later ones belong to the job, even without ``--``."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        command = self.make_parser(ctx).parse_args(list(args))[0].get("arguments")
+        start = len(args) - len(command) if isinstance(command, tuple) else len(args)
+        own, job, words = args[:start], [], iter(args[start:])
+        if "--" in own:
+            return super().parse_args(ctx, args)
+        for word in words:  # released behaviour: without `--`, these options may also follow the command
+            if word == "--":
+                job += list(words)
+            elif word in {"--working-dir", "--runtime-env"}:
+                own += [word, next(words, "")]
+            elif word.partition("=")[0] in {"--working-dir", "--runtime-env", "--no-wait", "--no-upload", "--help"}:
+                own.append(word)
+            else:
+                job.append(word)
+        return super().parse_args(ctx, [*own, "--", *job] if job else own)
+
+
+@click.command(cls=SubmitCommand, context_settings={"allow_interspersed_args": False})
+@click.option(
+    "--working-dir",
+    metavar="DIRECTORY",
+    help="Directory, zip file or URI to run the job in.  [default: the runtime environment's, or the current one]",
+)
+@click.option("--no-upload", is_flag=True, help="Skip the upload; the code is already on the nodes.")
+@click.argument("arguments", nargs=-1, required=True, type=click.UNPROCESSED, metavar="-- COMMAND...")
+@click.option("--no-wait", is_flag=True, help="Return once the job is submitted.")
+@click.option(
+    "--runtime-env", type=click.Path(exists=True, dir_okay=False), help="YAML file with a Ray runtime environment."
+)
+@click.option("--runtime-env-json", **JSON, help="Ray runtime environment.")
+@click.option("--submission-id", "--job-id", metavar="ID", help="Name of the job.  [default: a random one]")
+@click.option("--metadata-json", **JSON, help="Metadata to attach to the job.")
+@click.option("--entrypoint-num-cpus", type=click.FloatRange(min=0), metavar="N", help="CPUs for the command itself.")
+@click.option("--entrypoint-num-gpus", type=click.FloatRange(min=0), metavar="N", help="GPUs for the command itself.")
+@click.option("--entrypoint-memory", type=click.IntRange(min=0), metavar="BYTES", help="Memory for the command itself.")
+@click.option("--entrypoint-resources", **JSON, help="Custom resources for the command itself.")
+@click.option("--entrypoint-label-selector", **JSON, help="Labels of the node that runs the command.")
+@click.option("--log-style", type=click.Choice(["auto", "record", "pretty"]), help="Format of Ray's messages.")
+@click.option("--log-color", type=click.Choice(["auto", "false", "true"]), help="Colour in Ray's messages.")
+@click.option("--verbose", "-v", count=True, help="Print more of Ray's messages.")
+@click.option("--address", **REFUSED)
+@click.option("--headers", **REFUSED)
+@click.option("--verify", **REFUSED)
+@click.pass_obj
+def submit(
+    call: Call,
+    /,
+    working_dir: str | None,
+    no_upload: bool,
+    no_wait: bool,
+    runtime_env: str | None,
+    runtime_env_json: str | None,
+    verbose: int,
+    arguments: tuple[str, ...],
+    **for_ray: object,
+) -> None:
+    """Run a job on the cluster and stream its output.
+
+    Uses `ray job submit` through an SSH tunnel. Secrets, caches and ignored files are not uploaded; `!NAME` in
+    .rayignore includes a file. Exits with 0 if the job succeeds.
+
+    \b
+    Examples:
+      sage-cluster submit -- python job.py
+      sage-cluster submit --no-wait --working-dir app -- python train.py --epochs 3
+    """
+    import tempfile
+
+    import yaml
+
+    from sage_cluster.cli.job_client import connect
+
+    environment = _read_environment(runtime_env, runtime_env_json)
+    if not no_upload:
+        environment["working_dir"] = working_dir or environment.get("working_dir") or "."
+    archives = _pack_directories(call, environment)
+    options = [f"--{name.replace('_', '-')}={value}" for name, value in for_ray.items() if value is not None]
+    options += ["--no-wait"] * no_wait + ["--verbose"] * verbose
+    # The variables go into a private file, since other users can read a command line.
+    with connect(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        for reference, archive in archives:
+            reference.replace(client.upload(archive))
+        yaml.safe_dump(environment, file)
+        file.flush()
+        status = client.run("submit", *options, "--runtime-env", file.name, "--", *arguments)
+    if no_wait and not status:
+        click.echo("From this machine, use 'sage-cluster job' in place of 'ray job'.", err=True)
+    sys.exit(status)
+
+
+def _read_environment(file: str | None, text: str | None) -> dict[str, Any]:
+    from sage_cli.yaml_reader import YamlReader
+    from sage_cluster.config.ray_yaml import RayConstructor
+
+    if file and text:
+        raise click.UsageError("give either --runtime-env or --runtime-env-json")
+    content = YamlReader(constructor=RayConstructor).read(Path(file))[1] if file else json.loads(text or "{}")
+    if not isinstance(content, dict | None):
+        raise click.UsageError(f"{file} is not a runtime environment: expected keys such as 'env_vars:'")
+    return content or {}
+
+
+def _pack_directories(call: Call, environment: dict[str, Any]) -> list[tuple[Reference, Archive]]:
+    """Pack the local directories, and list the omitted files. Ray uploads single files, such as wheels, itself."""
+    from sage_cluster.deployment.archive import pack
+    from sage_cluster.on_node.work_paths import references
+
+    archives = []
+    for reference in references({"serve": None, "jobs": {"": {"runtime_env": environment}}}).values():
+        if not (reference.is_code and reference.is_local):
+            continue
+        path, is_module = Path(reference.value).expanduser(), reference.field == "py_modules"
+        if path.is_dir():
+            archive = pack(path, call.config, environment.get("excludes") or [], is_module=is_module)
+            for line in archive.left_out:
+                click.secho(f"not uploaded from {path.absolute()}: {line}", fg="yellow", err=True)
+            archives.append((reference, archive))
+        elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
+            reference.replace(str(path))
+        else:
+            raise click.UsageError(f"{reference.field} '{path}' is not a directory, an archive or a URI")
+    return archives

@@ -1,0 +1,89 @@
+"""The options of `submit`, as they reach Ray."""
+
+from __future__ import annotations
+
+import io
+import zipfile
+from contextlib import nullcontext
+from pathlib import Path
+
+import pytest
+import yaml
+
+from sage_cluster.cli import job_client
+from sage_cluster.cli.submit import submit
+from tests.support.cluster_command import call, unreachable_cluster
+from tests.support.projects import lay_out
+
+
+class Client:
+    arguments = None
+
+    def upload(self, archive):
+        return zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1]
+
+    def run(self, _, *arguments):
+        at = arguments.index("--runtime-env")
+        self.environment = yaml.safe_load(Path(arguments[at + 1]).read_text())
+        self.arguments = " ".join(arguments[:at] + arguments[at + 2 :])
+        return 0
+
+
+@pytest.fixture
+def client(tmp_path, monkeypatch):
+    files = {"src/a.py": "", "src/.env": "", "env.yaml": "working_dir: src\nenv_vars: {V: 3.10}"}
+    monkeypatch.chdir(lay_out(tmp_path, files))
+    monkeypatch.setenv("SAGE_CONFIG", str(unreachable_cluster(tmp_path)))
+    client = Client()
+    monkeypatch.setattr(job_client, "connect", lambda _: nullcontext(client))
+    return client
+
+
+def test_every_option_of_ray_is_known():
+    from ray.dashboard.modules.job import cli  # noqa: PLC0415 - slow to import
+
+    ours, rays = ({name for option in command.params for name in option.opts} for command in (submit, cli.submit))
+    assert rays - ours == {"entrypoint"}
+
+
+@pytest.mark.parametrize(
+    ("given", "passed"),
+    [
+        ("--job-id a --entrypoint-memory 0 -- x --no-wait", "--submission-id=a --entrypoint-memory=0 -- x --no-wait"),
+        ("x -v --address a", "-- x -v --address a"),
+        ("x --no-wait --working-dir src -- --no-upload", "--no-wait -- x --no-upload"),
+    ],
+)
+def test_options_are_told_from_the_command(client, given, passed):
+    assert ".env (secret" in call("submit", *given.split()).stderr
+    assert client.arguments == passed
+
+
+@pytest.mark.parametrize(
+    ("given", "environment"),
+    [
+        ("", {"working_dir": ["env.yaml", "src/a.py"]}),
+        ("--runtime-env env.yaml", {"working_dir": ["a.py"], "env_vars": {"V": "3.10"}}),
+        ('--working-dir s3://b/a.zip --runtime-env-json {"working_dir":"src"}', {"working_dir": "s3://b/a.zip"}),
+        ('--no-upload --runtime-env-json {"py_modules":["src"]}', {"py_modules": [["src/a.py"]]}),
+    ],
+)
+def test_the_runtime_environment_takes_effect(client, given, environment):
+    assert call("submit", *given.split(), "--", "x").exit_code == 0
+    assert client.environment == environment
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        "--no-wiat",
+        "--address auto",
+        "--metadata-json {",
+        "--runtime-env-json []",
+        "--runtime-env env.yaml --runtime-env-json {}",
+        "--working-dir absent",
+        "--working-dir env.yaml",
+    ],
+)
+def test_wrong_usage_submits_nothing(client, given):
+    assert (call("submit", *given.split(), "--", "x").exit_code, client.arguments) == (2, None)
