@@ -215,8 +215,8 @@ The Team Gets In Without Handling The Token
     And Create File    ${TEAM}/job/job.py    import ray; print("answer", ray.get(ray.put(6 * 7)))
     ${output}=    You Run    submit -- python job.py    ${TEAM}/job
     Should Contain    ${output}    answer 42
-    ${ray}=    The Configured    remote.ray_command
-    ${output}=    You Run    ssh worker-1 ${ray} status
+    And Command Should End With    0    job list    SUCCEEDED
+    ${output}=    You Run    ssh worker-1 ray status
     Should Contain    ${output}    Node status
     And The Dashboard Link Should Log One Browser In
 

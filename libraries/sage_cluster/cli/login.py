@@ -14,9 +14,17 @@ from sage_cluster.cli.call import Call, node_names
 
 if TYPE_CHECKING:
     from sage_cluster.config.schema import SshConfig
+    from sage_cluster.nodes.spec import RayNode
     from sage_cluster.ssh.target import Target
 
 NO_SUCH_PROGRAM = 127
+IMPORT_ENVIRON = 'eval "$("$@" 3>&1 >/dev/null 2>&1 </dev/null)"; '
+"""Runs `export_environ`. Failures are ignored, so that a node with a broken Python or Ray can still be entered."""
+RUN_COMMAND = 'SHLVL=1 exec "${SHELL:-sh}" -c "$0"'
+"""With SHLVL set, bash does not read ~/.bashrc a second time, which could put another Python first."""
+LOG_IN = 'case $SHELL in *csh) exec "$SHELL" -l;; esac; SAGE_RAY_PATH=$PATH exec "${SHELL:-sh}" -l -c "$0"'
+AFTER_PROFILE = """exec sh -c 'PATH=$SAGE_RAY_PATH:$PATH; unset SAGE_RAY_PATH; exec "${SHELL:-sh}"'"""
+"""Restores Ray's PATH, which /etc/profile replaces on Debian."""
 
 
 def user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]:
@@ -41,14 +49,14 @@ def quoted(value: str) -> str:
 def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
     """Log in to a node, or run a command on it.
 
-    Uses the configured user, key and known hosts. NODE defaults to the head. Ray commands on the node get the cluster's
-    token and address, or RAY_AUTH_MODE=disabled if it has no token. Exits with the command's status, or 255 if the node
-    is unreachable.
+    Uses the configured user, key and known hosts. NODE defaults to the head. The command gets the environment of
+    the node's Ray, with the cluster's address and token. Exits with the command's status, or 255 if the node is
+    unreachable.
 
     \b
     Examples:
       sage-cluster ssh worker-1
-      sage-cluster ssh worker-1 uptime
+      sage-cluster ssh worker-1 ray status
       sage-cluster ssh head 'ps aux | grep raylet'
     """
     from sage_cluster.config.workers import SSH_PORT
@@ -67,11 +75,8 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
     }
     flags = [word for name, value in options.items() if value for word in ("-o", f"{name}={quoted(value)}")]
     line = remote_line(command)
-    if environ := _ray_environ(call, node):
-        # By env and the user's own shell, since shells differ in how they set a variable.
-        shell = ["sh", "-c", 'exec "${SHELL:-sh}" "$@"', "sh", *(["-c", *line] if line else ["-l"])]
-        flags += [] if line or not sys.stdin.isatty() else ["-t"]
-        line = [shlex.join(["env", *(f"{name}={value}" for name, value in environ.items()), *shell])]
+    flags += [] if line or not sys.stdin.isatty() else ["-t"]
+    line = [_in_ray_environment(call.node(node), line)]
     sys.stdout.flush()
     try:
         os.execvp("ssh", ["ssh", *flags, "--", target.host, *line])  # noqa: S606 - no shell is the point
@@ -80,19 +85,13 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
         sys.exit(NO_SUCH_PROGRAM)
 
 
-def _ray_environ(call: Call, name: str) -> dict[str, str]:
-    """The variables for Ray's programs on a node. They name the token's file, not the token itself."""
-    from contextlib import closing, suppress
-
-    from sage_cluster.context import ClusterContext
-    from sage_cluster.errors import SageError
+def _in_ray_environment(node: RayNode, line: list[str]) -> str:
+    """Wrap a line for the user's shell, or a login. The wrapper is for sh, since shells set variables differently."""
+    from sage_cluster.nodes.program import command_line
     from sage_cluster.on_node.authentication import WITHOUT_TOKEN
+    from sage_cluster.on_node.shell_environ import export_environ
 
-    node = call.node(name)
-    if not node.auth_token_path:
-        return dict(WITHOUT_TOKEN)  # since Ray 2.61 they would ask for one
-    with suppress(SageError), closing(ClusterContext.of(call.config)) as context:  # ssh itself reports that
-        nodes = context.nodes
-        if raylet := nodes.probe(node)["raylet"]:
-            return {**nodes.client_environ(node), "RAY_ADDRESS": raylet["gcs_address"]}
-    return {}
+    defaults = [] if node.auth_token_path else [f"{name}={value}" for name, value in WITHOUT_TOKEN.items()]
+    script = [IMPORT_ENVIRON + RUN_COMMAND, *line] if line else [IMPORT_ENVIRON + LOG_IN, AFTER_PROFILE]
+    program = command_line(node.spec["pythons"], export_environ, node.spec, "")
+    return shlex.join(["env", *defaults, "sh", "-c", *script, *program])

@@ -26,7 +26,9 @@ from sage_cluster.on_node import stop as on_stop
 from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.main import answer, run
+from sage_cluster.on_node.shell_environ import export_environ
 from sage_cluster.on_node.watch import watch
+from sage_cluster.on_node.work_packages import store_package
 from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.state.auth_token import read
@@ -46,6 +48,8 @@ COMMANDS = [
     ray_view.await_raylet_end,
     logs.read_log,
     client_environ,
+    export_environ,
+    store_package,
     watch,
     deploy,
     rollback,

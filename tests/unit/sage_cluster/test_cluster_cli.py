@@ -45,7 +45,7 @@ OPERATIONS = [
     ["worker", "restart"],
 ]
 QUESTIONS = [["status"], ["info"], ["head", "status"], ["worker", "status"]]
-LOGS = [["head", "logs"], ["worker", "logs", "127.0.0.2"]]
+LOGS = [["job", "list"], ["job", "logs", "a"], ["head", "logs"], ["worker", "logs", "127.0.0.2"]]
 FILE = [["worker", "list"], ["config", "check"], ["config", "get", "head.host"], ["config", "set", "head.host", "x"]]
 
 
@@ -339,6 +339,17 @@ def test_ssh_tells_rays_programs_that_the_cluster_has_no_token(config: Path, mon
     monkeypatch.setattr("os.execvp", lambda _, argv: run.append(argv))
     call("--config", config, "ssh", "a", "echo $RAY_AUTH_MODE")
     assert subprocess.check_output(["sh", "-c", run[0][-1]], env={}, text=True) == "disabled\n"
+
+
+def test_ssh_finds_the_configured_ray_of_a_stopped_node(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ray = config.with_name("ray")
+    ray.write_text("#!/bin/sh\necho configured $1")
+    ray.chmod(0o755)
+    config.write_text(f"head: {{host: 127.0.0.1, ray_command: {ray}, python_path: {sys.executable}}}")
+    run: list[list[str]] = []
+    monkeypatch.setattr("os.execvp", lambda _, argv: run.append(argv))
+    call("--config", config, "ssh", "head", "ray", "--version")
+    assert subprocess.check_output(["sh", "-c", run[0][-1]], env={}, text=True) == "configured --version\n"
 
 
 def test_a_node_that_is_lost_while_its_log_is_followed_is_reported(

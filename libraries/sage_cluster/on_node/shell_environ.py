@@ -1,0 +1,47 @@
+"""Gives the shell of `sage-cluster ssh` the environment of this node's Ray. Its values never leave the node."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.authentication import ray_environ
+from sage_cluster.on_node.sessions import session_processes
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import NodeSpec, Variables
+
+DESCRIPTOR = 3
+NOT_INHERITED = re.compile(
+    r"(SAGE_CLUSTER|SSH|XDG_SESSION|LC)_.*|BASH.*|SHELLOPTS|SHLVL|(OLD)?PWD|E?UID|PPID|TERM|LANG|DISPLAY|KRB5CCNAME|_"
+)
+"""Variables of the login that started Ray, and the marks by which `stop` would take the shell for a Ray process."""
+
+
+def export_environ(spec: NodeSpec) -> Variables:
+    """Write `export` commands to DESCRIPTOR; the answer is empty. Raises EnvironmentNotFoundError."""
+    raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
+    if raylet:
+        environ = dict(entry.split("=", 1) for entry in raylet.environ if "=" in entry)
+        environ |= {**ray_environ(spec["temp_dir"]), "RAY_ADDRESS": raylet.gcs_address}
+        if environ.get("LD_PRELOAD", "").endswith("/ray/core/libjemalloc.so"):  # Ray adds it for the raylet only
+            del environ["LD_PRELOAD"]
+    else:
+        environ = _configured(spec)
+    with open(DESCRIPTOR, "wb", closefd=False) as shell:
+        for name, value in environ.items():
+            if name.isascii() and name.isidentifier() and not NOT_INHERITED.fullmatch(name):
+                shell.write(os.fsencode(f"export {name}={shlex.quote(value)}\n"))
+    return {"variables": {}}
+
+
+def _configured(spec: NodeSpec) -> dict[str, str]:
+    from sage_cluster.on_node.deploy.environ import deployed_environ
+    from sage_cluster.on_node.environment import environment_of
+
+    environment = environment_of(spec)
+    environ = {**os.environ, **environment.environ}
+    environ["PATH"] = f"{os.path.dirname(environment.ray)}:{environ.get('PATH', os.defpath)}"
+    return environ | deployed_environ(spec["sage_home"], environ)
