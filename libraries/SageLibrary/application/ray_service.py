@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_cli.yaml_reader import YamlReader
+from sage_cluster.config.ray_yaml import RayConstructor
 
 
 def serve_config_in(file: Path) -> Any:  # noqa: ANN401 - the caller validates it
@@ -28,7 +29,7 @@ def serve_config_in(file: Path) -> Any:  # noqa: ANN401 - the caller validates i
 
 
 def _config_of(spec: dict[str, Any], file: Path) -> Any:  # noqa: ANN401 - as above
-    _, config = YamlReader().parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
+    _, config = YamlReader(constructor=RayConstructor).parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
     cluster = spec.get("rayClusterConfig") or {}
     variables = {
         entry["name"]: str(entry["value"])

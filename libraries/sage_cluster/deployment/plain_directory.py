@@ -14,6 +14,7 @@ from sage_cluster.deployment.source_tree import SourceTree
 from sage_cluster.deployment.wheel import PackageFile, Wheel
 from sage_cluster.errors import DeploymentError
 
+DEPENDENCY_FILES = ("requirements.txt", "pyproject.toml")
 _NOT_PACKAGED_BY_SETUPTOOLS = {"conftest", "noxfile", "tasks", "manage", "test", "tests", "build", "example"}
 
 
@@ -50,8 +51,7 @@ def as_wheel(tree: SourceTree) -> Wheel:
         replace(PackageFile.of(f"site/{name}", (root / name).read_bytes()), executable=os.access(root / name, os.X_OK))
         for name in tree.files
     )
-    file = root / "requirements.txt"
-    requires = [str(file)] if file.is_file() else _pyproject(root).get("project", {}).get("dependencies", ())
+    requires = [str(root / name) for name in DEPENDENCY_FILES if (root / name).is_file()][:1]
     name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
     return Wheel(root, name, "0", tuple(requires), members, (), (), {})
 
