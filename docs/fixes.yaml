@@ -12,6 +12,9 @@ fix:
   "--… does not apply to a …": Leave it out; `sage-test try --help` says which options are for jobs and which for services.
   "… exists already; name a new file for --save": Choose another file name, or delete the file first.
   "… is not supported": Name bash, zsh or fish.
+  "--runtime-env and --runtime-env-json conflict; use only one": Merge them into the file.
+  "… is not a runtime environment; write keys such as 'env_vars:'": Make the file a YAML mapping.
+  "… '…' cannot be uploaded; name a directory, an archive or a URI": Correct the path, which is relative to the current directory.
   "--rollback cannot be combined with --project or --dry-run": Leave out --project and --dry-run.
   "suites and histories cannot be checked in one command": Run the command once for each.
   "--all and --name are mutually exclusive": Give only one of them.

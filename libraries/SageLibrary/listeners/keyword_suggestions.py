@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 
-from robot.running import EXECUTION_CONTEXTS
+from robot import running
 
 NOT_FOUND = re.compile(r"No keyword with name '(.*?)' found\.")
 
 
 def with_suggestions(message: str) -> str:
     """Add Robot's suggestions for the name without its prefix. Robot itself compares the whole name."""
-    missing, context = NOT_FOUND.match(message), EXECUTION_CONTEXTS.current
+    missing, context = NOT_FOUND.match(message), running.EXECUTION_CONTEXTS.current
     if not (missing and context and (prefix := context.languages.bdd_prefix_regexp.match(missing[1]))):
         return message
     error = context.get_runner(missing[1][prefix.end() :]).keyword.error or ""

@@ -46,7 +46,7 @@ class JobClient:
         return sorted(json.loads(self._request("GET", "jobs/") or "[]"), key=lambda job: job.get("start_time") or 0)
 
     def find(self, name: str) -> str:
-        """Return the submission id of a job, given an id or the name of a declared job."""
+        """Return the submission id of a job, given an id or the name of a declared job. Raises NodeError."""
         if answer := self._request("GET", f"jobs/{quote(name or ' ', safe='')}"):
             jobs = [json.loads(answer)]
         else:

@@ -22,8 +22,8 @@ IMPORT_ENVIRON = 'eval "$("$@" 3>&1 >/dev/null 2>&1 </dev/null)"; '
 """Runs `export_environ`. Failures are ignored, so that a node with a broken Python or Ray can still be entered."""
 RUN_COMMAND = 'SHLVL=1 exec "${SHELL:-sh}" -c "$0"'
 """With SHLVL set, bash does not read ~/.bashrc a second time, which could put another Python first."""
-LOG_IN = 'case $SHELL in *csh) exec "$SHELL" -l;; esac; SAGE_RAY_PATH=$PATH exec "${SHELL:-sh}" -l -c "$0"'
-AFTER_PROFILE = """exec sh -c 'PATH=$SAGE_RAY_PATH:$PATH; unset SAGE_RAY_PATH; exec "${SHELL:-sh}"'"""
+LOG_IN = 'case $SHELL in *csh) exec "$SHELL" -l;; esac; sage_ray_path=$PATH exec "${SHELL:-sh}" -l -c "$0"'
+AFTER_PROFILE = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; exec "${SHELL:-sh}"'"""
 """Restores Ray's PATH, which /etc/profile replaces on Debian."""
 
 

@@ -134,10 +134,10 @@ def _read_environment(file: str | None, text: str | None) -> dict[str, Any]:
     from sage_cluster.config.ray_yaml import RayConstructor
 
     if file and text:
-        raise click.UsageError("give either --runtime-env or --runtime-env-json")
+        raise click.UsageError("--runtime-env and --runtime-env-json conflict; use only one")
     content = YamlReader(constructor=RayConstructor).read(Path(file))[1] if file else json.loads(text or "{}")
     if not isinstance(content, dict | None):
-        raise click.UsageError(f"{file} is not a runtime environment: expected keys such as 'env_vars:'")
+        raise click.UsageError(f"{file} is not a runtime environment; write keys such as 'env_vars:'")
     return content or {}
 
 
@@ -159,5 +159,5 @@ def _pack_directories(call: Call, environment: dict[str, Any]) -> list[tuple[Ref
         elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
             reference.replace(str(path))
         else:
-            raise click.UsageError(f"{reference.field} '{path}' is not a directory, an archive or a URI")
+            raise click.UsageError(f"{reference.field} '{path}' cannot be uploaded; name a directory, an archive or a URI")
     return archives

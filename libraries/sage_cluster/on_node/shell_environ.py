@@ -15,7 +15,8 @@ if TYPE_CHECKING:
 
 DESCRIPTOR = 3
 NOT_INHERITED = re.compile(
-    r"(SAGE_CLUSTER|SSH|XDG_SESSION|LC)_.*|BASH.*|SHELLOPTS|SHLVL|(OLD)?PWD|E?UID|PPID|TERM|LANG|DISPLAY|KRB5CCNAME|_"
+    r"(SAGE_CLUSTER_|SSH_|XDG_SESSION_|LC_).*|"
+    r"BASH.*|SHELLOPTS|SHLVL|(OLD)?PWD|E?UID|PPID|TERM|LANG|DISPLAY|KRB5CCNAME|_"
 )
 """Variables of the login that started Ray, and the marks by which `stop` would take the shell for a Ray process."""
 

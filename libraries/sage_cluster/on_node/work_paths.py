@@ -14,14 +14,14 @@ then never replace that replica. Only that cleanup is case-sensitive, so these p
 
 
 class Reference:
-    """A ``field`` of a runtime ``environment``, or one item of it; ``container[key]`` is the value."""
+    """A ``field`` of a runtime ``environment``, or one item of that field."""
 
     def __init__(self, environment: dict[str, Any], field: str, item: int | str | None = None) -> None:
         self.environment = environment
         self.field = field
         self._container: Any = environment if item is None else environment[field]
         self._key: Any = field if item is None else item
-        self.value = self._container[self._key]
+        self.value = environment[field] if item is None else environment[field][item]
         self.is_code = field in ("working_dir", "py_modules")
 
     @property

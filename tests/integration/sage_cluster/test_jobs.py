@@ -38,7 +38,7 @@ def shop(request):
 app = shop.bind()
 """
 SERVE = "applications: [{import_path: 'service:app', runtime_env: {working_dir: ., env_vars: {VERSION: 3.10}}}]"
-GET = "import sys, urllib.request as u; print(u.urlopen('http://127.0.0.1:8000' + sys.argv[1], timeout=30).read().decode())"
+GET = "import sys, urllib.request as u; print(u.urlopen(sys.argv[1], timeout=30).read().decode())"
 JOB = """
 import ray, time
 print("version", ray.get(ray.remote(resources={"worker": 1})(lambda: open("version").read()).remote()), flush=True)
@@ -54,6 +54,7 @@ def cluster(lab, tmp_path_factory):
         "recovery.enabled": False,
         "ssh.workers": [{"host": "worker-1"}],
         "cluster.auth_token_path": str(directory / "t"),
+        "cluster.auth_fallback": True,
         "worker.env": {"MARK": "it's set"},
         "worker.resources": {"worker": 1},
         "head.sage_home": "~/.sage/jobs",
@@ -133,7 +134,9 @@ def test_a_local_working_directory_is_uploaded_updated_and_restored(cluster):
 
 def test_a_serve_project_runs_from_a_plain_directory_and_replaces_its_only_replica(lab, cluster):
     def get(path):
-        return lab.run("head", [config.get("head.python_path"), "-c", GET, path], timeout=60).stdout.split()
+        return lab.run(
+            "head", [config.get("head.python_path"), "-c", GET, f"http://127.0.0.1:8000{path}"], timeout=60
+        ).stdout.split()
 
     config, directory = cluster.config, cluster.config.path.parent
     lay_out(directory, {"shop/service.py": SHOP, "shop/serve.yaml": SERVE, "base/requirements.txt": "ray[serve]"})
