@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from sage_cluster.errors import NodeError
+from sage_cluster.on_node.http_get import SENDER
 from sage_cluster.ssh.text import printable
 
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ class JobClient:
     def _request(self, method: str, path: str, body: bytes | None = None) -> bytes | None:
         try:
             with closing(HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)) as connection:
-                connection.request(method, f"/api/{path}", body, self._headers)
+                connection.request(method, f"/api/{path}", body, {"User-Agent": SENDER, **self._headers})
                 response = connection.getresponse()
                 answer = response.read()
         except (OSError, HTTPException) as error:
