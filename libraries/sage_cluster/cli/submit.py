@@ -159,5 +159,7 @@ def _pack_directories(call: Call, environment: dict[str, Any]) -> list[tuple[Ref
         elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
             reference.replace(str(path))
         else:
-            raise click.UsageError(f"{reference.field} '{path}' cannot be uploaded; name a directory, an archive or a URI")
+            raise click.UsageError(
+                f"{reference.field} '{path}' cannot be uploaded; name a directory, an archive or a URI"
+            )
     return archives
