@@ -45,6 +45,12 @@ def without_ray_versions(requirements: Requirements) -> Requirements:
     return Requirements(tuple(map(str, parsed)), (), requirements.options)
 
 
+def missing_bounds(requirements: Requirements, release: str) -> list[str]:
+    """The upper bounds that a Ray release needs for these requirements, but does not declare."""
+    uses_serve = any(one.name == "ray" and "serve" in one.extras for one in map(Requirement, requirements.specifiers))
+    return ["protobuf<7"] if uses_serve and release and Version(release) < Version("2.56.1") else []
+
+
 def packages_of_the_tool() -> set[str]:
     """The names of the installed packages that this tool needs and Ray does not."""
     return _closure(DISTRIBUTION) - _closure(RAY) - {DISTRIBUTION}

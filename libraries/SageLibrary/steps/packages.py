@@ -17,6 +17,7 @@ from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.versions import (
     LAB_RAY,
     RAY,
+    missing_bounds,
     packages_of_the_tool,
     ray_versions,
     release_for,
@@ -52,7 +53,8 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     context.configure_for_suite({KEY: wanted, **dict.fromkeys(homes, HOME), "deploy.timeout": scaled(DEPLOY_SECONDS)})
     try:
         platforms = list(deployment.platforms())
-        _resolve(context, _for_ray(context, wanted, platforms[0].ray), platforms)
+        bounds = missing_bounds(read_requirements(wanted), platforms[0].ray)
+        _resolve(context, [*_for_ray(context, wanted, platforms[0].ray), *bounds], platforms)
         _deploy(context)
     except BaseException:
         context.configure_for_suite({KEY: before, REPLACEABLE: replaceable, **homes})

@@ -50,13 +50,19 @@ serve.run(answer.bind())
 serve.shutdown()
 """
 GREEDY = "autoscaling_config=dict(min_replicas=2, max_replicas=50, target_ongoing_requests=0.1, upscale_delay_s=0)"
+OLD_RAY = "import ray\nray.init(runtime_env={'pip': ['ray==2.49.2']})\nassert ray.__version__ == '2.49.2'"
 ACTORS = "import ray\nA = ray.remote(num_cpus=1)(type('A', (), {}))\nmany = [A.remote() for _ in range(4)]\n"
 CASES = {
     "swallowed errors": (SWALLOWS, "power cut", 1, "but lost 1 call of step"),
     "a rare actor": (RARE_ACTOR, "raylet killed", 1, "Hit: actor Single."),
     "too many actors": (f"{ACTORS}ray.get([one.__ray_ready__.remote() for one in many])", "frozen", 4, "--cpus 2."),
     "greedy autoscaling": (SERVICE.format(GREEDY), "raylet killed", 0, "Hit: deployment answer."),
-    "overload": (SERVICE.format("max_ongoing_requests=2"), "frozen", 4, "cannot carry 10 requests a second"),
+    "overload on an old Ray": (
+        OLD_RAY + SERVICE.format("max_ongoing_requests=2"),
+        "frozen",
+        4,
+        "cannot carry 10 requests a second",
+    ),
 }
 
 
