@@ -7,7 +7,7 @@ import hashlib
 import json
 import logging
 import time
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from sage_cluster.config.definition import OF_WORK, work_in
 from sage_cluster.config.work import read_serve_config
@@ -15,14 +15,16 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK
 from sage_cluster.coordination.shared_config import SharedConfig
-from sage_cluster.deployment.archive import Archive
-from sage_cluster.deployment.local_work import PackedWork, pack_work
 from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.on_node.protocol import PackageSpec, WorkSpec
 from sage_cluster.on_node.work import FILE, RECORDED, apply_work
 from sage_cluster.on_node.work_packages import DATA, store_package
+
+if TYPE_CHECKING:
+    from sage_cluster.deployment.archive import Archive
+    from sage_cluster.deployment.local_work import PackedWork
 
 log = logging.getLogger(__name__)
 OPERATION = "start work"
@@ -44,6 +46,8 @@ def declaration(config: ConfigManager | SharedConfig) -> dict[str, Any]:
 
 def prepare_work(config: ConfigManager | SharedConfig) -> PackedWork:
     """Read the declared work and pack its local directories. Raises ConfigError, DeploymentError."""
+    from sage_cluster.deployment.local_work import pack_work  # noqa: PLC0415 - it would slow down `status`
+
     file = config.file if isinstance(config, SharedConfig) else config
     return pack_work(file, declaration(file), declaration(config))
 

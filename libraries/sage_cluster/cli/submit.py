@@ -32,7 +32,12 @@ def _refuse(_context: click.Context, _option: click.Parameter, value: str | None
 
 
 JSON: dict[str, Any] = {"metavar": "JSON", "callback": _check_json}
-REFUSED: dict[str, Any] = {"hidden": True, "expose_value": False, "callback": _refuse}
+REFUSED: dict[str, Any] = {
+    "help": "Not supported: the connection uses SSH.",
+    "hidden": True,
+    "expose_value": False,
+    "callback": _refuse,
+}
 
 
 class SubmitCommand(click.Command):

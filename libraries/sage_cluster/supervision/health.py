@@ -97,7 +97,7 @@ class NodeRecord:
     def update(self, event: NodeEvent, now: float) -> None:
         if "heartbeat" in event:
             self.heartbeat, self.heartbeat_at, self.contact_error = event["heartbeat"], now, ""
-            self.oom_victims.difference_update(self.heartbeat["running"])
+            self.oom_victims.difference_update(self.heartbeat.get("running", ()))
         elif "ended" in event:
             if event.get("after_oom_kill"):
                 self.oom_victims.add(event["ended"])

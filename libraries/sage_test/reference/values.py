@@ -27,6 +27,7 @@ TARGETS = {
     "two workers": "The first two workers.",
     "all workers": "Every worker, but no spare.",
     "every node": "The head and every worker.",
+    "each component": "For a job or service: the workers of all deployments, actors and placement groups, in turn.",
     "the busiest worker": "The worker with the most busy Ray processes when the fault is injected.",
     "a node with a replica": "A worker with a replica of the Ray Serve application; the head if no worker has one.",
     REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
