@@ -76,4 +76,4 @@ def without_fault_advice(message: str) -> str:
     """Remove the advice on retries from the message of a run without faults, where retries would not help."""
     for advice in (*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR):
         message = message.replace(with_advice("", advice), "")
-    return message
+    return with_advice(message, *(text for error, text in OF_FILES.items() if error in message))

@@ -100,6 +100,11 @@ def worker_with(placement: Placement, component: Component, others: Collection[C
     )
 
 
+def unqualified(name: str) -> str:
+    """A name without its enclosing function, which Ray includes only in some places."""
+    return name.rpartition("<locals>.")[2]
+
+
 def listed(items: Iterable[object]) -> str:
     """The first items in alphabetical order, and how many more there are."""
     names = sorted(map(str, items))
@@ -107,7 +112,8 @@ def listed(items: Iterable[object]) -> str:
 
 
 def _copies(event: Event) -> Iterable[tuple[Component, str]]:
-    for name, address, _ in event.details["actors"]:
+    for class_name, address, _ in event.details["actors"]:
+        name = unqualified(class_name)
         deployment = name.removeprefix("ServeReplica:")
         yield Component(ACTOR if deployment == name else DEPLOYMENT, deployment.removeprefix("default:")), address
     for name, bundle, address in event.details["groups"]:

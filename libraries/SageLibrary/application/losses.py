@@ -10,7 +10,7 @@ from typing import Self
 
 from sage_results.recording.events import Event
 from SageLibrary.application.advice import LOST_ACTOR, LOST_TASK, LOST_TRIAL
-from SageLibrary.application.components import listed
+from SageLibrary.application.components import listed, unqualified
 
 _TRIALS = re.compile(r"Trials did not complete\W+\[(.*)\]")
 _BLOCKS = re.compile(r"Ignoring this exception with remaining max_errored_blocks")
@@ -33,7 +33,10 @@ class Tally:
         # A Trainable class is the user's own actor, but Tune replaces it and has the last word.
         counts = {} if _OF_TUNE.search(output) else next((one.details for one in gcs if one.name == "tally"), {})
         trials = {name for names in _TRIALS.findall(output) for name in names.split(", ")}
-        by_name = (Counter[str](counts.get(key, {})) for key in ("finished", "failed", "dead", "restarted"))
+        by_name = (
+            Counter({unqualified(name): count for name, count in counts.get(key, {}).items()})
+            for key in ("finished", "failed", "dead", "restarted")
+        )
         return cls(len(trials), len(_BLOCKS.findall(output)), *by_name)
 
     def lost_work(self, baseline: Tally) -> dict[str, str]:

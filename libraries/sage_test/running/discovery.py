@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import os
 import re
 import shlex
@@ -17,6 +18,13 @@ from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_service
 from SageLibrary.application.sources import find_directory, resolve_requirements
 
 DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
+KNOWN_PACKAGES = {
+    **{name: name for name in ("fastapi", "httpx", "joblib", "lightgbm", "matplotlib", "networkx", "numpy")},
+    **{name: name for name in ("optuna", "pandas", "polars", "pyarrow", "scipy", "tqdm", "xgboost")},
+    "PIL": "pillow",
+    "sklearn": "scikit-learn",
+}
+"""Packages by their modules. Guessing any other name could install a stranger's package."""
 EXTRAS = ("data", "rllib", "serve", "train", "tune")
 
 
@@ -64,7 +72,8 @@ def discover(
         entries = [module_path(root, f"{module}{end}:_") for module in modules for end in ("", ".__main__")]
     used = {".".join(name.split(".")[:2]) for script in _scripts(root, entries) for name in script.imports}
     extras = ",".join(extra for extra in EXTRAS if f"ray.{extra}" in used)
-    needed = [*(requirements or _dependency_file(root, entries)), *([f"ray[{extras}]"] if extras else [])]
+    known = sorted({KNOWN_PACKAGES.get(name.partition(".")[0], "") for name in used} - {""})
+    needed = [*(requirements or _dependency_file(root, entries) or known), *([f"ray[{extras}]"] if extras else [])]
     return Application(name, is_service, working_dir, tuple(dict.fromkeys(needed)))
 
 
@@ -94,7 +103,12 @@ def _needs_other_files(root: Path, script: Path, arguments: Sequence[str]) -> bo
 def _names_input(directory: Path, script: Path, arguments: Sequence[str]) -> bool:
     texts = {*Script(script).possible_inputs, *(word.rpartition("=")[2] for word in arguments)}
     names = {entry.name for entry in directory.iterdir()} - {"results"}
-    return any(text.removeprefix("./").partition("/")[0] in names for text in texts)
+    # A path may be put together from pieces: dirname(__file__) + "/data/", "*.csv", f"{day}.csv".
+    pieces = {re.sub(r"^[./]*/", "", text).partition("/")[0] for text in texts}
+    patterns = {
+        f"*{piece}" if piece.startswith(".") else piece for piece in pieces if re.fullmatch(r"[\w*-]*\.\w+", piece)
+    }
+    return bool(pieces & names) or any(fnmatch.filter(names, pattern) for pattern in patterns)
 
 
 def _scripts(root: Path, entries: Sequence[Path]) -> list[Script]:

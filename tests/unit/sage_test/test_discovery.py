@@ -10,6 +10,7 @@ FILES = {
     "alone.py": "import ray\nray.data.range(1)",
     "reads.py": "open('data/rows.csv')",
     "writes.py": "os.mkdir('data')\nwrite(rows, 'data/rows.csv')",
+    "joins.py": "import sklearn.svm, stranger\nread(dirname(__file__) + '/data/' + name)",
     "data/rows.csv": "",
     "runs.py": "from ray import serve as s\nif __name__ == '__main__':\n    s.run(A.bind())",
     "binds.py": "from ray import serve\nmodel = B.bind()\napp = A.bind(model)",
@@ -26,6 +27,7 @@ FILES = {
     [
         ("alone.py", ("alone.py", False, "", ("ray[data]",))),
         ("writes.py", ("writes.py", False, "", ())),
+        ("joins.py", ("joins.py", False, ".", ("scikit-learn",))),
         ("reads.py", ("reads.py", False, ".", ())),
         ("python -m alone", ("python -m alone", False, ".", ("ray[data]",))),
         ("p/bin/main.py -v", ("bin/main.py -v", False, "p", ("p/pyproject.toml", "ray[tune]"))),

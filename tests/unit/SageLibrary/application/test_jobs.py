@@ -11,7 +11,7 @@ import pytest
 from sage_results.recording.events import Event
 from SageLibrary.application import files
 from SageLibrary.application.activity import Activity
-from SageLibrary.application.advice import advice_for
+from SageLibrary.application.advice import advice_for, without_fault_advice
 from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_promise import output_difference
 from SageLibrary.application.matching import contains
@@ -148,3 +148,8 @@ def test_the_path_and_packages_of_a_project_reach_the_nodes(project):
 
 def test_only_rays_own_dependencies_keep_their_versions():
     assert packages_of_the_tool() & {"paramiko", "ray", "protobuf", "aiohttp"} == {"paramiko"}
+
+
+def test_training_that_lacks_a_file_is_not_told_to_retry():
+    message = without_fault_advice(problem_of(Ended(1, "", "WorkerGroupError\nFileNotFoundError: a.csv"), ""))
+    assert ("working_dir=" in message, "max_failures" in message) == (True, False)
