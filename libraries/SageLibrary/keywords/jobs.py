@@ -13,7 +13,7 @@ from SageLibrary.context import Context
 from SageLibrary.keywords.component import SHORT, Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.waiting import as_text, scaled
-from SageLibrary.work.driver import Driver, Ended
+from SageLibrary.work.driver import Driver, Ended, Progress
 
 JOBS = "resources/jobs"
 JOB_SECONDS = 90.0
@@ -84,19 +84,19 @@ class JobKeywords(Component):
 
     @keyword
     def job_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
-        """Waits for the script of `Job Begins`. Fails unless its last line is ``answer`` and this value in time.
+        """Waits for the script of `Job Begins`. Fails unless it prints ``answer`` and this value in time.
 
         | Job Begins | sum_with_retries.py |
         | Job Should Answer | 333283335000 | timeout=2 minutes |
         """
         if not self._drivers:
             raise AssertionError("no job is running; call 'Job Begins' first")
-        self._drivers[-1].await_output(lambda seen: seen.last_line.startswith("answer "), scaled(timeout))
+        self._drivers[-1].await_output(lambda seen: _last_answer(seen).startswith("answer "), scaled(timeout))
         seen = self._drivers[-1].watch()
-        if seen.last_line != f"answer {answer}":
+        if _last_answer(seen) != f"answer {answer}":
             output = seen.output[-SHORT:] + seen.errors[-SHORT:]
             raise AssertionError(
-                f"the job answered '{seen.last_line}', should be 'answer {answer}'; its output:\n{output}"
+                f"the job answered '{_last_answer(seen)}', should be 'answer {answer}'; its output:\n{output}"
             )
 
     @keyword
@@ -124,3 +124,10 @@ class JobKeywords(Component):
             address = gcs_address(self.context)
             return AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s")
         return AssertionError(f"{script} ended with status {ended.status}: {(ended.errors or ended.output)[-SHORT:]}")
+
+
+def _last_answer(seen: Progress) -> str:
+    """The last answer, or else the last line. Ray may print the news of a dead raylet after the answer."""
+    return next(
+        (line.rstrip() for line in reversed(seen.output.splitlines()) if line.startswith("answer ")), seen.last_line
+    )

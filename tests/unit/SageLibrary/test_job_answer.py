@@ -1,0 +1,17 @@
+"""A message of Ray's after a script's answer does not hide that answer."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from SageLibrary.context import Context
+from SageLibrary.keywords.jobs import JobKeywords
+from SageLibrary.work.driver import Progress
+
+
+def test_the_last_answer_counts_whatever_follows_it():
+    keywords = JobKeywords(Context())
+    keywords._drivers.append(Mock(watch=lambda: Progress(False, "answer 1\nanswer 2\n(raylet) terminated\n  dump", "")))
+    keywords.job_should_answer("2")
+    with pytest.raises(AssertionError, match="answered 'answer 2'"):
+        keywords.job_should_answer("1")
