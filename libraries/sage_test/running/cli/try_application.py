@@ -118,7 +118,7 @@ def try_job(
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text, encoding="utf-8")
     click.echo(f"{kind}: {found.name}" + (f", with the directory {found.working_dir}" if found.working_dir else ""))
-    click.echo(f"requirements: {re.sub(r'://[^/]*@', '://', named['requirements']) or 'none'}")
+    click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', named['requirements']) or 'none'}")
     click.echo(f"cluster: {workers} workers, {KEEPALIVE}={keepalive}")
     run(outputdir, CONSOLE, [str(save or outputdir / SUITE)])
     _report(found.name, outputdir)
