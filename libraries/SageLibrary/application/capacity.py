@@ -13,7 +13,7 @@ MAX_FAILED = 0.02
 
 
 def overload_in(history: History, rate: float) -> str:
-    """Why these requests show that the rate is too high, with advice; empty if they do not."""
+    """Describe the overload that these requests show, with advice; empty if there is none."""
     requests = sorted(history.requests, key=lambda one: one.asked)
     failed = [one for one in requests if one.end is not End.ANSWERED]
     third = max(len(requests) // 3, 1)

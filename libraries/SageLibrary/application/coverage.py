@@ -1,4 +1,4 @@
-"""Which component a fault should hit next, and which ones it has and has not hit."""
+"""The choice of the component that a fault hits next, and the record of its hits."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ class RunningJob:
         return {pid: title for pid, title in titles.items() if pid not in self.of_others.get(node, ())}
 
     def placement(self, kind: str) -> Placement:
-        """Where the components of this kind run now. It asks only one source, as a fault is waiting."""
+        """Locate the components of this kind, from a single source because a fault is waiting."""
         if kind != TASK:
             return PlacementHistory.of(self.gcs.events(), {}, names_by_address(self.context)).latest
         workers = [node for node in self.of_others if node != HEAD]
