@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-
-from sage_results.recording.findings import with_advice
+from enum import Enum, auto
 
 KEEPALIVE = "RAY_grpc_client_keepalive_time_ms"
 DEFAULT_KEEPALIVE = "300000"
@@ -57,23 +56,31 @@ AFTER_POWER_CUT = (
     "Ray learns of a task on a node that lost its power only by gRPC's keepalive, after 5 minutes: "
     "set RAY_grpc_client_keepalive_time_ms=60000 in the job's environment, or allow 'finish within 10 min'"
 )
+HANG = (
+    "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
+)
+RETRIES = {*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR}
 
 
-def advice_for_hang(output: str) -> list[str]:
-    """What would help a job that did not end."""
-    return [AFTER_POWER_CUT] * ("has been marked dead" in output) + advice_for(output)
+class Conditions(Enum):
+    """The conditions of a run, which decide what advice can help."""
+
+    NO_FAULT = auto()
+    FAULT = auto()
+    SLOW_FAILOVER = auto()
+    """A power cut with Ray's default keepalive."""
 
 
-def advice_for(output: str) -> list[str]:
-    """What to change in the application or its test; nothing for errors that are not known."""
+def advice_for_hang(output: str, conditions: Conditions = Conditions.SLOW_FAILOVER) -> list[str]:
+    """Advice for a job that did not end."""
+    advice = AFTER_POWER_CUT if conditions is Conditions.SLOW_FAILOVER else HANG
+    return [advice] * ("has been marked dead" in output) + advice_for(output, conditions)
+
+
+def advice_for(output: str, conditions: Conditions = Conditions.FAULT) -> list[str]:
+    """The changes to the application or its test that would help; none for errors that are not known."""
+    useless = RETRIES if conditions is Conditions.NO_FAULT else set()
     for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
-        if found := [text for errors, text in table.items() if re.search(errors, output)]:
+        if found := [text for errors, text in table.items() if text not in useless and re.search(errors, output)]:
             return found
     return []
-
-
-def without_fault_advice(message: str) -> str:
-    """Remove the advice on retries from the message of a run without faults, where retries would not help."""
-    for advice in (*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR):
-        message = message.replace(with_advice("", advice), "")
-    return with_advice(message, *(text for error, text in OF_FILES.items() if error in message))

@@ -24,7 +24,7 @@ class Component(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.name}"
+        return f"{self.kind} {self.name}" + (" (Tune's trials)" if self.name == "ImplicitFunc" else "")
 
 
 Placement = Mapping[Component, Counter[str]]
@@ -70,7 +70,7 @@ class PlacementHistory:
         return most
 
     def seconds_on_workers(self, until: float) -> dict[Component, float]:
-        """How long each component had a copy on a worker."""
+        """The time for which each component had a copy on a worker."""
         seconds: dict[Component, float] = defaultdict(float)
         ends = pairwise([*(at for at, _ in self.changes), until])
         for (begin, end), (_, placement) in zip(ends, self.changes, strict=True):

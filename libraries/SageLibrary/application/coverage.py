@@ -24,15 +24,26 @@ class Coverage:
 
     def __init__(self) -> None:
         self.seconds: dict[Component, float] = {}
-        """How long each component ran on workers."""
+        """The time that each component ran on workers."""
         self.hit: set[Component] = set()
         self.attempts: Counter[Component] = Counter()
         self._copies: Counter[Component] = Counter()
+        self._lasting: set[Component] = set()
         self._earlier_hits: Counter[Component] = Counter()
 
     def learn(self, copies: Counter[Component], seconds: Mapping[Component, float]) -> None:
         self._copies |= copies
         self.seconds |= seconds
+        self._lasting |= {one for one in seconds if seconds[one] >= MIN_SECONDS}
+
+    def learn_from_miss(self, target: Component, seconds: Mapping[Component, float]) -> None:
+        """Take the times of a run that ended before its fault. A task that was not seen has become too short."""
+        self.learn(Counter(), {target: 0.0, **seconds} if target.kind == TASK else seconds)
+
+    def learn_from_hit(self, seconds: Mapping[Component, float], at_most: float) -> None:
+        """Take only the components that were on the head before, as a fault distorts the times."""
+        moved = (self._copies.keys() - self.seconds.keys()) & seconds.keys()
+        self.learn(Counter(), {one: min(seconds[one], at_most) for one in moved if one.kind != TASK})
 
     @property
     def remaining(self) -> list[Component]:
@@ -74,7 +85,7 @@ class Coverage:
     @property
     def summary(self) -> str:
         """Lines to append to a row's message."""
-        notable = {one for one in self._copies if one.kind != TASK or self.seconds.get(one, 0.0) >= MIN_SECONDS}
+        notable = {one for one in self._copies if one.kind != TASK or one in self._lasting}
         lines = {HIT: listed(self.hit), NOT_HIT: listed(f"{one}{self._excuse(one)}" for one in notable - self.hit)}
         return "".join(f"\n{label}{text}" for label, text in lines.items() if text)
 

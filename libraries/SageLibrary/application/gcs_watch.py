@@ -25,9 +25,11 @@ class GcsWatch:
         self._driver = Driver(lab, python, [PROGRAM], [PROGRAM.name, NOT_WORK, "all" if all_jobs else "new"], environ)
 
     def events(self) -> list[Event]:
-        """The events so far, on the head's clock; waits for the first. Raises InfraError if none comes."""
-        if output := self._driver.read("output"):
-            return list(of_text(output).events)
+        """The events so far, on the head's clock."""
+        return list(of_text(self._driver.read("output")).events)
+
+    def await_events(self) -> list[Event]:
+        """Wait for the first event, and return all so far. Raises InfraError if none comes."""
         progress = self._driver.watch(scaled(ANSWER_SECONDS), 0)
         if not progress.output:
             raise InfraError(f"the tables of Ray's GCS cannot be read on the head: {progress.errors.strip()[-500:]}")

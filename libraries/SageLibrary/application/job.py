@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Self
 
 from sage_results.recording.findings import with_advice
-from SageLibrary.application.advice import advice_for, advice_for_hang
+from SageLibrary.application.advice import Conditions, advice_for, advice_for_hang
 from SageLibrary.application.files import locate
 from SageLibrary.application.matching import contains
 from SageLibrary.application.script import Script
@@ -76,24 +76,26 @@ class Job:
             command, Sources(path, needed, read_environment(environment)), expect, tuple(split_list(results)), status
         )
 
-    def problem_of(self, ended: Ended) -> str:
+    def problem_of(self, ended: Ended, conditions: Conditions = Conditions.SLOW_FAILOVER) -> str:
         """Why a run did not end as it should; empty when it did."""
-        if problem := problem_of(ended, "", self.status):
+        if problem := problem_of(ended, "", self.status, conditions):
             return problem
         if missing := [pattern for pattern, files in ended.results.items() if not files]:
             advice = "tasks and actors write to their own nodes: let them write to $SHARED_DIR, and use it in results="
             return with_advice(f"it wrote no result file '{missing[0]}'", advice)
         files = (data.decode(errors="replace") for found in ended.results.values() for data in found.values())
         is_elsewhere = any(contains(text, self.expect) for text in (ended.errors, *files))
-        return "" if is_elsewhere else problem_of(ended, self.expect, self.status)
+        return "" if is_elsewhere else problem_of(ended, self.expect, self.status, conditions)
 
 
-def problem_of(ended: Ended, expected: str, status: int = 0) -> str:
+def problem_of(ended: Ended, expected: str, status: int = 0, conditions: Conditions = Conditions.SLOW_FAILOVER) -> str:
     """Why a job did not end with this status and output, and what would help it; empty when it did."""
     if ended.status is None:
         output = ended.output + ended.errors
-        return with_advice(f"it had not ended; its last output: {_last_line(output)}", *advice_for_hang(output))
-    advice = advice_for(ended.output + ended.errors)
+        return with_advice(
+            f"it had not ended; its last output: {_last_line(output)}", *advice_for_hang(output, conditions)
+        )
+    advice = advice_for(ended.output + ended.errors, conditions)
     if ended.status != status:
         wanted = f", should be {status}" if status else ""
         return with_advice(f"it ended with status {ended.status}{wanted}: {_error(ended.errors)}", *advice)

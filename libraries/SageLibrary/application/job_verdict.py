@@ -8,15 +8,17 @@ from dataclasses import dataclass
 from sage_results.recording.findings import with_advice
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
 from SageLibrary.application.activity import Activity
+from SageLibrary.application.advice import Conditions
 from SageLibrary.application.components import PlacementHistory, listed
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import SAME_OUTPUT, JobPromise, output_difference, own_output
-from SageLibrary.application.losses import Tally
+from SageLibrary.application.losses import INCOMPLETE, Tally
 from SageLibrary.application.result_files import Content
 from SageLibrary.waiting import scaled
 from SageLibrary.work.driver import Ended
 
 NOT_REPEATABLE = "seed its random numbers and leave times out, or check only a stable part with expect="
+NAME_THE_RESULT = "name the right result with expect= or results="
 LOST_STATE = "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
 
 
@@ -49,9 +51,9 @@ class JobJudge:
     def checks_result(self) -> bool:
         return self.compares_runs or bool(self.job.expect)
 
-    def judge(self, run: JobRun, limit: float) -> None:
+    def judge(self, run: JobRun, limit: float, conditions: Conditions = Conditions.FAULT) -> None:
         """Raise AssertionError if the faults broke the run, or InconclusiveError if that cannot be told."""
-        ended, problem = run.ended, self.job.problem_of(run.ended)
+        ended, problem = run.ended, self.job.problem_of(run.ended, conditions)
         if ended.status is None:
             raise AssertionError(f"{limit:.0f} s after the fault {problem}")
         if ended.status != self.job.status:
@@ -70,14 +72,10 @@ class JobJudge:
         for most in (scaled(promise.within) for promise in self.should if promise.within is not None):
             if ended.seconds > most:
                 raise AssertionError(f"the job took {ended.seconds:.1f} s, should be {most:g} s at most")
-        if JobPromise(SAME_OUTPUT) in self.should and not own_output(ended):
-            raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
-        if restarted and not self.checks_result and (changed := output_difference(self.baseline.ended, ended)):
-            problem = f"actor {listed(restarted)} was restarted and may have lost its state; {changed}"
-            raise InconclusiveError(with_advice(problem, "name the right result with expect= or results="))
+        self._check_evidence(run)
 
     def describe(self, run: JobRun) -> str:
-        """How a run that has passed went."""
+        """Describe a run that has passed."""
         ended = run.ended
         how = (
             "finished correctly" if self.checks_result else f"ended with status {ended.status} (no result was compared)"
@@ -86,6 +84,19 @@ class JobJudge:
         files = "".join(f"; '{name}' has the same {len(one.items)} {one.unit}" for name, one in run.results.items())
         remarks = run.tally.remarks(self.baseline.tally)
         return f"{how} in {ended.seconds:.1f} s, {ratio:.1f} times as long as without faults{files}{remarks}"
+
+    def _check_evidence(self, run: JobRun) -> None:
+        """Raise InconclusiveError if the run could hide a loss."""
+        if JobPromise(SAME_OUTPUT) in self.should and not own_output(run.ended):
+            raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
+        if self.checks_result:
+            return
+        if self.baseline.tally.is_complete and not run.tally.is_complete:
+            raise InconclusiveError(with_advice(f"{INCOMPLETE}, and no result was compared", NAME_THE_RESULT))
+        restarted = run.tally.restarted - self.baseline.tally.restarted
+        if restarted and (changed := output_difference(self.baseline.ended, run.ended)):
+            problem = f"actor {listed(restarted)} was restarted and may have lost its state; {changed}"
+            raise InconclusiveError(with_advice(problem, NAME_THE_RESULT))
 
     def _lost_work(self, run: JobRun) -> dict[str, str]:
         """A job that loses work by itself may lose another amount each time."""
@@ -111,7 +122,7 @@ class JobJudge:
     def _is_caused_by_fault(self, run: JobRun) -> bool:
         """False if only an order differs that is never the same. Raises InconclusiveError if more varies by itself."""
         control = self.control()
-        if problem := self.job.problem_of(control.ended):
+        if problem := self.job.problem_of(control.ended, Conditions.NO_FAULT):
             raise InconclusiveError(with_advice(f"a second run without faults failed: {problem}", NOT_REPEATABLE))
         if self.job.problem_of(run.ended) or not self._differences(control):
             return True

@@ -12,6 +12,7 @@ from sage_results.recording.events import Event
 from SageLibrary.application.advice import LOST_ACTOR, LOST_TASK, LOST_TRIAL
 from SageLibrary.application.components import listed, unqualified
 
+INCOMPLETE = "Ray's record of failed tasks and actors could not be read"
 _TRIALS = re.compile(r"Trials did not complete\W+\[(.*)\]")
 _BLOCKS = re.compile(r"Ignoring this exception with remaining max_errored_blocks")
 _OF_TUNE = re.compile(r"Trial task failed for trial")
@@ -23,6 +24,7 @@ class Tally:
 
     trials: int
     blocks: int
+    is_complete: bool
     finished: Counter[str]
     failed: Counter[str]
     dead: Counter[str]
@@ -37,7 +39,8 @@ class Tally:
             Counter({unqualified(name): count for name, count in counts.get(key, {}).items()})
             for key in ("finished", "failed", "dead", "restarted")
         )
-        return cls(len(trials), len(_BLOCKS.findall(output)), *by_name)
+        is_complete = any(event.name == "tally" for event in gcs)
+        return cls(len(trials), len(_BLOCKS.findall(output)), is_complete, *by_name)
 
     def lost_work(self, baseline: Tally) -> dict[str, str]:
         """Each kind of lost work, with advice. A failed task that the application has submitted again is not lost."""
@@ -62,7 +65,8 @@ class Tally:
             "it outlived actor": listed(self.dead - baseline.dead),
             "Ray restarted actor": listed(self.restarted - baseline.restarted),
         }
-        return "".join(f"; {words} {names}" for words, names in found.items() if names)
+        losses = "".join(f"; {words} {names}" for words, names in found.items() if names)
+        return losses if self.is_complete else f"{losses}; {INCOMPLETE}"
 
 
 def _counted(count: int, noun: str) -> str:

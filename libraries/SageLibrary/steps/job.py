@@ -12,21 +12,15 @@ from robot.api import logger
 from sage_cli.waiting import Deadline, poll
 from sage_results.recording import recording
 from sage_results.recording.findings import with_advice
-from sage_results.recording.verdict import ApplicationError, InconclusiveError
-from SageLibrary.application.advice import (
-    AFTER_POWER_CUT,
-    DEFAULT_KEEPALIVE,
-    KEEPALIVE,
-    LOST_ACTOR,
-    without_fault_advice,
-)
-from SageLibrary.application.components import ACTOR, TASK, Component, listed, worker_with
+from sage_results.recording.progress import STEP
+from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError
+from SageLibrary.application.advice import DEFAULT_KEEPALIVE, KEEPALIVE, LOST_ACTOR, Conditions
+from SageLibrary.application.components import ACTOR, Component, listed, worker_with
 from SageLibrary.application.coverage import Coverage
 from SageLibrary.application.job import Job
-from SageLibrary.application.job_promise import (
-    JobPromise,
-)
+from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobJudge, JobRun
+from SageLibrary.application.losses import INCOMPLETE
 from SageLibrary.application.shortage import lasting_shortage, shortage_in
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
@@ -51,9 +45,6 @@ DELAYS = (0.33, 0.15, 0.0)
 REPEATABLE = (
     "the job has to be repeatable: look for random failures, and for files that an earlier run left on the nodes"
 )
-HANG = (
-    "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
-)
 BUSIEST = Target("the busiest worker")
 
 
@@ -76,7 +67,7 @@ class SubmittedJob:
         self._hints: list[str] = []
         self._first = run = self._runner.run(partial(self._await_end, scaled(timeout)), 0.0)
         self.baseline = run.ended
-        if problem := without_fault_advice(job.problem_of(run.ended)):
+        if problem := job.problem_of(run.ended, Conditions.NO_FAULT):
             message = f"the job '{job.command}' fails without any fault: {problem}"
             if run.ended.status is None:  # it may have been starved
                 advice = f"if it needs more than {scaled(timeout):g} s, raise timeout="
@@ -90,7 +81,7 @@ class SubmittedJob:
     def survive(self, row: Row, should: Sequence[JobPromise]) -> str:
         """Run it again under a row's faults, and return in words how it went.
 
-        Raises AssertionError, or InconclusiveError when the faults met none of its work.
+        Raises AssertionError, InfraError, or InconclusiveError when the faults met none of its work.
         """
         need_faults(self._context, row.faults)
         if not self._first.activity.busy_nodes:
@@ -100,6 +91,8 @@ class SubmittedJob:
         judge = JobJudge(self._job, should, self._first, self._control)
         if row.target != EACH_COMPONENT:
             return judge.describe(self._hit_target(row, judge))
+        if not self._first.tally.is_complete:
+            raise InfraError(with_advice(INCOMPLETE, f"use a supported release of Ray, or the target '{BUSIEST}'"))
         runs = []
         with self._coverage.row():
             while component := self._coverage.next_target():
@@ -152,15 +145,11 @@ class SubmittedJob:
         injection = _Injection(find, coverage.seconds[component] * DELAYS[coverage.attempts[component] - 1])
         run = self._run(row, judge, injection)
         seconds = run.placements.seconds_on_workers(run.end)
-        if injection.faults:  # it distorts the times, but may show a component that was on the head before
-            known = self._first.placements.copies().keys() - coverage.seconds.keys()
-            seconds = {
-                one: min(seconds[one], self.baseline.seconds) for one in known if one.kind != TASK and one in seconds
-            }
-        elif component.kind == TASK:
-            seconds.setdefault(component, 0.0)
-        coverage.learn(self._first.placements.copies(), seconds)
-        return [run] if injection.faults else []
+        if not injection.faults:
+            coverage.learn_from_miss(component, seconds)
+            return []
+        coverage.learn_from_hit(seconds, self.baseline.seconds)
+        return [run]
 
     def _run(self, row: Row, judge: JobJudge, injection: _Injection) -> JobRun:
         limit = max((scaled(one.within) for one in judge.should if one.within is not None), default=self._patience)
@@ -172,15 +161,10 @@ class SubmittedJob:
             self._coverage.hit |= run.placements.on(
                 fault.targets, fault.injected - scaled(JUST_BEFORE_SECONDS), fault.injected
             )
-        try:
-            judge.judge(run, limit)
-        except AssertionError as error:
-            if not injection.faults and self._job.problem_of(run.ended):
-                problem = without_fault_advice(f"this run failed before any fault was injected: {error}")
-                raise ApplicationError(with_advice(problem, REPEATABLE)) from error
-            if self._keepalive != DEFAULT_KEEPALIVE or "power cut" not in row.faults.names:
-                error.args = (str(error).replace(AFTER_POWER_CUT, HANG),)
-            raise
+        if not injection.faults and (problem := self._job.problem_of(run.ended, Conditions.NO_FAULT)):
+            raise ApplicationError(with_advice(f"this run failed before any fault was injected: {problem}", REPEATABLE))
+        is_slow = self._keepalive == DEFAULT_KEEPALIVE and "power cut" in row.faults.names
+        judge.judge(run, limit, Conditions.SLOW_FAILOVER if is_slow else Conditions.FAULT)
         self._coverage.hit -= {
             Component(ACTOR, name) for name in run.tally.unnoticed_deaths(self._first.tally)
         } - earlier
@@ -193,6 +177,7 @@ class SubmittedJob:
             poll(partial(job.driver.read, "status"), Deadline(injection.delay), every=scaled(2 * POLL_SECONDS))
         with Moments(self._context).during(row.during, row.when):
             if target := self._await_work(job, injection):
+                logger.info(f"{STEP}running the job, with the fault on {target}")
                 injection.faults += disturb(self._context, row.faults, target, row.lasting, row.options)
 
     def _await_work(self, job: RunningJob, injection: _Injection) -> Target | None:

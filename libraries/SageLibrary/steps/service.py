@@ -20,7 +20,7 @@ from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkFigures
 from SageLibrary.application.access_log import without_successful_requests
-from SageLibrary.application.advice import LOST_ACTOR, advice_for, without_fault_advice
+from SageLibrary.application.advice import LOST_ACTOR, Conditions, advice_for
 from SageLibrary.application.capacity import overload_in
 from SageLibrary.application.components import ACTOR, HEAD, Placement, PlacementHistory, components_on, worker_with
 from SageLibrary.application.coverage import Coverage
@@ -150,7 +150,7 @@ class ServedApplication:
             self._first_answer_problem()
         gcs = watch_gcs(self._context, all_jobs=True)
         try:
-            return PlacementHistory.of(gcs.events(), {}, names_by_address(self._context)).latest
+            return PlacementHistory.of(gcs.await_events(), {}, names_by_address(self._context)).latest
         finally:
             gcs.end()
 
@@ -166,7 +166,7 @@ class ServedApplication:
         targets = row.target.nodes(context.lab.nodes)
         advice = [*self._status.advice(self._most_replicas_on(targets)), *advice]
         address = self._proxy_outside_of(targets)
-        logger.info(f"{STEP}sending requests")
+        logger.info(f"{STEP}sending requests, with the fault on {row.target}")
         limits = [scaled(one.replicas) for one in should if one.replicas is not None]
         work = Work(context)
 
@@ -210,7 +210,7 @@ class ServedApplication:
                 how = f" within {self._timeout:g} s" if is_late else ""
                 raise (AssertionError if is_late else ApplicationError)(
                     f"the application {self._service.name} did not start{how}, without any fault: "
-                    + without_fault_advice(self._description())
+                    + self._description(Conditions.NO_FAULT)
                 )
             if problem := self._first_answer_problem():
                 message = f"without any fault, {self._service.name} answered '{self._probe.call}' with {problem}"
@@ -266,11 +266,13 @@ class ServedApplication:
         events = of_text(self._progress.output).events
         return int((events and events[-1].details.get("port")) or self._service.port)
 
-    def _description(self) -> str:
+    def _description(self, conditions: Conditions = Conditions.FAULT) -> str:
         """The status, the end of the reason for it, and advice."""
         reason = self._status.messages if self._progress.is_running else self._progress.errors
         status = str(self._status) if self._progress.is_running else "Serve has ended"
-        return with_advice("\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:]]), *advice_for(reason))
+        return with_advice(
+            "\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:]]), *advice_for(reason, conditions)
+        )
 
     def _most_replicas_on(self, nodes: Sequence[str]) -> Counter[str]:
         """The most replicas on one of these nodes, for each deployment that has none elsewhere."""

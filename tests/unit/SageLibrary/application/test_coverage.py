@@ -47,6 +47,13 @@ def test_the_rarest_component_comes_first_and_rows_take_tasks_in_turn():
     assert list(targets(coverage)) == [LEDGER, DOOR, WRITE]
 
 
+def test_a_task_that_has_become_too_short_is_still_listed():
+    coverage = coverage_of({READ: 5, WRITE: 2})
+    coverage.learn_from_miss(READ, {WRITE: 2})
+    assert list(targets(coverage)) == [WRITE]
+    assert coverage.summary.endswith("not hit: task read (too short-lived)")
+
+
 def test_a_missed_component_is_no_pass():
     with pytest.raises(InconclusiveError, match="never hit actor Store"):
         list(targets(coverage_of({STORE: 9}), hits=False))

@@ -11,7 +11,7 @@ import pytest
 from sage_results.recording.events import Event
 from SageLibrary.application import files
 from SageLibrary.application.activity import Activity
-from SageLibrary.application.advice import advice_for, without_fault_advice
+from SageLibrary.application.advice import Conditions, advice_for
 from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_promise import output_difference
 from SageLibrary.application.matching import contains
@@ -137,6 +137,7 @@ def test_a_node_is_busy_between_its_events():
 
 def test_a_job_that_hangs_after_a_node_was_lost_is_told_of_the_keepalive():
     assert "RAY_grpc_client_keepalive_time_ms" in problem_of(Ended(None, "node a has been marked dead", ""), "")
+    assert "keepalive" not in problem_of(Ended(None, "node a has been marked dead", ""), "", 0, Conditions.FAULT)
 
 
 def test_the_path_and_packages_of_a_project_reach_the_nodes(project):
@@ -151,5 +152,5 @@ def test_only_rays_own_dependencies_keep_their_versions():
 
 
 def test_training_that_lacks_a_file_is_not_told_to_retry():
-    message = without_fault_advice(problem_of(Ended(1, "", "WorkerGroupError\nFileNotFoundError: a.csv"), ""))
+    message = problem_of(Ended(1, "", "WorkerGroupError\nFileNotFoundError: a.csv"), "", 0, Conditions.NO_FAULT)
     assert ("working_dir=" in message, "max_failures" in message) == (True, False)
