@@ -102,8 +102,9 @@ def submit(
 ) -> None:
     """Run a job on the cluster and stream its output.
 
-    Uses `ray job submit` through an SSH tunnel. Secrets, caches and ignored files are not uploaded; `!NAME` in
-    .rayignore includes a file. Exits with 0 if the job succeeds.
+    Uses `ray job submit` through an SSH tunnel. Secrets, caches and files in .gitignore or .rayignore are not
+    uploaded; `!NAME` in .rayignore includes a file. The limit is 100 MiB after compression. Exits with 0 if the job
+    succeeds.
 
     \b
     Examples:
