@@ -39,8 +39,8 @@ class Remaining:
     It begins with the run. Setups of suites are not counted: what they take is little beside the tests.
     """
 
-    def __init__(self, tests: Iterable[running.TestCase], results: Path, elapsed: float = 0.0) -> None:
-        durations = earlier_durations(recordings(results))
+    def __init__(self, tests: Iterable[running.TestCase], results: Path | None, elapsed: float = 0.0) -> None:
+        durations = earlier_durations(recordings(results) if results else [])
         expectations = {test.full_name: expected(durations, test) for test in tests}
         self._seconds = {name: one.seconds for name, one in expectations.items()}
         """The expected time of the tests that have not begun."""
@@ -88,6 +88,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
     expected in all; the test and the row that run; the nodes' states. Elsewhere there are no such lines and no colours.
     """
 
+    has_estimate = True
+
     def __init__(self) -> None:
         super().__init__()
         self._out = Console(file=sys.__stdout__, highlight=False, markup=False, emoji=False, soft_wrap=True)
@@ -104,8 +106,9 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         if result.parent is None:
             results = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
             importing = time.time() - result.start_time.timestamp() if result.start_time else 0.0
-            self._remaining = Remaining(data.all_tests, Path(results), importing)
-            self._print(Text(self._remaining.announced, style="dim"))
+            self._remaining = Remaining(data.all_tests, Path(results) if self.has_estimate else None, importing)
+            if self.has_estimate:
+                self._print(Text(self._remaining.announced, style="dim"))
             if self._out.is_terminal and not self._out.is_dumb_terminal:
                 self._live = Live(
                     get_renderable=self._living_lines,

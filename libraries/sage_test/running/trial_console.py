@@ -19,6 +19,8 @@ HEARTBEAT_SECONDS = 10.0
 class TrialProgress(Progress):
     """Prints only each fault's verdict, as the findings follow. Into a pipe, it also prints what is running."""
 
+    has_estimate = False  # earlier runs had the same test names, but other applications
+
     def __init__(self) -> None:
         super().__init__()
         self._ended = threading.Event()
@@ -32,6 +34,8 @@ class TrialProgress(Progress):
     def start_test(self, data: running.TestCase, result: result.TestCase) -> None:
         super().start_test(data, result)
         self._step = "waiting for the cluster"
+        if result.parent and result.parent.has_setup and result.parent.setup.failed:
+            self._test, self._step = "", "cleaning up"
 
     def log_message(self, message: result.Message) -> None:
         if (text := message.message or "").startswith(STEP):

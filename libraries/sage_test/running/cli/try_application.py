@@ -102,7 +102,8 @@ def try_job(
         named |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if found.is_service else None)}
         resources |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
-        _choose_ray(found, named)
+        needed = _requirements_of(found, named)
+        _choose_ray(needed)
     except ValueError as error:
         raise _usage_error(str(error)) from error
     kind = "service" if found.is_service else "job"
@@ -118,8 +119,10 @@ def try_job(
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text, encoding="utf-8")
     click.echo(f"{kind}: {found.name}" + (f", with the directory {found.working_dir}" if found.working_dir else ""))
-    click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', named['requirements']) or 'none'}")
-    click.echo(f"cluster: {workers} workers, {KEEPALIVE}={keepalive}")
+    shown = ", ".join(dict.fromkeys(os.path.relpath(one) if one.startswith("/") else one for one in needed))
+    click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', shown) or 'none'}")
+    size = resources["worker.num_cpus"] or (1 if is_default else None)
+    click.echo(f"cluster: {workers} workers{f' of {size} CPU' if size else ''}, {KEEPALIVE}={keepalive}")
     run(outputdir, CONSOLE, [str(save or outputdir / SUITE)])
     _report(found.name, outputdir)
 
@@ -134,26 +137,25 @@ def _has_default_lab() -> bool:
     return not is_given and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT) == DEFAULT
 
 
-def _choose_ray(found: Application, named: Mapping[str, str]) -> None:
+def _requirements_of(found: Application, named: Mapping[str, str]) -> tuple[str, ...]:
+    """The named requirements, and those of the application's runtime environment. Raises ValueError."""
+    from SageLibrary.application.job import Job
+    from SageLibrary.application.service import Service
+
+    application = (Service if found.is_service else Job).of(
+        found.name, working_dir=found.working_dir, requirements=named["requirements"], environment=named["environment"]
+    )
+    return application.sources.requirements
+
+
+def _choose_ray(requirements: tuple[str, ...]) -> None:
     """Let the lab have the Ray that the application requires. Raises ValueError."""
     from importlib.metadata import version
 
     from sage_cluster.deployment.requirements import read_requirements
-    from SageLibrary.application.job import Job
-    from SageLibrary.application.service import Service
     from SageLibrary.application.versions import LAB_RAY, ray_versions, release_for
 
-    sources = (
-        (Service if found.is_service else Job)
-        .of(
-            found.name,
-            working_dir=found.working_dir,
-            requirements=named["requirements"],
-            environment=named["environment"],
-        )
-        .sources
-    )
-    allowed = ray_versions(read_requirements(sources.requirements))
+    allowed = ray_versions(read_requirements(requirements))
     if not os.environ.get(LAB_RAY) and not allowed.contains(version("ray"), prereleases=True) and _has_default_lab():
         os.environ[LAB_RAY] = release_for(allowed)
         click.echo(f"the application requires ray{allowed}: using {LAB_RAY}={os.environ[LAB_RAY]}")
