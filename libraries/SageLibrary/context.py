@@ -52,6 +52,8 @@ class Context:
         self.application_logs = LogOffsets()
         """Where the logs ended when the current application started."""
         self._lab: Lab | None = None
+        self.requested_packages: dict[tuple[str, ...], list[str]] = {}
+        """The requirements that applications have named, by those that were deployed for them."""
         self._cluster: ClusterManager | None = None
         self._pulse: Pulse | None = None
         self._ray_watch: RayWatch | None = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, requires
 
 from packaging.requirements import Requirement
@@ -43,6 +44,12 @@ def without_ray_versions(requirements: Requirements) -> Requirements:
     for one in parsed:
         one.specifier = SpecifierSet() if one.name.lower() == "ray" else one.specifier
     return Requirements(tuple(map(str, parsed)), (), requirements.options)
+
+
+def without_the_tool(requirements: Requirements) -> Requirements:
+    """The requirements without this tool, which a project needs for its suites but not on the nodes."""
+    kept = (one for one in requirements.specifiers if canonicalize_name(Requirement(one).name) != DISTRIBUTION)
+    return replace(requirements, specifiers=tuple(kept))
 
 
 def missing_bounds(requirements: Requirements, release: str) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 from collections.abc import Sequence
 from functools import partial
@@ -9,7 +10,7 @@ from functools import partial
 from robot.api import logger
 
 from sage_cluster.deployment.platform import NodePlatform
-from sage_cluster.deployment.requirements import read_requirements
+from sage_cluster.deployment.requirements import Requirements, read_requirements
 from sage_cluster.errors import DeploymentError
 from sage_results.recording.findings import with_advice
 from sage_results.recording.progress import STEP
@@ -22,6 +23,7 @@ from SageLibrary.application.versions import (
     ray_versions,
     release_for,
     without_ray_versions,
+    without_the_tool,
 )
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import BUSY_SECONDS
@@ -42,8 +44,9 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     A running cluster is restarted if they are new to it. Raises ApplicationError when pip cannot resolve them.
     """
     before = list(context.cluster.config.get(KEY) or ())
-    wanted = list(dict.fromkeys([*before, *requirements]))
-    if wanted == before and (not wanted or context.cluster.config.get("head.sage_home") == HOME):
+    requested = context.requested_packages.get(tuple(before), before)
+    wanted = list(dict.fromkeys([*requested, *requirements]))
+    if wanted == requested and (not wanted or context.cluster.config.get("head.sage_home") == HOME):
         return
     homes = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     replaceable = context.cluster.config.get(REPLACEABLE) or None
@@ -53,29 +56,38 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     context.configure_for_suite({KEY: wanted, **dict.fromkeys(homes, HOME), "deploy.timeout": scaled(DEPLOY_SECONDS)})
     try:
         platforms = list(deployment.platforms())
-        bounds = missing_bounds(read_requirements(wanted), platforms[0].ray)
-        _resolve(context, [*_for_ray(context, wanted, platforms[0].ray), *bounds], platforms)
+        declared, release = read_requirements(wanted), platforms[0].ray
+        adapted = _for_ray(without_the_tool(declared), release)
+        entries = wanted if adapted == declared else [_save(context, adapted)]
+        _resolve(context, [*entries, *missing_bounds(declared, release)], platforms)
         _deploy(context)
     except BaseException:
         context.configure_for_suite({KEY: before, REPLACEABLE: replaceable, **homes})
         raise
+    context.requested_packages[tuple(context.cluster.config.get(KEY))] = wanted
 
 
-def _for_ray(context: Context, wanted: list[str], release: str) -> list[str]:
+def _for_ray(requirements: Requirements, release: str) -> Requirements:
     """The requirements for the nodes' Ray. A release that the user has chosen overrides the application's pin."""
-    requirements = read_requirements(wanted)
     if not release or (allowed := ray_versions(requirements)).contains(release, prereleases=True):
-        return wanted
+        return requirements
     if not os.environ.get(LAB_RAY):
         advice = f"use a container lab with {LAB_RAY}={release_for(allowed)}, or install that release on the machines"
         raise InconclusiveError(
             with_advice(f"the application requires ray{allowed}, but the lab has {release}", advice)
         )
     logger.warn(f"{LAB_RAY} overrides the application's requirement ray{allowed}")
-    loosened, file = without_ray_versions(requirements), context.lab.directory / "requirements.txt"
+    return without_ray_versions(requirements)
+
+
+def _save(context: Context, requirements: Requirements) -> str:
+    """Write a requirements file into the lab's directory, and return its path."""
+    digest = hashlib.sha256(repr(requirements).encode()).hexdigest()[:12]
+    file, pins = (context.lab.directory / f"{kind}-{digest}.txt" for kind in ("requirements", "constraints"))
+    pins.write_text("\n".join(requirements.constraints), encoding="utf-8")
     file.touch(0o600)  # an index's URL may have a password
-    file.write_text("\n".join([*loosened.options, *loosened.specifiers]), encoding="utf-8")
-    return [str(file)]
+    file.write_text("\n".join([*requirements.options, f"-c {pins.name}", *requirements.specifiers]), encoding="utf-8")
+    return str(file)
 
 
 def _resolve(context: Context, wanted: list[str], platforms: Sequence[NodePlatform]) -> None:

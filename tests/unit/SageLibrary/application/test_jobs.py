@@ -8,6 +8,7 @@ import zipfile
 
 import pytest
 
+from sage_cluster.deployment.requirements import Requirements
 from sage_results.recording.events import Event
 from SageLibrary.application import files
 from SageLibrary.application.activity import Activity
@@ -16,7 +17,7 @@ from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_promise import output_difference
 from SageLibrary.application.matching import contains
 from SageLibrary.application.sources import split_list
-from SageLibrary.application.versions import packages_of_the_tool
+from SageLibrary.application.versions import packages_of_the_tool, without_the_tool
 from SageLibrary.work.driver import Ended
 
 
@@ -154,3 +155,7 @@ def test_only_rays_own_dependencies_keep_their_versions():
 def test_training_that_lacks_a_file_is_not_told_to_retry():
     message = problem_of(Ended(1, "", "WorkerGroupError\nFileNotFoundError: a.csv"), "", 0, Conditions.NO_FAULT)
     assert ("working_dir=" in message, "max_failures" in message) == (True, False)
+
+
+def test_the_index_is_not_asked_for_this_tool():
+    assert without_the_tool(Requirements(("Sage_Cluster_Lab[dev]>=0.2", "numpy"))).specifiers == ("numpy",)
