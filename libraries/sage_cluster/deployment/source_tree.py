@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
@@ -38,6 +39,7 @@ PERSONAL = "hidden file of the home directory"
 MAX_BYTES = 500 * 1024**2
 NAMES_PER_REASON = 20
 LARGEST_FILES = 5
+NOTABLE_SHARE = 0.1
 
 
 @dataclass(frozen=True)
@@ -130,14 +132,25 @@ def read_directory(root: Path, selection: Selection) -> SourceTree:
 
 
 def too_large(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
-    """Return the error for an upload above its limit, with the largest files."""
-    sizes = sorted((((root / name).stat().st_size, name) for name in files), reverse=True)
-    largest = ", ".join(f"{name} ({_in_mib(size)})" for size, name in sizes[:LARGEST_FILES])
+    """Return the error for an upload above its limit, with the largest files and directories."""
+    sizes = {name: (root / name).stat().st_size for name in files}
+    largest = ", ".join(f"{name} ({_in_mib(size)})" for name, size in _largest_parts(sizes))
     return DeploymentError(
-        f"the files to upload have {_in_mib(sum(size for size, _ in sizes))}, and the limit is {limit}",
+        f"the files to upload have {_in_mib(sum(sizes.values()))}, and the limit is {limit}",
         where=str(root),
         fix=f"choose a smaller directory, or list large files in its .rayignore, such as {largest}",
     )
+
+
+def _largest_parts(sizes: dict[str, int]) -> list[tuple[str, int]]:
+    """Return the deepest files and directories that each have a notable share of the total, or else the top ones."""
+    totals = Counter(sizes)
+    for name, size in sizes.items():
+        totals.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
+    threshold = sum(sizes.values()) * NOTABLE_SHARE
+    notable = {name for name, size in totals.items() if size >= threshold}
+    parents = {f"{parent}/" for name in notable for parent in Path(name).parents}
+    return [part for part in totals.most_common() if not notable or part[0] in notable - parents][:LARGEST_FILES]
 
 
 def summarize(left_out: Iterable[LeftOut]) -> tuple[str, ...]:

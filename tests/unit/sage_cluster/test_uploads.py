@@ -10,7 +10,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.deployment.archive import pack
-from sage_cluster.deployment.source_tree import read_source_tree
+from sage_cluster.deployment.source_tree import read_source_tree, too_large
 from sage_cluster.errors import DeploymentError
 from tests.support.projects import lay_out
 
@@ -73,3 +73,8 @@ def test_too_much_is_refused_with_the_limit_and_the_largest_files(tmp_path, read
     os.truncate(lay_out(tmp_path, {"a.py": "", "big": ""}) / "big", 600 << 20)
     with pytest.raises(DeploymentError, match=r"(?s)limit is 500 MiB.*big \(600 MiB\)"):
         read(tmp_path)
+
+
+def test_a_directory_of_many_small_files_is_named_in_place_of_larger_sources(tmp_path):
+    files = {f"assets/icons/{number}.png": "x" for number in range(50)} | {"app.py": "xxx"}
+    assert too_large(lay_out(tmp_path, files), files, "1 MiB").fix.endswith("such as assets/icons/ (0 MiB)")
