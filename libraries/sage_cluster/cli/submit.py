@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -109,6 +110,7 @@ def submit(
     \b
     Examples:
       sage-cluster submit -- python job.py
+      sage-cluster submit -- 'python prepare.py && python job.py'
       sage-cluster submit --no-wait --working-dir app -- python train.py --epochs 3
     """
     import tempfile
@@ -117,6 +119,8 @@ def submit(
 
     from sage_cluster.cli.job_client import connect
 
+    if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
+        arguments = ("sh", "-c", *arguments)  # Ray would take the whole line for a program's name
     environment = _read_environment(runtime_env, runtime_env_json)
     if not no_upload:
         environment["working_dir"] = working_dir or environment.get("working_dir") or "."

@@ -87,3 +87,8 @@ def test_the_runtime_environment_takes_effect(client, given, environment):
 )
 def test_wrong_usage_submits_nothing(client, given):
     assert (call("submit", *given.split(), "--", "x").exit_code, client.arguments) == (2, None)
+
+
+def test_a_command_in_one_argument_runs_in_a_shell(client):
+    call("submit", "--", "a && b > c")
+    assert client.arguments == "-- sh -c a && b > c"
