@@ -70,17 +70,33 @@ def _infeasible(demand: Mapping[str, Any]) -> str:
 
 
 def _blocked(demand: Mapping[str, Any]) -> str:
-    waiting = [shape for shape in _shapes(demand) if not _fits(shape, demand["free"])]
+    waiting = [
+        shape for shape in _shapes(demand) if not _fits(shape, demand["free"]) and not _is_starting(shape, demand)
+    ]
     if waiting := waiting or [bundle for bundles in demand["groups"] for bundle in bundles]:
         needed = _per_worker(demand, [*demand["actors"], *waiting]) or {
             name: amount + max(node.get(name, 0) for node in demand["total"]) for name, amount in waiting[0].items()
         }
         problem = f"it waits for {_text(waiting[0])}, but its actors and placement groups leave no room for that"
         return with_advice(problem, _advice({name: needed[name] for name in OPTIONS if name in needed} or needed))
-    if any(name.startswith(PER_NODE) for shape in demand["requests"] for name in shape):
-        advice = f"use more workers: workers={len(demand['total'])} or more"
-        return with_advice("max_replicas_per_node leaves no node for a replica", advice)
+    for shape in demand["requests"]:
+        copies = _sum(demand["actors"])
+        nodes = math.ceil(max((copies.get(name, 0) for name in shape if name.startswith(PER_NODE)), default=0))
+        if nodes > sum(_fits(_plain(shape), [node]) for node in demand["total"]):
+            return with_advice(
+                "max_replicas_per_node leaves no node for a replica", f"use more workers: workers={nodes}"
+            )
     return ""
+
+
+def _is_starting(shape: Shape, demand: Mapping[str, Any]) -> bool:
+    """Whether a request is an actor's that has room. Ray lists it as waiting until its process has started."""
+    if shape not in map(_plain, demand["starting"]) or _per_worker(demand, demand["actors"]):
+        return False
+    total, free, actors = (_sum(demand[key]) for key in ("total", "free", "actors"))
+    return all(
+        round(total[name] - free.get(name, 0), 4) <= actors.get(name, 0) <= total[name] for name in shape if shape[name]
+    )
 
 
 def _shapes(demand: Mapping[str, Any]) -> list[Shape]:

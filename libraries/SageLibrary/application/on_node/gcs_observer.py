@@ -73,6 +73,7 @@ class Gcs:
                 (len(one.bundles) for one in groups if one.strategy == self._common.STRICT_SPREAD), default=0
             ),
             "actors": [dict(one.required_resources) for one in self._actors(None) if one.state != one.DEAD],
+            "starting": [dict(one.required_resources) for one in self._actors("PENDING_CREATION")],
             "total": [node["Resources"] for node in self._tables.get_node_table() if node["Alive"]],
             "free": [dict(node.resources_available) for node in free],
             "running": states.count("RUNNING"),

@@ -66,10 +66,16 @@ def test_a_failure_keeps_its_type_and_names_the_rest():
         raise WrongResultError("wrong")
 
 
+REPLICA = {"CPU": 0.1, f"{PER_NODE}a": 1}
+
+
 def demands(seconds, *, progresses=False, **details):
     nodes = [{HEAD_RESOURCE: 1}, *[{"CPU": 1, "memory": 2**30}] * 2]
     usual = {"requests": [], "groups": [], "spread": 0, "actors": [], "total": nodes, "free": nodes, "running": 0}
-    return [Event(at, "demand", "", usual | {"finished": at * progresses} | details) for at in range(seconds + 1)]
+    return [
+        Event(at, "demand", "", usual | {"starting": [], "finished": at * progresses} | details)
+        for at in range(seconds + 1)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -83,8 +89,9 @@ def demands(seconds, *, progresses=False, **details):
         (demands(5, requests=[{"ssd": 1}]), "worker.resources"),
         (demands(5, groups=[[{"CPU": 1}] * 5]), "cpus=3"),
         (demands(5, groups=[[{"CPU": 0.1}] * 3], spread=3), "workers=3"),
-        (demands(20, requests=[{"CPU": 1}], free=[{}], actors=[{"CPU": 1}] * 3), "cpus=2"),
-        (demands(20, requests=[{f"{PER_NODE}a": 1}]), "workers=3"),
+        (demands(20, requests=[{"CPU": 1}], free=[{}], actors=[{"CPU": 1}] * 3, starting=[{"CPU": 1}]), "cpus=2"),
+        (demands(20, requests=[{"CPU": 1}], free=[{}], actors=[{"CPU": 1}] * 2), "cpus=2"),
+        (demands(20, requests=[REPLICA], actors=[REPLICA] * 3), "workers=3"),
     ],
 )
 def test_a_shortage_names_the_option(events, option):
@@ -94,6 +101,8 @@ def test_a_shortage_names_the_option(events, option):
 @pytest.mark.parametrize(
     "events",
     [
+        demands(60, requests=[REPLICA], actors=[REPLICA] * 2),
+        demands(60, requests=[{"CPU": 1}], free=[{}], actors=[{"CPU": 1}] * 2, starting=[{"CPU": 1}]),
         demands(2, requests=[{"CPU": 2}]),
         demands(60, requests=[{"CPU": 2}], progresses=True),
         demands(60, requests=[{"CPU": 1}], free=[{}], running=2),
