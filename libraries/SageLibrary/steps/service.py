@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
@@ -75,6 +75,8 @@ class ServedApplication:
         self._driver: Driver | None = None
         self._progress = Progress(is_running=False, output="", errors="")
         self._has_failed = False
+        self._spread: set[str] = set()
+        """The deployments that began with replicas on several nodes."""
         context.cleanups.add(self.shut_down)
         self._deploy()
 
@@ -97,6 +99,8 @@ class ServedApplication:
         coverage, figures = Coverage(), list[WorkFigures]()
         with coverage.row():
             while not figures or coverage.remaining:
+                if self._crowded():  # else this fault would be judged for the last one's effect
+                    self._deploy()
                 placement = self._placement()
                 copies = Counter({component: nodes.total() for component, nodes in placement.items()})
                 coverage.learn(copies, {one: math.inf for one, nodes in placement.items() if nodes.keys() - {HEAD}})
@@ -109,7 +113,22 @@ class ServedApplication:
                     figures.append(self._hit(replace(row, target=Target(worker)), should, advice))
         if not figures:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
-        return self._describe(figures) + coverage.summary
+        advice = [
+            f"all replicas of {name} share one node afterwards: set max_replicas_per_node" for name in self._crowded()
+        ]
+        return with_advice(self._describe(figures) + coverage.summary, *advice)
+
+    def _nodes_of_replicas(self) -> dict[str, Counter[str]]:
+        found: dict[str, Counter[str]] = defaultdict(Counter)
+        for node in members(self._context):
+            for name in replicas_on(node):
+                found[name][node.name] += 1
+        return found
+
+    def _crowded(self) -> list[str]:
+        """The deployments whose replicas a fault has driven onto one node. Serve does not spread them again."""
+        found = self._nodes_of_replicas()
+        return sorted(name for name in self._spread if len(found[name]) == 1 < found[name].total())
 
     def _restore(self) -> None:
         """Deploy again if an earlier row, or a restart, has ended or broken the service."""
@@ -220,6 +239,7 @@ class ServedApplication:
         finally:
             gcs.end()
             self._record_output()
+        self._spread = {name for name, nodes in self._nodes_of_replicas().items() if len(nodes) > 1}
 
     def _first_answer_problem(self) -> str:
         """Proxies learn of routes a moment after the application runs."""
@@ -276,10 +296,8 @@ class ServedApplication:
 
     def _most_replicas_on(self, nodes: Sequence[str]) -> Counter[str]:
         """The most replicas on one of these nodes, for each deployment that has none elsewhere."""
-        found = {node.name: Counter(replicas_on(node)) for node in members(self._context)}
-        spared = {name for node, replicas in found.items() if node not in nodes for name in replicas}
-        names = {name for replicas in found.values() for name in replicas} - spared
-        return Counter({name: max(replicas[name] for replicas in found.values()) for name in names})
+        found = self._nodes_of_replicas()
+        return Counter({name: max(places.values()) for name, places in found.items() if places.keys() <= set(nodes)})
 
     def _proxy_outside_of(self, targets: Sequence[str]) -> str:
         """The address of a proxy that the faults spare, as a load balancer would choose; the head's if they hit all."""

@@ -57,6 +57,12 @@ CASES = {
     "a rare actor": (RARE_ACTOR, "raylet killed", 1, "Hit: actor Single."),
     "too many actors": (f"{ACTORS}ray.get([one.__ray_ready__.remote() for one in many])", "frozen", 4, "--cpus 2."),
     "greedy autoscaling": (SERVICE.format(GREEDY), "raylet killed", 0, "Hit: deployment answer."),
+    "replicas that an earlier fault has moved": (
+        SERVICE.format("num_replicas=2, max_ongoing_requests=50, health_check_period_s=1"),
+        "raylet killed, raylet terminated",
+        0,
+        "share one node afterwards",
+    ),
     "overload on an old Ray": (
         OLD_RAY + SERVICE.format("max_ongoing_requests=2"),
         "frozen",
@@ -72,7 +78,12 @@ def start(tmp_path):
         (tmp_path / "src").mkdir()
         (tmp_path / "src/mine.py").touch()
         (tmp_path / "app.py").write_text(program)
-        command = [Path(sys.executable).with_name("sage-test"), "try", "app.py", "--fault", fault]
+        command = [
+            Path(sys.executable).with_name("sage-test"),
+            "try",
+            "app.py",
+            *(f"--fault={name}" for name in fault.split(", ")),
+        ]
         environ = {**os.environ, "SAGE_LAB": LAB}
         return subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True)
 
