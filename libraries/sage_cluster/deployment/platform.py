@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import re
 from dataclasses import dataclass
 
-from sage_cluster.errors import NodeError
+from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.on_node.protocol import Facts
 
 OLDEST_GLIBC = 5  # manylinux1, see https://peps.python.org/pep-0600/
+UV_GLIBCS = (17, 28, *range(31, 41))
+UV_MACHINES = ("x86_64", "aarch64")
 OLD_NAMES = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
 
 
@@ -42,11 +45,30 @@ class NodePlatform:
         """pip's options to choose wheels for this platform rather than its own."""
         short = ".".join(self.python.split(".")[:2])
         abi = f"{self.implementation}{short.replace('.', '')}"
-        options = ["--only-binary=:all:", "--python-version", short, "--implementation", self.implementation]
+        options = ["--only-binary=:all:", "--python-version", self._release, "--implementation", self.implementation]
         options += ["--abi", abi, "--abi", "abi3", "--abi", "none"]
         for tag in self._tags():
             options += ["--platform", tag]
         return options
+
+    def uv_options(self) -> list[str]:
+        """uv's options to resolve for this platform. Raises DeploymentError for a processor that it does not know."""
+        options = [f"--python-version={self._release}"]
+        if self.machine in UV_MACHINES:
+            known = [minor for minor in UV_GLIBCS if f"manylinux_2_{minor}_{self.machine}" in self._tags()]
+            system = f"manylinux_2_{known[-1]}" if known else "unknown-linux-musl"
+            return [*options, f"--python-platform={self.machine}-{system}"]
+        if self.machine != os.uname().machine:
+            raise DeploymentError(
+                f"dependencies cannot be resolved for the processor {self.machine}",
+                fix="deploy from a machine with that processor",
+            )
+        return options
+
+    @property
+    def _release(self) -> str:
+        """The version of Python without a suffix such as "rc1"."""
+        return re.split(r"[^\d.]", self.python)[0]
 
     def _tags(self) -> list[str]:
         tags = []

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-import json
+import os
 import sys
 import zipfile
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from threading import Thread
 
 import pytest
 
@@ -22,7 +25,7 @@ from tests.support.wheels import make_wheel
 
 def test_pip_gets_the_nodes_platform_and_not_its_own() -> None:
     options = HERE.pip_options()
-    assert options[options.index("--python-version") + 1] == "3.11"
+    assert options[options.index("--python-version") + 1] == "3.11.7"
     assert {"cp311", "abi3", "none"} <= set(options)
     assert "manylinux_2_36_x86_64" in options
     assert "manylinux2014_x86_64" in options
@@ -108,7 +111,7 @@ def test_another_version_than_the_node_has_is_refused(tmp_path: Path, wheels: Pa
     platform = replace(HERE, installed=(("needed", "1.0"),))
     with pytest.raises(DeploymentError, match=r"needed") as caught:
         WheelCache(tmp_path / "cache", wheels).needed_by(project, platform)
-    assert "pip could not resolve what hello-1.0-py3-none-any.whl needs" in str(caught.value)
+    assert "could not resolve what hello-1.0-py3-none-any.whl needs" in str(caught.value)
     assert "a constraint is what the node has installed" in caught.value.fix
     replacing = WheelCache(tmp_path / "cache", wheels, ["Needed"]).needed_by(project, platform)
     assert any(wheel.name.startswith("needed-2") for wheel in replacing)
@@ -189,31 +192,56 @@ def test_what_is_fetched_is_what_was_chosen(tmp_path: Path, wheels: Path, monkey
         run(cache, arguments, doing)
 
     monkeypatch.setattr(WheelCache, "_pip", changed_before)
-    with pytest.raises(DeploymentError, match=r"(?s)pip could not fetch .*DO NOT MATCH THE HASHES"):
+    with pytest.raises(DeploymentError, match=r"(?s)could not fetch .*DO NOT MATCH THE HASHES"):
         WheelCache(tmp_path / "cache", wheels).needed_by(project, HERE)
 
 
-def test_a_wheel_that_is_required_by_its_address_is_fetched_from_there(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    address = "https://example.org/fast-1.0-py3-none-any.whl"
-    project = read_wheel(make_wheel(tmp_path, requires=(f"fast @ {address}",)))
-    source = {"url": address, "archive_info": {"hashes": {"sha256": "00ff"}}}
-    chosen = [
-        {"metadata": {"name": "hello", "version": "1.0", "requires_dist": [f"fast @ {address}"]}},
-        {"metadata": {"name": "fast", "version": "1.0"}, "is_direct": True, "download_info": source},
+@pytest.fixture
+def server(tmp_path, monkeypatch):
+    """The URL of the directory ``served``, with none of this machine's settings for pip."""
+    for name in [name for name in os.environ if name.startswith(("PIP_", "UV_"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("PIP_CONFIG_FILE", os.devnull)
+    with ThreadingHTTPServer(
+        ("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path / "served")
+    ) as http:
+        Thread(target=http.serve_forever).start()
+        yield f"http://127.0.0.1:{http.server_port}"
+        http.shutdown()
+
+
+def names_needed(directory, wheels, requires, platform=HERE):
+    found = WheelCache(directory / "cache", wheels).needed_by(
+        read_wheel(make_wheel(directory, requires=requires)), platform
+    )
+    return [path.name.partition("-")[0] for path in found]
+
+
+def test_a_wheel_that_is_required_by_its_address_is_fetched_from_there(tmp_path, wheels, server):
+    wheel = make_wheel(tmp_path / "served", name="fast")
+    assert names_needed(tmp_path, wheels, (f"fast @ {server}/{wheel.name}",)) == ["fast"]
+
+
+def test_the_index_in_pips_configuration_is_used(tmp_path, server, monkeypatch):
+    make_wheel(tmp_path / "served/private", name="private")
+    (tmp_path / "pip.conf").write_text(f"[global]\nindex-url = {server}\nfind-links = /nowhere\n")
+    monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+    assert names_needed(tmp_path, None, ("private",)) == ["private"]
+
+
+def test_markers_and_pythons_version_are_the_nodes(tmp_path, wheels):
+    make_wheel(wheels, name="arm", requires=('deeper; python_version < "3.11"\nRequires-Python: >=3.10.8',))
+    requires = ('arm; platform_machine == "aarch64"', 'needed; platform_machine == "x86_64"')
+    assert names_needed(tmp_path, wheels, requires, replace(HERE, python="3.10.12", machine="aarch64")) == [
+        "arm",
+        "deeper",
     ]
-    pins: list[str] = []
 
-    def pip(_: WheelCache, arguments: Sequence[str], __: str) -> None:
-        if arguments[0] == "install":
-            Path(arguments[arguments.index("--report") + 1]).write_text(json.dumps({"install": chosen}))
-        else:
-            pins.append(Path(arguments[arguments.index("-r") + 1]).read_text())
 
-    monkeypatch.setattr(WheelCache, "_pip", pip)
-    WheelCache(tmp_path / "cache").needed_by(project, HERE)
-    assert pins == [f"fast @ {address} --hash=sha256:00ff\n"]
+def test_an_installed_package_needs_a_wheel_only_for_its_extras(tmp_path, wheels):
+    make_wheel(wheels, name="base", requires=('deeper; extra == "more"\nProvides-Extra: more',))
+    platform = replace(HERE, installed=(("base", "1.0"), ("from-source", "3.1")))
+    assert names_needed(tmp_path, wheels, ("From_Source>=3", "base[more]"), platform) == ["deeper"]
 
 
 def test_another_wheel_of_the_same_name_is_chosen_anew(tmp_path: Path, wheels: Path) -> None:
