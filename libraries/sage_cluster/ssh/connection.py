@@ -15,7 +15,7 @@ import socket
 import threading
 import time
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
@@ -131,7 +131,7 @@ class SshConnection:
         argv: Sequence[str],
         *,
         timeout: float,
-        stdin: str = "",
+        stdin: str | Iterable[bytes] = "",
         on_output: Callable[[str], None] | None = None,
     ) -> CommandResult:
         """Run a command to its end and return all it wrote; ``on_output`` gets standard output as it comes.
@@ -156,7 +156,7 @@ class SshConnection:
         raise self._late(argv, timeout, "it did not begin: others run, and the node allows no more at once")
 
     def _run(
-        self, argv: Sequence[str], timeout: float, stdin: str, on_output: Callable[[str], None] | None
+        self, argv: Sequence[str], timeout: float, stdin: str | Iterable[bytes], on_output: Callable[[str], None] | None
     ) -> CommandResult:
         began = time.monotonic()
         bounded = ("timeout", "--kill-after=2", f"{timeout:g}", *argv)
@@ -165,7 +165,7 @@ class SshConnection:
             channel.settimeout(timeout)
             try:
                 channel.exec_command(shlex.join(bounded).encode())
-                channel.sendall(stdin.encode())
+                _send(channel, stdin)
                 channel.shutdown_write()
                 reader = _Reader(channel, began + timeout + MARGIN_SECONDS, on_output)
                 ended = reader.read()
@@ -253,6 +253,15 @@ class SshConnection:
             where=str(self.target),
             fix="check that the node is up and reachable, then try again",
         )
+
+
+def _send(channel: paramiko.Channel, stdin: str | Iterable[bytes]) -> None:
+    try:
+        for chunk in [stdin.encode()] if isinstance(stdin, str) else stdin:
+            channel.sendall(chunk)
+    except OSError:
+        if channel.exit_status <= 0:  # else the command has failed early, and its output says why
+            raise
 
 
 class _SessionRefusedError(StaleConnectionError):

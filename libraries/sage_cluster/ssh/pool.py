@@ -52,7 +52,7 @@ class SshPool:
         argv: Sequence[str],
         *,
         timeout: float | None = None,
-        stdin: str = "",
+        stdin: str | Iterable[bytes] = "",
         on_output: Callable[[str], None] | None = None,
     ) -> CommandResult:
         """Run a command on a node over its kept connection; ``timeout`` in seconds, else ``ssh.command_timeout``.
