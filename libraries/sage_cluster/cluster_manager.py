@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
@@ -28,7 +29,7 @@ from sage_cluster.operations.operations import Work, result_of
 from sage_cluster.options import check_options
 from sage_cluster.progress import Report, log_progress
 from sage_cluster.state.holder import now
-from sage_cluster.steps.addresses import nodes_to_remove, scaling
+from sage_cluster.steps.addresses import nodes_to_add, nodes_to_remove, scaling
 from sage_cluster.steps.former_heads import FormerHeads
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.start import ClusterStart
@@ -38,6 +39,7 @@ from sage_cluster.worker_manager import WorkerManager
 
 if TYPE_CHECKING:
     from sage_cluster.deployment_manager import DeploymentManager
+    from sage_cluster.environment_rollout import Rollout
     from sage_cluster.supervision.service import HeadService
 
 
@@ -83,7 +85,7 @@ class ClusterManager:
         check_options(wait=wait, dry_run=dry_run)
         prepare_work(self._shared)  # a wrong Serve config is reported before anything starts
         if dry_run:
-            return self._planned("start cluster", self._plans.start)
+            return self._planned("start cluster", lambda: self._plan_start(self._plans.start))
         return self._operate(_on_cluster("start"), wait, self._start)
 
     @formerly_positional("force", "wait")
@@ -120,27 +122,28 @@ class ClusterManager:
             )
         prepare_work(self._shared)
         if dry_run:
-            roll = self._plans.roll
-            return self._planned("restart cluster", roll if rolling else lambda: self._plans.start(restart=True))
+            plan = partial(self._plan_start, partial(self._plans.start, restart=True), restarts=True)
+            return self._planned("restart cluster", self._plans.roll if rolling else plan)
         if rolling:
             operation = Operation(Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)))
             roll_workers = partial(self.workers.restart_workers, rolling=True, check=check)
-            return self.supervised(self._operate(operation, wait, lambda: [roll_workers()]))
+            return self.supervised(self._operate(operation, wait, lambda: [self._warn_of_versions(roll_workers())]))
 
         def restart() -> list[OperationResult]:
             self._shared.check()
+            if rollout := self._rollout(restarts=True, check=check):
+                rollout.prepare()
             self._shared.claim([TOKEN] if auth else [])
             is_closing = auth and self.config.require_token()
             try:
-                self.head.check_restart(nodes=check)
+                with self._shared.trying(rollout.target) if rollout else nullcontext():
+                    self.head.check_restart(nodes=check)
             except NodeError:
                 if is_closing:
                     self.config.unset("cluster.auth_token_path")
                 raise
-            wanted = self._context.membership.wanted()
-            stopped = self._stop(force=False)
-            self._context.membership.want(wanted)  # what does not start again is left to the supervisor
-            return self._start() if stopped[-1].success else [*stopped, self._supervise()]
+            stopped = self._stop_for_restart()
+            return self._start(rollout) if stopped[-1].success else [*stopped, self._supervise()]
 
         return self._operate(_on_cluster("restart", auth=auth, no_check=not check), wait, restart)
 
@@ -158,9 +161,9 @@ class ClusterManager:
         def claimed() -> list[Key]:
             return list(self._shared.compare().outdated) if from_file else self._shared.compare().uncertain
 
-        def plan() -> tuple[NodeResult, ...]:
+        def plan() -> Sequence[NodeResult]:
             with self._shared.assuming(claimed()):
-                return self._plans.reconcile()
+                return self._plan_start(self._plans.reconcile)
 
         if dry_run:
             return self._planned("reconcile cluster", plan)
@@ -202,8 +205,10 @@ class ClusterManager:
             steps = HeadMove(self._context, target)
             if target.host == self._shared.load().head.host:
                 self._coordinator.check_head()
-                return self._start()
+                return self._start(may_upgrade=False)
             if is_new := not steps.is_recorded:
+                if failed := self._install([steps.new_head]):
+                    return [OperationResult("install", failed)]
                 steps.record(check=check)
             ended = []
             if is_new or steps.awaits_handover():
@@ -211,7 +216,7 @@ class ClusterManager:
                 steps.end_session()
             if not steps.hand_over():
                 return [*ended, self._supervise()]
-            head, *others = self._start()
+            head, *others = self._start(may_upgrade=False)
             return [*ended, _with_warnings(head, steps.warnings), *others]
 
         arguments = ("head", "move", address, *flags(no_check=not check))
@@ -276,7 +281,7 @@ class ClusterManager:
             raise ValueError(f"scale_cluster: action was {action!r}, should be 'add' or 'remove'")
         check_options(wait=wait, dry_run=dry_run)
         if dry_run:
-            plan = {"add": self.workers.plan_to_add, "remove": self.workers.plan_to_remove}[action]
+            plan = {"add": self._plan_to_add, "remove": self.workers.plan_to_remove}[action]
             return self._planned(f"{action} workers", lambda: plan(address))
         if action == "remove" and self._is_former_head(address):
             return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
@@ -340,7 +345,7 @@ class ClusterManager:
 
     def _add_worker(self, address: str) -> OperationResult:
         if not self._shared.load().deploy.content:
-            return self.workers.add_worker(address)
+            return self._add_without_code(address)
         workers = parse_workers(address)
 
         def work() -> list[NodeResult | OperationResult]:
@@ -351,6 +356,36 @@ class ClusterManager:
             return [*deployed.failed, self.workers.add_worker(",".join(ready))]
 
         return result_of("add workers", work)
+
+    def _add_without_code(self, address: str) -> OperationResult:
+        failed = {result.name: result for result in self._install(nodes_to_add(self._shared, address))}
+        result = self.workers.add_worker(address)
+        return replace(result, nodes=tuple(failed.get(node.name, node) for node in result.nodes))
+
+    def _rollout(self, *, restarts: bool = False, check: bool = True) -> Rollout | None:
+        """None for a cluster whose nodes have their own Python and Ray."""
+        if not self._shared.load().is_managed:
+            return None
+        from sage_cluster.environment_rollout import Rollout  # noqa: PLC0415 - it loads the deployment
+
+        return Rollout(self._context, restarts=restarts, check=check)
+
+    def _install(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+        """Give new nodes the cluster's managed environment, if it has one. Returns the failures."""
+        rollout = self._rollout()
+        return tuple(rollout.installer.install_current(nodes)) if rollout else ()
+
+    def _plan_start(
+        self, plan: Callable[[], Sequence[NodeResult]], added: Sequence[RayNode] = (), *, restarts: bool = False
+    ) -> Sequence[NodeResult]:
+        rollout = self._rollout(restarts=restarts)
+        return rollout.plan(plan, added) if rollout else plan()
+
+    def _plan_to_add(self, address: str) -> Sequence[NodeResult]:
+        return self._plan_start(partial(self.workers.plan_to_add, address), nodes_to_add(self._shared, address))
+
+    def _warn_of_versions(self, result: OperationResult) -> OperationResult:
+        return _with_warnings(result, self._shared.warnings()) if self._shared.load().is_managed else result
 
     def _is_former_head(self, host: str) -> bool:
         """Whether it was replaced and has not returned."""
@@ -399,7 +434,23 @@ class ClusterManager:
             warnings.append(f"{self._coordinator.intent.author(PAUSED)} has paused repairs: sage-cluster resume")
         return [*warnings, *self._shared.warnings()]
 
-    def _start(self, *, reconciles: bool = False) -> list[OperationResult]:
+    def _start(
+        self, prepared: Rollout | None = None, *, reconciles: bool = False, may_upgrade: bool = True
+    ) -> list[OperationResult]:
+        start = partial(self._start_nodes_and_work, reconciles=reconciles)
+        if not (rollout := prepared or self._rollout()):
+            return start()
+        if not prepared:
+            rollout.prepare(may_change=may_upgrade)
+        return rollout.start(start, self._stop_for_restart)
+
+    def _stop_for_restart(self) -> list[OperationResult]:
+        wanted = self._context.membership.wanted()
+        stopped = self._stop(force=False)
+        self._context.membership.want(wanted)  # what does not start again is left to the supervisor
+        return stopped
+
+    def _start_nodes_and_work(self, *, reconciles: bool) -> list[OperationResult]:
         self.supervision.end_outdated()  # it may not understand what this start records
         supervisors: list[subprocess.Popen[bytes] | None] = []
 

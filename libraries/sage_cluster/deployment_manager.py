@@ -21,6 +21,7 @@ from sage_cluster.deployment.session import DeploymentNodes, NodeSession
 from sage_cluster.deployment.source_tree import EXCLUDED, LeftOut, read_source_tree, summarize
 from sage_cluster.deployment.wheel import Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
+from sage_cluster.environment.installer import Installer
 from sage_cluster.errors import DeploymentError, NodeError, SageError
 from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
@@ -147,8 +148,21 @@ class DeploymentManager:
         arguments = ("deploy", *(("--project", str(Path(project).absolute())) if project else ()), *names)
         operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy", arguments)
         return self._context.operations.run(
-            operation, lambda: self._deploy_all(nodes(), project, dry_run), wait=wait, dry_run=dry_run
+            operation, lambda: self._install_and_deploy(nodes, project, dry_run), wait=wait, dry_run=dry_run
         )
+
+    def _install_and_deploy(
+        self, nodes: Callable[[], list[RayNode]], project: str | Path | None, dry_run: bool
+    ) -> tuple[NodeResult, ...]:
+        shared = self._context.config
+        if dry_run or not shared.load().is_managed or shared.candidate is not None:
+            return self._deploy_all(nodes(), project, dry_run)
+        installer = Installer(self._context)
+        results = {result.name: result for result in installer.install_current(nodes())}
+        ready = [node for node in nodes() if node.name not in results]
+        results |= {result.name: result for result in self._deploy_all(ready, project, dry_run)}
+        installer.activate(ready)
+        return tuple(results[node.name] for node in nodes())
 
     def _deploy_all(
         self, nodes: Sequence[RayNode], project: str | Path | None, dry_run: bool

@@ -12,7 +12,7 @@ from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE
 from sage_cluster.coordination.unfinished import unfinished_in
 from sage_cluster.coordination.witnesses import entries_in, is_majority, witnesses_of
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import head_node, marking, worker_nodes
+from sage_cluster.nodes.spec import RayNode, head_node, marking, worker_nodes
 from sage_cluster.on_node.intent import FINISHED
 from sage_cluster.operation import Kind
 from sage_cluster.steps.restart_check import prepare_restart
@@ -49,6 +49,10 @@ class HeadMove:
     def is_recorded(self) -> bool:
         """Whether the nodes know of this move, and only this configuration does not."""
         return self._coordinator.intent.value(MOVED) == self._target.host
+
+    @property
+    def new_head(self) -> RayNode:
+        return head_node(self._moved)
 
     def awaits_handover(self) -> bool:
         """Whether most witnesses of the new cluster confirm that it has not taken the recorded move over."""
@@ -105,7 +109,9 @@ class HeadMove:
     def _moved_config(self) -> Config:
         data = overridden(self._config, {}, {(MEMBER, self._target.host): None}, flags=False)
         head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
-        return Config.model_validate(data).model_copy(update={"head": head})
+        return (
+            Config.model_validate(data).model_copy(update={"head": head}).in_environment(self._config.environment_name)
+        )
 
     def _update_file(self) -> None:
         file = self._context.config.file

@@ -13,7 +13,7 @@
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a restart starts without stopping
   file: cluster_manager.py
-  find: "            stopped = self._stop(force=False)"
+  find: "            stopped = self._stop_for_restart()"
   put: "            stopped = [self.head.status() and OperationResult(\"stop\")]"
   harm: A restart changes nothing, and says that it did.
   caught_by: lifecycle / Restart Changes The Session And Keeps The Members

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sage_cli import print_table
+from sage_cluster.config.environment import VERSION_KEYS, requested_versions
 from sage_cluster.config.node_settings import nearest
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import SshError
@@ -39,6 +40,9 @@ def resolved_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
     for node, settings in zip([head_node(config), *worker_nodes(config)], sources, strict=True):
         target = node.target
         merged = {**(_ssh(config, target, settings) if with_ssh else {}), **settings, **_directories(node, settings)}
+        if versions := requested_versions(config):
+            merged = {key: value for key, value in merged.items() if key not in WHERE_RAY_IS}
+            merged |= {key: (version, section) for (section, key), version in zip(VERSION_KEYS, versions, strict=True)}
         nodes.append(ResolvedNode(node.name, node.role, target.host, target.port, merged))
     return nodes
 
@@ -49,7 +53,7 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
     for node in nodes:
         given = {key: value for key, (value, _) in node.settings.items()}
         user = f"{given['user']}@" if "user" in given else ""
-        ray = next((f"{key} {given[key]}" for key in WHERE_RAY_IS if given.get(key)), "the PATH")
+        ray = next((f"{key} {given[key]}" for key in ("ray_version", *WHERE_RAY_IS) if given.get(key)), "the PATH")
         offers = ", ".join(f"{key} {given[key]}" for key in OFFERS if given.get(key) is not None) or "all it has"
         address = f"{user}{Target(node.host, node.port)}"
         rows.append((node.name, node.role, address, ray, given["temp_dir"], offers))

@@ -34,6 +34,8 @@ ssh:
 remote: {}                    # the workers' sage_home, python_path, ray_command, conda_env
 
 cluster:
+  # python_version: "3.12"    # with these two, "start" installs Python and Ray on every node
+  # ray_version: "2.61"
   start_concurrency: 8        # workers that start in parallel; lower it if nodes share a machine
   start_timeout: 120
   stop_timeout: 20

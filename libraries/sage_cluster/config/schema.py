@@ -66,6 +66,14 @@ Seconds = values.Seconds
 Unjudged = Annotated[Any, Field(description="any value (used only by SAGE)")]
 Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
 Specifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
+PythonVersion = Annotated[
+    Annotated[str, Field(pattern=r"^3\.(9|[1-9][0-9])(\.[0-9]+)?$"), values.NUMBER_AS_TEXT] | None,
+    Field(description="a version from 3.9 on, such as 3.12 or 3.12.11"),
+]
+RayVersion = Annotated[
+    Annotated[str, Field(pattern=r"^2\.(49|[5-9][0-9])(\.[0-9]+)?$"), values.NUMBER_AS_TEXT] | None,
+    Field(description="a version from 2.49 on, such as 2.61 or 2.61.0"),
+]
 LOG_DIR = "~/.sage/logs"
 
 
@@ -184,8 +192,12 @@ class RemoteConfig(Section):
 
 
 class ClusterConfig(Section):
-    """Concurrency, timeouts (in seconds), authentication, version checks and log limits."""
+    """Concurrency, timeouts (in seconds), authentication, versions and log limits."""
 
+    python_version: PythonVersion = None
+    """Python to install on every node, together with `ray_version`. If unset, the nodes need their own."""
+    ray_version: RayVersion = None
+    """Ray release to install on every node. It overrides `conda_env`, `python_path` and `ray_command`."""
     start_concurrency: Count = 8
     """Number of workers that start in parallel. Lower it if nodes share a machine."""
     start_timeout: Seconds = 120.0
@@ -261,7 +273,9 @@ class DeployConfig(Section):
     wheels: values.OptionalLocalPath = None
     """Directory with all wheels that the project needs. If set, no package index is used."""
     cache: values.LocalPath = Field(default="~/.cache/sage-cluster", validate_default=True, description="a path")
-    """Directory of the wheel cache."""
+    """Directory of the package cache."""
+    conda_channel: values.Line = "conda-forge"
+    """Source of `cluster.python_version`: conda-forge, or the URL of a mirror of it."""
     exclude: Patterns = ()
     """Files to exclude, in addition to git-ignored files, secrets, caches and data."""
     max_size: values.OptionalBytes = 500 * 1024**2
@@ -338,6 +352,23 @@ class Config(Section):
 
     format_version: Annotated[int | None, Field(strict=True, ge=1, description="a positive integer")] = None
     """Version of the file format, written by `config init` and `config import`. A newer format is refused."""
+
+    _environment_name: str = ""
+
+    @property
+    def environment_name(self) -> str:
+        """The managed environment that nodes start in, which comes from the cluster's record; empty without one."""
+        return self._environment_name
+
+    @property
+    def is_managed(self) -> bool:
+        """Whether a managed environment is in effect or asked for."""
+        return bool(self.cluster.python_version or self.cluster.ray_version or self._environment_name)
+
+    def in_environment(self, name: str) -> Self:
+        copy = self.model_copy()
+        copy._environment_name = name
+        return copy
 
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:

@@ -174,6 +174,13 @@ class Coordinator:
         if values and self._lease and not self._repairs and not self._lost:
             self.config.record(values, (self._lease.clock, next(self._steps)), this_author())
 
+    def publish(self) -> None:
+        """Send the definition to the witnesses now, also to those that have only just got a Python."""
+        if lease := self._lease:
+            self._renew(lease, awaits_all=True)  # its answers tell which of them lack it
+            self._renew(lease)
+            self.confirm()
+
     def accept_edits(self, select: Callable[[Key], bool]) -> None:
         """Record the selected edits of the operator's file, which have taken effect."""
         if not self._repairs:

@@ -12,6 +12,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from sage_cluster.config import environment
 from sage_cluster.config.definition import MEMBER, OF_WORK, Key, definition_of, describe, overridden
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
@@ -34,6 +35,7 @@ class Comparison:
     ``bases`` are the digests to remember for the next comparison.
     With a ``conflict``, ``config`` has the file's own settings.
     ``adopted`` are the edits of a colleague's interrupted operation, from one of the ``proposals``.
+    ``environments`` has the recorded locks of managed environments, and the ``selection`` among them.
     """
 
     config: Config
@@ -46,6 +48,8 @@ class Comparison:
     proposals: dict[Key, Recorded] = field(default_factory=dict)
     adopted: dict[Key, Any] = field(default_factory=dict)
     conflict: str = ""
+    environments: dict[Key, Any] = field(default_factory=dict)
+    selection: environment.Selection | None = None
 
     def edits(self, select: Callable[[Key], bool] = lambda _: True) -> dict[Key, Any]:
         """The selected values that the operator has changed and that are not recorded yet; None for a removal."""
@@ -62,6 +66,8 @@ class SharedConfig:
         self.path = file.path
         self.copy = DefinitionCache(file.path)
         self.adopted: dict[Key, Any] = {}
+        self.candidate: str | None = None
+        """The environment that this process is trying before a switch."""
         self._assumed: frozenset[Key] = frozenset()
         self._last: tuple[object, Comparison] | None = None
 
@@ -89,9 +95,10 @@ class SharedConfig:
             self.copy.state(),
             self._assumed,
             self.adopted,
+            self.candidate,
         )
         if (last := self._last) is None or last[0] != state:
-            last = self._last = state, self._compare(config, files)
+            last = self._last = state, self._with_environment(self._compare(config, files))
         return last[1]
 
     def check(self) -> None:
@@ -102,6 +109,16 @@ class SharedConfig:
             )
 
     def warnings(self) -> list[str]:
+        """Warnings about the file's differences from the cluster."""
+        config, warnings = self.load(), self._outdated_keys()
+        if not environment.is_requested(config.environment_name, config):
+            warnings.append(
+                f"the cluster uses {environment.describe(config.environment_name)}; "
+                "this file's versions apply at the next 'sage-cluster restart', or 'start' of the stopped cluster"
+            )
+        return warnings
+
+    def _outdated_keys(self) -> list[str]:
         """A warning that names the outdated keys, if any. Values may be secrets, so it has none."""
         now = self.compare()
         if not (names := sorted(map(describe, now.outdated))):
@@ -148,6 +165,15 @@ class SharedConfig:
         finally:
             self._assumed = frozenset()
 
+    @contextmanager
+    def trying(self, name: str) -> Iterator[None]:
+        """Use another managed environment, without recording that."""
+        self.candidate = name
+        try:
+            yield
+        finally:
+            self.candidate = None
+
     def record(self, values: Mapping[Key, Any], version: tuple[int, int], author: str) -> None:
         """Add values to the local copy; None removes one."""
         now, entries = self.compare(), {}
@@ -171,6 +197,14 @@ class SharedConfig:
             clock = self.copy.read(name).clock + 1
             self.copy.add(name, {json.dumps(key): (clock, 0, value, "") for key, value in digests.items()})
 
+    def _with_environment(self, now: Comparison) -> Comparison:
+        if recorded := now.environments.get(environment.SELECTION):
+            with suppress(ValidationError):
+                now.selection = environment.Selection.model_validate(recorded)
+        if name := now.selection.current if now.selection and self.candidate is None else self.candidate:
+            now.config = now.config.in_environment(name)
+        return now
+
     def _compare(self, config: Config, files: list[Path]) -> Comparison:
         recorded, serve, saved = decoded(self.copy.read(config.head.host).entries), config.work.serve, 0
         try:
@@ -181,8 +215,15 @@ class SharedConfig:
             with suppress(OSError):
                 saved = max(saved, file.stat().st_mtime_ns // 1_000_000)
         proposals = {key: recorded.pop(key) for key in list(recorded) if key[0] == PROPOSAL}
+        environments = {key: recorded.pop(key).value for key in list(recorded) if key[0] == environment.ENVIRONMENT}
         now = Comparison(
-            config, definition_of(config, serve), recorded, saved, proposals=proposals, adopted=self.adopted
+            config,
+            definition_of(config, serve),
+            recorded,
+            saved,
+            proposals=proposals,
+            adopted=self.adopted,
+            environments=environments,
         )
         bases, edits = self.copy.read(_bases_of(config.head.host)), self.copy.read(_edits_of(config.head.host))
         for key, entry in recorded.items():

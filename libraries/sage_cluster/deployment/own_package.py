@@ -41,7 +41,7 @@ NEEDED = frozenset(
 )
 """Of the distribution's dependencies, those of `sage_cluster` and `sage_cli`."""
 ENTRY_POINT = "sage_cluster.cli:main"
-SUFFIXES = (".py", ".pyi", ".yaml")
+SUFFIXES = (".py", ".pyi", ".sh", ".yaml")
 
 
 def own_package(platform: NodePlatform, settings: DeployConfig) -> Package:

@@ -17,7 +17,7 @@ from sage_cluster.on_node.protocol import Manifest
 HEADER = "# Written by a deployment of sage-cluster: the next one replaces it. Change the controller's file instead.\n"
 CONTROLLERS_PATHS = {"key_path", "known_hosts", "auth_token_path"}
 """Keys of any section whose values are paths on the controller."""
-CONTROLLERS_DEPLOY = {"project", "wheels", "cache", "exclude", "max_size", "requirements"}
+CONTROLLERS_DEPLOY = {"project", "wheels", "cache", "conda_channel", "exclude", "max_size", "requirements"}
 """Keys of the section `deploy` that only the controller needs."""
 
 

@@ -90,7 +90,8 @@ def check_versions(node: str, here: NodePlatform, head: str, there: NodePlatform
             raise NodeError(
                 f"{what} {mine or 'is missing'} here, but {heads or 'none'} on the head {head}; nothing was sent",
                 where=node,
-                fix=f"install {what} {heads} there, or name another python_path, ray_command or conda_env",
+                fix=f"install {what} {heads} there, or name another python_path, ray_command or conda_env; "
+                "or have both installed by cluster.python_version and cluster.ray_version",
             )
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from packaging.requirements import InvalidRequirement, Requirement
+from packaging.version import Version
 
 from sage_cluster.deployment.project_files import PYPROJECT, SUFFIXES, project_lines
 from sage_cluster.errors import DeploymentError
@@ -34,6 +35,11 @@ class Requirements:
     @property
     def names(self) -> list[str]:
         return [Requirement(specifier).name for specifier in self.specifiers]
+
+
+def serve_bounds(ray: str) -> tuple[str, ...]:
+    """The upper bounds that Serve needs in a release of Ray, but does not declare."""
+    return ("protobuf<7",) if Version(ray) < Version("2.56.1") else ()
 
 
 def is_file_name(entry: str) -> bool:

@@ -40,7 +40,9 @@ _VERSION = re.compile(VERSION_PATTERN, re.VERBOSE | re.IGNORECASE)
 _LACKS_EXTRA = re.compile(r"The package `([\w.-]+)[^`]*` does not have an extra")
 
 
-def resolve(wanted: Requirements, platform: NodePlatform, wheels: Path | None, task: str) -> dict[str, str]:
+def resolve(
+    wanted: Requirements, platform: NodePlatform, wheels: Path | None, task: str, fix: str = FIX
+) -> dict[str, str]:
     """The packages that a platform lacks, by name, each as a requirement with hashes. Raises DeploymentError."""
     settings = pip_settings(wheels)
     for option in wanted.options:
@@ -62,7 +64,7 @@ def resolve(wanted: Requirements, platform: NodePlatform, wheels: Path | None, t
                 for name, version in installed.items()
             ]
             write_lines(fixed, [*pins, *wanted.constraints])
-            done = run_tool(argv, _environ(settings), task, FIX)
+            done = run_tool(argv, _environ(settings), task, fix)
             if not (more := set(_LACKS_EXTRA.findall(done.stderr)) & installed.keys() - with_extras):
                 break
             with_extras |= more

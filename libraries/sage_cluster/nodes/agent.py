@@ -26,7 +26,7 @@ from sage_cluster.nodes.answers import (
 )
 from sage_cluster.nodes.clock import warns_of_skew
 from sage_cluster.nodes.fingerprint import fingerprint
-from sage_cluster.nodes.program import ANSWER, command_line
+from sage_cluster.nodes.program import ANSWER, NO_PYTHON, command_line
 from sage_cluster.nodes.prompted import PromptedCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node import private_input, protocol, ray_view
@@ -341,6 +341,13 @@ class RayNodes:
         log.debug("%s: %s answered after %.2f s: %s", node.name, command.__name__, done.elapsed, logged)
         if answer is not None:
             return answer_of(command, answer, node.name)
+        if NO_PYTHON in done.stderr:
+            raise NodeError(
+                printable(done.stderr.strip()[-2000:]),
+                where=node.name,
+                fix="'sage-cluster start' installs one if cluster.python_version and cluster.ray_version are set; "
+                "for the node's own, set python_path or ray_command",
+            )
         output = printable(done.stderr.strip()[-2000:]) or shown(done.stdout)
         raise NodeError(
             f"'{command.__name__}' ended with status {done.returncode} and no answer: {output}",

@@ -55,11 +55,12 @@ TOO_OLD = (
     "the Python here is %s, and {}.{} is the oldest that will do; let python_path, ray_command or conda_env name the "
     "environment that has Ray"
 )
+NO_PYTHON = "there is none of these Pythons"
 RUN = (
     "program=$1 command=$2 spec=$3 nonce=$4; shift 4; "
     'for python do case $python in "~/"*) python=$HOME/${python#??};; esac; '
     'command -v "$python" >/dev/null && exec "$python" -I -S -c "$program" "$command" "$spec" "$nonce"; '
-    'done; echo "there is none of these Pythons: $*" >&2; exit 127'
+    f'done; echo "{NO_PYTHON}: $*" >&2; exit 127'
 )
 """For `sh`: the first Python that exists runs the program."""
 DIFFERS = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}

@@ -127,9 +127,20 @@ def _node(
         "answer_timeout": config.cluster.answer_timeout,
         "heartbeat_interval": config.recovery.heartbeat_interval,
     }
+    if config.is_managed:
+        _use_environment(spec, config.environment_name)
     node = "" if name == place[0] else name
     target = Target(*place, user=settings.user, key_path=settings.key_path, node=node)
     return RayNode(name, role, target, spec, config.cluster.auth_token_path, config.cluster.auth_fallback)
+
+
+def _use_environment(spec: NodeSpec, name: str) -> None:
+    """Point a specification at a managed environment. Each has its own deployed code, so both switch together."""
+    root = f"{spec['sage_home']}/environments"
+    spec["pythons"] = [f"{root}/current/bin/python3", *spec["pythons"]]
+    if name:
+        spec["environment"], spec["sage_home"], spec["conda_env"] = name, f"{root}/{name}", ""
+        spec["python_path"], spec["ray_command"] = f"{root}/{name}/bin/python", f"{root}/{name}/bin/ray"
 
 
 def _former_temp_dir(role: Role, name: str, place: tuple[str, int], settings: NodeSettings) -> str:

@@ -70,8 +70,12 @@ def run(
 
 
 def environment_of(spec: NodeSpec) -> RayEnvironment:
-    """As `find_environment`, by a node's specification, and with its ``env``."""
+    """As `find_environment`, by a node's specification, and with its ``env``. Raises EnvironmentNotFoundError."""
+    if "environment" in spec and not Path(spec["sage_home"], ".complete").expanduser().exists():
+        raise EnvironmentNotFoundError(f"{spec['environment']} is not installed here; 'sage-cluster start' installs it")
     found = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], tuple(spec["setup_commands"]))
+    if "environment" in spec:  # a Ray in ~/.local would come first
+        found.environ["PYTHONNOUSERSITE"] = "1"
     own = spec.get("env", {})
     found.environ |= _expanded(own, {**os.environ, **found.environ}) if spec.get("expand_env") else own
     return found
@@ -111,7 +115,8 @@ def find_environment(
         if not found:
             raise EnvironmentNotFoundError(
                 f"no 'ray' on the PATH, in {USERS_BIN} or on the PATH of a login shell, and neither ray_command, "
-                "python_path nor conda_env is configured"
+                "python_path nor conda_env is configured; to have Ray installed, set cluster.python_version and "
+                "cluster.ray_version"
             )
         ray = Path(found).absolute()
     return _in_directory(ray, python or _python_of(ray, path), environ, path)

@@ -39,9 +39,11 @@ class NodeSpec(TypedDict):
     ``former_temp_dir`` takes the place of ``temp_dir`` while a session of the node lies there.
     ``env`` is empty in a command line: see `sage_cluster.on_node.private_input`.
     ``version`` is that of the intent behind a start or a stop: see `sage_cluster.on_node.stop_mark`.
+    ``environment`` names a managed environment, whose directory is then the ``sage_home``.
     For ``needs_mark`` and ``next_cluster`` see `sage_cluster.on_node.member_mark`.
     """
 
+    environment: NotRequired[str]
     needs_mark: NotRequired[bool]
     next_cluster: NotRequired[str]
     role: Role

@@ -123,7 +123,8 @@ def _compare(here: Versions, wanted: Versions, whose: str, environment: RayEnvir
     raise VersionMismatchError(
         f"Ray {here['ray']} on Python {here['python']} would run here, but {whose} Ray {wanted['ray']} on Python "
         f"{wanted['python']}; nothing was started. All nodes need the same Ray and Python versions: install them, or "
-        f"let ray_command, python_path or conda_env name the right one{switch}"
+        f"let ray_command, python_path or conda_env name the right one{switch}. To have both installed, set "
+        "cluster.python_version and cluster.ray_version"
     )
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from sage_cluster.config.definition import OF_HEAD, OF_WORKERS
+from sage_cluster.config.environment import VERSION_KEYS
 from sage_cluster.config.exposure import open_ports_warning
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, RayStartError
@@ -56,7 +57,7 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: OnStage
                 details["problem"] = problem = str(error)
         if runs_as_configured(head, answer):
             sections = OF_HEAD if config.workers else (*OF_HEAD, *OF_WORKERS)
-            context.coordinator.accept_edits(lambda key: key[0] in sections)
+            context.coordinator.accept_edits(lambda key: key[0] in sections and key not in VERSION_KEYS)
         context.membership.want([head.name])
         return details
 

@@ -1,0 +1,58 @@
+"""Solves, downloads and unpacks conda packages. It is a program of its own, so that its memory is freed afterwards.
+
+The variable SAGE_CONDA_REQUEST has a function's name and arguments as JSON; a channel's URL may hold a password.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import sys
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+
+import rattler
+from rattler import package_streaming
+
+
+async def solve(channel: str, offline: str, specs: list[str], subdir: str, glibc: str) -> dict[str, str]:
+    """The digests of the needed files, by their paths in the channel. ``offline`` is a directory to use instead."""
+    paths = [path for pattern in ("*.conda", "*.tar.bz2") for path in Path(offline).glob(pattern)] if offline else []
+    local = [await rattler.RepoDataRecord.from_package_archive(path) for path in paths]
+    records = await rattler.solve(
+        [] if offline else [channel],
+        specs,
+        platforms=[rattler.Subdir(subdir), "noarch"],
+        additional_packages=[record for record in local if record.subdir in {subdir, "noarch"}],
+        virtual_packages=[
+            rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.BuildString("0"))
+            for name, version in {"__glibc": glibc, "__linux": "3.10", "__unix": "0"}.items()
+        ],
+    )
+    by_name = {record.name.normalized: record for record in records}
+    ordered = (by_name[one.name.normalized] for one in rattler.PackageRecord.sort_topologically(list(records)))
+    return {f"{record.subdir}/{record.file_name}": (record.sha256 or b"").hex() for record in ordered}
+
+
+async def download(channel: str, names: list[str], directory: str) -> None:
+    client = rattler.Client.default_client()
+    for name in names:
+        url, target = f"{rattler.Channel(channel).base_url}{name}", Path(directory, Path(name).name)
+        if url.startswith("file:"):
+            shutil.copyfile(unquote(urlsplit(url).path), target)
+        else:
+            await package_streaming.download_to_path(client, url, target)
+
+
+async def extract(archive: str, directory: str) -> None:
+    package_streaming.extract(Path(archive), Path(directory))
+
+
+if __name__ == "__main__":
+    function, *arguments = json.loads(os.environ["SAGE_CONDA_REQUEST"])
+    sys.tracebacklimit = 0
+    json.dump(asyncio.run(globals()[function](*arguments)), sys.stdout)
+    sys.stdout.flush()
+    os._exit(0)  # rattler's threads may still call into Python while it shuts down

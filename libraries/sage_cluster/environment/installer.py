@@ -1,0 +1,128 @@
+"""Installs managed environments on the nodes, from the locks in the cluster's record."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property, partial
+from pathlib import Path
+
+from sage_cluster.config.environment import (
+    ENVIRONMENT,
+    NAME,
+    SELECTION,
+    UNMANAGED,
+    Selection,
+    is_requested,
+    requested_versions,
+)
+from sage_cluster.context import ClusterContext
+from sage_cluster.environment.lock import Lock, Platform
+from sage_cluster.environment.node import NodeEnvironment
+from sage_cluster.environment.packages import Packages
+from sage_cluster.errors import DeploymentError, NodeError
+from sage_cluster.model import NodeResult
+from sage_cluster.nodes.spec import RayNode, head_node
+from sage_cluster.ssh.pool import fan_out
+from sage_cluster.steps.parallel import on_all
+
+
+class Installer:
+    """The environments of a cluster, within one operation. Methods raise DeploymentError, NodeError or SshError."""
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._guard = threading.Lock()
+        self._files: dict[tuple[str, Platform], dict[Path, str] | DeploymentError] = {}
+
+    @property
+    def selection(self) -> Selection:
+        return self._context.config.compare().selection or Selection()
+
+    def select(self, selection: Selection) -> None:
+        """Make every start and repair use an environment from now on."""
+        self._context.coordinator.define({SELECTION: selection.model_dump()})
+        self._context.coordinator.publish()
+
+    def is_head_running(self) -> bool:
+        with suppress(NodeError):  # it has no Python yet
+            return bool(self._context.nodes.probe(head_node(self._context.config.load()))["raylet"])
+        return False
+
+    def requested(self, *, records: bool = True) -> str:
+        """The name of the environment that the configuration asks for. It is resolved unless the cluster has one."""
+        config = self._context.config.load()
+        if not (versions := requested_versions(config)):
+            return UNMANAGED
+        for name in (self.selection.current, self.selection.previous or "", *(key[1] for key in self._locks)):
+            if is_requested(name, config):
+                return name
+        platform = NodeEnvironment(self._context, head_node(config), UNMANAGED).inspect().platform
+        lock = self._packages.lock(*versions, platform)
+        if records:
+            self._record(lock.name, platform, lock)
+        return lock.name
+
+    def install(self, name: str, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+        """Install an environment where it is missing. Each node's details say whether it ``has_release``."""
+
+        def install(node: RayNode) -> Mapping[str, object]:
+            environment = NodeEnvironment(self._context, node, name)
+            state = environment.inspect()
+            if name != UNMANAGED and not state.is_installed:
+                environment.install(self._files_for(name, state.platform, node), state)
+            return {"has_release": state.has_release}
+
+        limit = self._context.config.load().cluster.start_concurrency
+        return on_all(self._context, nodes, install, doing="preparing Python and Ray", done="prepared", limit=limit)
+
+    def install_current(self, nodes: Sequence[RayNode]) -> list[NodeResult]:
+        """Install the environment in effect, and return the failures. A new cluster gets the requested one."""
+        shared = self._context.config
+        if not shared.compare().selection and not self.is_head_running():
+            self.select(Selection(current=self.requested(), is_proven=False))
+        return [result for result in self.install(shared.load().environment_name, nodes) if not result.success]
+
+    def activate(self, nodes: Iterable[RayNode]) -> None:
+        """Update the nodes' links, and prune their environments. A node that fails catches up at the next start."""
+        current, previous = self.selection.current, self.selection.previous or ""
+        limit = self._context.config.load().ssh.max_connections
+        list(fan_out(nodes, lambda node: NodeEnvironment(self._context, node, current).activate(previous), limit))
+
+    def drop_unused_locks(self) -> None:
+        kept = self.selection.current, self.selection.previous
+        self._context.coordinator.define({key: None for key in self._locks if key[1] not in kept})
+
+    @cached_property
+    def _packages(self) -> Packages:
+        return Packages(self._context.config.load().deploy, partial(self._context.report, "controller"))
+
+    @property
+    def _locks(self) -> dict[tuple[str, ...], Lock]:
+        locks = {}
+        for key, value in self._context.config.compare().environments.items():
+            with suppress(ValueError):  # dropped, or no lock
+                locks[key] = Lock.model_validate(value)
+        return locks
+
+    def _files_for(self, name: str, platform: Platform, node: RayNode) -> dict[Path, str]:
+        with self._guard:
+            if (name, platform) not in self._files:
+                try:
+                    self._files[name, platform] = self._packages.files(self._lock_for(name, platform), platform)
+                except DeploymentError as error:
+                    self._files[name, platform] = error
+        if isinstance(files := self._files[name, platform], DeploymentError):
+            raise NodeError(files.what, where=f"{node.name}: {files.where}", fix=files.fix)
+        return files
+
+    def _lock_for(self, name: str, platform: Platform) -> Lock:
+        """The recorded lock. A further platform gets the same releases of Python and Ray."""
+        if not (lock := self._locks.get((ENVIRONMENT, name, str(platform)))):
+            ((python, ray),) = NAME.findall(name)
+            self._record(name, platform, lock := self._packages.lock(python, ray, platform))
+        return lock
+
+    def _record(self, name: str, platform: Platform, lock: Lock) -> None:
+        self._context.coordinator.define({(ENVIRONMENT, name, str(platform)): lock.model_dump()})

@@ -1,0 +1,124 @@
+"""The environments on one node, managed by `node.sh` over SSH."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from base64 import b64encode
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from importlib.resources import files
+from pathlib import Path
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.environment.lock import Platform
+from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
+from sage_cluster.nodes.program import ANSWER
+from sage_cluster.nodes.spec import RayNode
+from sage_cluster.ssh.text import printable
+from sage_cluster.waiting import Deadline
+
+RUN = 'eval "$(echo "$0" | base64 -d)"'
+"""The script is encoded, because login shells differ in how they treat quotes and line ends."""
+CHUNK_BYTES = 1 << 18
+EXPANSION = 5
+"""The space that an installation needs at its peak, relative to its packages."""
+REPORT_SECONDS = 2.0
+
+
+@dataclass(frozen=True)
+class Inspection:
+    """A node's state with regard to one environment. ``received`` are the files of an interrupted transfer."""
+
+    platform: Platform
+    is_installed: bool
+    has_release: bool
+    received: frozenset[str]
+    free_bytes: int
+
+
+class NodeEnvironment:
+    """One environment on one node. Every method raises NodeError or SshError."""
+
+    def __init__(self, context: ClusterContext, node: RayNode, name: str) -> None:
+        self._context, self._node, self._name = context, node, name
+        self._home = node.spec["sage_home"].removesuffix(f"/environments/{node.spec.get('environment')}")
+
+    def inspect(self) -> Inspection:
+        """Look at the node without changing it. Raises NodeError for an unsupported one."""
+        node = self._node
+        if node.spec.get("needs_mark"):  # only the node's program can tell whether the machine is a member
+            self._context.nodes.probe(node)
+        found = self._run("inspect", timeout=node.spec["answer_timeout"])
+        platform = Platform.of(node.name, found.get("machine", ""), found.get("libc") or "an unknown C library")
+        if found.get("installed", platform.machine) != platform.machine:
+            raise NodeError(
+                f"{self._home} is shared with a node that has another processor",
+                where=node.name,
+                fix="give each node its own directory: sage_home: ~/.sage/{name}",
+            )
+        space = re.fullmatch(r"(\d{1,20}) (\d{1,20})", found.get("free", ""))
+        free, received = int(space[1]) * int(space[2]) if space else 0, frozenset(found.get("received", "").split())
+        return Inspection(platform, "installed" in found, "deployed" in found, received, free)
+
+    def install(self, packages: Mapping[Path, str], state: Inspection) -> None:
+        """Send the files that the node lacks, install them, and import Ray. Raises NodeError if they would not fit."""
+        missing = {path: digest for path, digest in packages.items() if path.name not in state.received}
+        needed = (EXPANSION - 1) * _size(packages) + _size(missing)
+        if state.free_bytes < needed:
+            raise NodeError(
+                f"Python and Ray need {needed >> 20} MiB in {self._home}, but {state.free_bytes >> 20} MiB are free",
+                where=self._node.name,
+                fix="make room, or name another directory in sage_home",
+            )
+        try:
+            self._run("receive", str(len(missing)), stdin=self._stream(missing))
+        except ConnectionLostError as error:
+            error.what += "; the packages that have arrived are kept"
+            raise
+        self._context.report(self._node.name, "unpacking Python and Ray")
+        self._run("install", state.platform.machine, *(path.name for path in packages))
+
+    def activate(self, previous: str) -> None:
+        """Link it as ``current``, and remove the unused environments except the ``previous`` one."""
+        self._run("activate", previous)
+
+    def _stream(self, packages: Mapping[Path, str]) -> Iterator[bytes]:
+        total, sent, next_report = _size(packages), 0, Deadline(0)
+        for path, digest in packages.items():
+            yield f"{path.stat().st_size} {digest} {path.name}\n".encode()
+            with path.open("rb") as file:
+                while chunk := file.read(CHUNK_BYTES):
+                    if next_report.passed():
+                        next_report = Deadline(REPORT_SECONDS)
+                        self._context.report(self._node.name, f"sending {total >> 20} MiB: {100 * sent // total} %")
+                    sent += len(chunk)
+                    yield chunk
+
+    def _run(self, function: str, *arguments: str, stdin: Iterable[bytes] = (), timeout: float = 0.0) -> dict[str, str]:
+        node, script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
+        owner = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
+        argv = ["sh", "-c", RUN, script, function, self._home, f"{owner:08x}", self._name, *arguments]
+        timeout = timeout or self._context.config.load().deploy.timeout
+        try:
+            done = self._context.pool.run(node.target, argv, timeout=timeout, stdin=stdin)
+        except CommandTimeoutError as error:
+            raise CommandTimeoutError(
+                f"the step '{function}' for Python and Ray did not end within {timeout:g} s",
+                where=node.name,
+                fix="check the node and its link, then try again; a slow one needs a longer deploy.timeout",
+            ) from error
+        answers = {
+            key: printable(value) for key, value in re.findall(rf"^{ANSWER}(\w+)=(.*)", done.stdout, re.MULTILINE)
+        }
+        if function not in answers:
+            raise NodeError(
+                f"Python and Ray cannot be installed in {self._home}: {printable(done.stderr.strip()[-1500:])}",
+                where=node.name,
+                fix="correct that, or name another directory in sage_home, then try again",
+            )
+        return answers
+
+
+def _size(paths: Iterable[Path]) -> int:
+    return sum(path.stat().st_size for path in paths)

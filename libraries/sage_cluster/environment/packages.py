@@ -1,0 +1,124 @@
+"""Resolves environments, and keeps their verified files in the controller's cache."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from sage_cluster.config.schema import DeployConfig
+from sage_cluster.deployment.requirements import Requirements, serve_bounds
+from sage_cluster.deployment.resolver import resolve
+from sage_cluster.deployment.tools import run_tool
+from sage_cluster.deployment.wheel_cache import WheelCache
+from sage_cluster.environment.lock import SUBDIRS, Lock, Platform
+from sage_cluster.errors import DeploymentError
+
+INSTALLER = "micromamba"
+TOOLS = (INSTALLER, "pip", "uv")
+FIX = (
+    "check cluster.python_version and cluster.ray_version; without internet access, "
+    "name a mirror in deploy.conda_channel and pip's settings, or a directory of packages in deploy.wheels"
+)
+
+
+class Packages:
+    """The cache of environments. Every method raises DeploymentError."""
+
+    def __init__(self, settings: DeployConfig, report: Callable[[str], None]) -> None:
+        self._cache, self._channel, self._report = Path(settings.cache).absolute(), settings.conda_channel, report
+        self._directory = self._cache / "packages"
+        self._offline = Path(settings.wheels).absolute() if settings.wheels else None
+        self._wheels = WheelCache(self._cache, self._offline)
+
+    def lock(self, python: str, ray: str, platform: Platform) -> Lock:
+        """Choose the files for these versions, once."""
+        file = self._cache / f"locks/python{python}-ray{ray}-{platform}.json"
+        with suppress(OSError, ValueError):
+            return Lock.model_validate_json(file.read_bytes())
+        self._report(f"resolving Python {python} and Ray {ray} for {platform}")
+        is_offline = self._offline and any(self._offline.glob(f"{INSTALLER}-*"))
+        specs = [f"python {python}.*", "python_abi * *_cp3" + python.split(".")[1], *TOOLS]  # not free-threaded
+        place = self._channel, str(self._offline) if is_offline else ""
+        conda = _conda(
+            f"find Python {python}", "solve", *place, specs, SUBDIRS[platform.machine], f"2.{platform.glibc}"
+        )
+        exact = next(name.rsplit("-", 2)[1] for name in conda if name.rsplit("-", 2)[0].endswith("/python"))
+        target, wanted = platform.with_python(exact), Requirements((f"ray[default]=={ray}.*",), serve_bounds(ray))
+        pins = resolve(wanted, target, self._offline, f"find Ray {ray} for Python {exact}", FIX)
+        with self._scratch() as scratch:
+            self._report(f"fetching {len(pins)} wheels")
+            self._wheels.download(pins, target, scratch)
+            wheels = {
+                one.name: file_digest(one.replace(self._directory / one.name)) for one in sorted(scratch.iterdir())
+            }
+            release = next(name.split("-")[1] for name in wheels if name.startswith("ray-"))
+            lock = Lock(python=exact, ray=release, conda=conda, wheels=wheels)
+            file.parent.mkdir(exist_ok=True)
+            file.write_text(lock.model_dump_json(indent=1), encoding="utf-8")
+        return lock
+
+    def files(self, lock: Lock, platform: Platform) -> dict[Path, str]:
+        """The files to send with their digests, the installer first. Missing and damaged ones are fetched."""
+        with self._scratch() as scratch:
+            missing = {name: one for name, one in lock.files.items() if file_digest(self._directory / name) != one}
+            if missing:
+                self._fetch(lock, platform, missing, scratch)
+            files = {self._directory / name: digest for name, digest in lock.files.items()}
+            archive = next(path for path in files if path.name.startswith(f"{INSTALLER}-"))
+            installer = self._cache / "installers" / files.pop(archive) / INSTALLER
+            if not installer.is_file():
+                _conda(f"unpack {archive.name}", "extract", str(archive), str(scratch))
+                installer.parent.mkdir(parents=True, exist_ok=True)
+                (scratch / "bin" / INSTALLER).replace(installer)
+        return {installer: file_digest(installer), **files}
+
+    def _fetch(self, lock: Lock, platform: Platform, missing: dict[str, str], scratch: Path) -> None:
+        self._report(f"fetching {len(missing)} packages")
+        for name in missing:
+            if self._offline and (self._offline / name).is_file():
+                shutil.copyfile(self._offline / name, scratch / name)
+        rest = {name for name in missing if not (scratch / name).exists()}
+        if conda := [name for name in lock.conda if Path(name).name in rest]:
+            _conda(f"fetch Python {lock.python}", "download", self._channel, conda, str(scratch))
+        pins = {
+            name: f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing[name]}" for name in rest & {*lock.wheels}
+        }
+        self._wheels.download(pins, platform.with_python(lock.python), scratch)
+        for name, digest in missing.items():
+            if file_digest(scratch / name) != digest:
+                raise DeploymentError(
+                    "the package does not have its locked SHA-256; nothing was sent",
+                    where=name,
+                    fix="replace the file in deploy.wheels or on your mirror, then try again",
+                )
+            (scratch / name).replace(self._directory / name)
+
+    @contextmanager
+    def _scratch(self) -> Iterator[Path]:
+        try:
+            self._directory.mkdir(parents=True, exist_ok=True)
+            with TemporaryDirectory(prefix=".half-", dir=self._cache) as directory:
+                yield Path(directory)
+        except OSError as error:
+            raise DeploymentError(
+                f"the cache cannot be used: {error}", where=str(self._cache), fix="make room, or set deploy.cache"
+            ) from error
+
+
+def file_digest(path: Path) -> str:
+    """A file's SHA-256; empty without the file."""
+    with suppress(FileNotFoundError), path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+    return ""
+
+
+def _conda(task: str, *request: object) -> Any:  # noqa: ANN401 - JSON
+    argv = [sys.executable, "-P", str(Path(__file__).with_name("conda.py"))]
+    return json.loads(run_tool(argv, {"SAGE_CONDA_REQUEST": json.dumps(request)}, task, FIX).stdout)

@@ -1,0 +1,73 @@
+"""The files of a managed environment: verified on the controller, and handled by the node's shell script."""
+
+import shutil
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+
+from sage_cluster.config.schema import Config, DeployConfig
+from sage_cluster.environment.lock import Lock, Platform
+from sage_cluster.environment.node import NodeEnvironment
+from sage_cluster.environment.packages import Packages, file_digest
+from sage_cluster.errors import DeploymentError, NodeError
+from sage_cluster.nodes.spec import head_node
+
+NAMES = [f"python3.12.1-ray2.{minor}.0-abcdef" for minor in range(55, 60)]
+
+
+def run_here(_, argv, timeout, stdin):
+    done = subprocess.run(argv, input=b"".join(stdin), capture_output=True, timeout=timeout, check=False)
+    return SimpleNamespace(stdout=done.stdout.decode(), stderr=done.stderr.decode())
+
+
+def environment(directory, name=NAMES[0], host="head"):
+    config = Config.model_validate({"head": {"host": host, "sage_home": f"{directory}/my home"}})
+    shared, pool = SimpleNamespace(load=lambda: config), SimpleNamespace(run=run_here)
+    return NodeEnvironment(SimpleNamespace(config=shared, pool=pool, report=lambda *_: None), head_node(config), name)
+
+
+def test_a_transfer_resumes_and_a_failed_installation_leaves_nothing(tmp_path):
+    installer, wheel, node = tmp_path / "micromamba", tmp_path / "a.whl", environment(tmp_path)
+    installer.write_text("#!/bin/sh\necho No space left on device; exit 1\n")
+    wheel.write_bytes(bytes(range(256)) * 9000)
+    with pytest.raises(NodeError, match=r"a\.whl arrived damaged"):
+        node.install({installer: file_digest(installer), wheel: "0" * 64}, node.inspect())
+    with pytest.raises(NodeError, match="No space left"):
+        node.install({installer: "not sent again", wheel: file_digest(wheel)}, node.inspect())
+    assert [path.name for path in (tmp_path / "my home/environments").iterdir()] == [".lock"]
+
+
+def test_pruning_spares_the_previous_one_another_nodes_and_one_in_use(tmp_path):
+    root = tmp_path / "my home/environments"
+    anothers, unused, in_use, previous, current = NAMES
+    for name in NAMES:
+        (root / name).mkdir(parents=True)
+        (root / name / ".complete").touch()
+        if name == anothers:
+            environment(tmp_path, name, "other").activate("")
+    with subprocess.Popen([shutil.copy("/bin/sh", root / in_use)], stdin=subprocess.PIPE):
+        environment(tmp_path, current).activate(previous)
+    assert {path.name for path in root.glob("python*")} == set(NAMES) - {unused}
+    assert (root / "current").resolve().name == current
+
+
+def test_a_package_with_another_digest_is_refused(tmp_path):
+    (tmp_path / "micromamba-2-0.conda").write_text("altered")
+    lock = Lock(python="3.12.1", ray="2.61.0", conda={"linux-64/micromamba-2-0.conda": "0" * 64}, wheels={})
+    with pytest.raises(DeploymentError, match="locked SHA-256"):
+        Packages(DeployConfig(cache=f"{tmp_path}/cache", wheels=str(tmp_path)), print).files(
+            lock, Platform("x86_64", 28)
+        )
+    assert not list((tmp_path / "cache/packages").iterdir())
+
+
+@pytest.mark.parametrize("name", ["../a.conda", "noarch/../a.conda", "https://example.org/a.conda", "noarch/-a.conda"])
+def test_a_lock_from_a_node_names_only_files_of_the_channel(name):
+    with pytest.raises(ValueError, match="pattern"):
+        Lock(python="3.12.1", ray="2.61.0", conda={name: "0" * 64}, wheels={})
+
+
+def test_a_directory_with_a_quote_is_refused_before_anything_is_sent(tmp_path):
+    with pytest.raises(NodeError, match="path with quotes"):
+        environment(tmp_path / "it's").inspect()

@@ -1,0 +1,147 @@
+"""Upgrades of a managed environment on simulated nodes."""
+
+from collections import defaultdict
+from itertools import count
+
+import pytest
+
+from sage_cluster.environment.lock import Lock
+from sage_cluster.environment.node import NodeEnvironment
+from sage_cluster.environment.packages import Packages
+from sage_cluster.errors import ConfigError
+from sage_cluster.on_node.errors import CannotError
+from tests.support import simulated_cluster
+
+OWN = "head: {host: head}\nworkers_ssh_hosts: a, b\n"
+FILE = OWN + "cluster: {python_version: 3.10, ray_version: 2.55}\n"
+
+
+class Nodes(simulated_cluster.SimulatedCluster):
+    """The index has another patch release each time that it is asked for the newest."""
+
+    def __init__(self, directory, monkeypatch):
+        super().__init__(directory, monkeypatch)
+        self.installed, self.facts, self.started, self.failing = defaultdict(set), defaultdict(dict), {}, set()
+        patches, start = count(), simulated_cluster._Node.start
+
+        def lock(_, python, ray, __):
+            python, ray = (one if one.count(".") == 2 else f"{one}.{next(patches)}" for one in (python, ray))
+            return Lock(python=python, ray=ray, conda={}, wheels={})
+
+        def run(environment, function, *_, **__):
+            node, name = environment._node.name, environment._name
+            self.installed[node] |= {name} if function == "install" else set()
+            facts = {"machine": "x86_64", "libc": "glibc 2.36", **self.facts[node], **self.facts[node, name]}
+            return facts | ({"installed": facts["machine"]} if name in self.installed[node] else {})
+
+        def start_in_environment(node, spec):
+            name = spec.get("environment", "")
+            if name not in {"", *self.installed[spec["name"]]} or (spec["name"], release(name)) in self.failing:
+                raise CannotError("Ray crashed")
+            if not (answer := start(node, spec))["already_running"]:
+                self.started[spec["name"]] = name
+            return answer
+
+        monkeypatch.setattr(Packages, "lock", lock)
+        monkeypatch.setattr(Packages, "files", lambda *_: {})
+        monkeypatch.setattr(NodeEnvironment, "_run", run)
+        monkeypatch.setattr(simulated_cluster._Node, "start", start_in_environment)
+
+    def release(self):
+        """The release of Ray in the one environment that runs."""
+        (name,) = {self.started[node] for node in self.running()}
+        return release(name)
+
+
+def release(name):
+    return name.partition("ray")[2][:4]
+
+
+@pytest.fixture
+def nodes(tmp_path, monkeypatch):
+    return Nodes(tmp_path / "nodes", monkeypatch)
+
+
+@pytest.fixture
+def cluster(nodes):
+    """It runs Ray 2.55, and its file asks for 2.61."""
+    cluster = nodes.operator("me", FILE)
+    assert cluster.start_cluster().success
+    cluster.config.set("cluster.ray_version", "2.61")
+    return cluster
+
+
+def test_a_colleague_with_an_old_file_adds_a_worker_with_the_same_files(nodes, cluster):
+    colleague = nodes.operator("colleague", FILE)
+    assert cluster.restart_cluster().success
+    nodes.facts["c"] = {"machine": "aarch64"}
+    assert colleague.scale_cluster("add", "c").success
+    assert colleague.restart_cluster().success
+    assert (nodes.release(), len(nodes.installed["c"])) == ("2.61", 1)
+
+
+def test_only_a_new_session_of_the_whole_cluster_switches(nodes, cluster):
+    nodes.crash("a")
+    assert "the cluster uses Python 3.10" in str(cluster.start_cluster().nodes[0].details["warnings"])
+    assert cluster.restart_cluster(rolling=True).success
+    assert "install Python 3.10" in cluster.restart_cluster(dry_run=True).nodes[1].details["steps"][0]
+    assert (nodes.release(), len(nodes.installed["a"])) == ("2.55", 1)
+    assert cluster.stop_cluster().success
+    assert cluster.start_cluster().success
+    assert nodes.release() == "2.61"
+
+
+@pytest.mark.parametrize("node", ["head", "b"])
+def test_a_failed_upgrade_is_undone_and_not_passed_on(nodes, cluster, node):
+    nodes.failing = {(node, "2.61")}
+    result = cluster.restart_cluster()
+    assert (result.success, f"{node}: Ray crashed" in result.error, "runs again" in result.error) == (False, True, True)
+    assert (nodes.release(), len(nodes.running())) == ("2.55", 3)
+    assert nodes.operator("colleague", FILE).restart_cluster().success
+
+
+def test_an_upgrade_that_was_interrupted_after_its_switch_is_still_undone(nodes, cluster, monkeypatch):
+    def interrupt(**_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster, "_start_nodes_and_work", interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            cluster.restart_cluster()
+    nodes.failing = {("head", "2.61")}
+    assert "runs again" in nodes.operator("colleague", FILE).restart_cluster().error
+    assert nodes.release() == "2.55"
+
+
+@pytest.mark.parametrize("facts", [{"machine": "armv7l"}, {"libc": "musl libc"}, {"libc": "glibc 2.12"}])
+def test_an_unsupported_worker_is_named_and_can_be_left_behind(nodes, cluster, facts):
+    nodes.facts["b"] = facts
+    assert next(iter(facts.values())) in cluster.restart_cluster().error
+    assert (nodes.release(), len(nodes.installed["b"])) == ("2.55", 1)
+    assert [node.name for node in cluster.restart_cluster(check=False).failed] == ["b"]
+    assert nodes.release() == "2.61"
+
+
+def test_deployed_code_is_not_dropped_silently(nodes, cluster):
+    nodes.facts["head", nodes.started["head"]] = {"deployed": "yes"}
+    assert "deployed code would be missing" in cluster.restart_cluster().error
+
+
+def test_a_cluster_moves_from_its_own_ray_and_back(nodes):
+    assert nodes.operator("me", OWN).start_cluster().success
+    nodes.failing = {("a", "2.55")}
+    assert "runs again with the nodes' own" in nodes.operator("me", FILE).restart_cluster().error
+    nodes.failing = set()
+    for text, expected in ((FILE, "2.55"), (OWN, "")):
+        assert nodes.operator("me", text).restart_cluster().success
+        assert nodes.release() == expected
+
+
+def test_the_head_moves_to_a_bare_machine_without_an_upgrade(nodes, cluster):
+    assert cluster.move_head("c").success
+    assert (nodes.release(), nodes.running()) == ("2.55", {"a", "b", "c"})
+
+
+def test_one_version_alone_is_refused(nodes):
+    with pytest.raises(ConfigError, match="needs both"):
+        nodes.operator("me", OWN + "cluster: {ray_version: 2.55}").start_cluster()
