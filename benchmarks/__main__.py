@@ -11,7 +11,19 @@ from typing import Any
 import click
 from rich.console import Console
 
-from benchmarks import deployment, fanout, lab_commands, ray_up, scale, scale_client, start, status, survival, tables
+from benchmarks import (
+    bare_nodes,
+    deployment,
+    fanout,
+    lab_commands,
+    ray_up,
+    scale,
+    scale_client,
+    start,
+    status,
+    survival,
+    tables,
+)
 from benchmarks.command_starts import measure_command_starts
 from benchmarks.controller.campaign import run_campaign
 from benchmarks.errors import BenchmarkError
@@ -169,6 +181,15 @@ def deployment_command(lab: str, workers: int, repeat: int) -> None:
 def ray_up_command(lab: str, workers: int, repeat: int) -> None:
     """Start and stop a cluster by the manager and by Ray's own launcher."""
     _print(ray_up.measure_ray_up(lab, workers, repeat))
+
+
+@main.command("bare-nodes")
+@lab_option
+@workers_option
+@repeat_option
+def bare_nodes_command(lab: str, workers: int, repeat: int) -> None:
+    """Install Python and Ray and start a cluster, by the manager and by hand."""
+    _print(bare_nodes.measure_bare_nodes(lab, workers, repeat))
 
 
 @main.command("scale")
