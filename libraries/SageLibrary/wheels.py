@@ -4,27 +4,33 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypeVar
 
+from sage_cluster.deployment import tools
 from sage_lab.machine.namespaces import on_host
 from sage_results.recording.verdict import InfraError
 
 Result = TypeVar("Result")
 FETCH_SECONDS = 300
 NOTE = "fetched.txt"
-_outside = ThreadPoolExecutor(max_workers=1)
+THREAD = "outside"
+_outside = ThreadPoolExecutor(max_workers=1, thread_name_prefix=THREAD)
 
 
 def stay_outside() -> None:
     """Keep a thread in the network of the calling one, which will enter a lab: without root there is no way back."""
     _outside.submit(int).result()
+    tools.launch = lambda argv, **options: outside(lambda: subprocess.run(argv, check=False, **options))
 
 
 def outside(work: Callable[[], Result]) -> Result:
     """Do work that needs the package index in this machine's own network."""
+    if threading.current_thread().name.startswith(THREAD):
+        return work()
     return _outside.submit(on_host, work).result()
 
 

@@ -12,7 +12,7 @@ from packaging.utils import canonicalize_name
 from packaging.version import Version
 
 from sage_cli import DISTRIBUTION
-from sage_cluster.deployment.requirements import Requirements
+from sage_cluster.deployment.requirements import Requirements, serve_bounds
 
 LAB_RAY = "SAGE_LAB_RAY"
 RAY = "ray[default]"
@@ -55,7 +55,7 @@ def without_the_tool(requirements: Requirements) -> Requirements:
 def missing_bounds(requirements: Requirements, release: str) -> list[str]:
     """The upper bounds that a Ray release needs for these requirements, but does not declare."""
     uses_serve = any(one.name == "ray" and "serve" in one.extras for one in map(Requirement, requirements.specifiers))
-    return ["protobuf<7"] if uses_serve and release and Version(release) < Version("2.56.1") else []
+    return list(serve_bounds(release)) if uses_serve and release else []
 
 
 def packages_of_the_tool() -> set[str]:

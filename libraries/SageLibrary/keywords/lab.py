@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from functools import partial
 
 from robot.api import logger
 from robot.api.deco import keyword
@@ -22,6 +23,13 @@ from SageLibrary.waiting import scaled
 WORKERS = 2
 BUSY = timedelta(minutes=1)
 """How long another operation may go on before the lab goes."""
+
+_EACH_PYTHON = (
+    "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
+)
+DENY_PYTHON = f"{_EACH_PYTHON}; chgrp sage $file; chmod g= $file; done"
+"""Root keeps them, since the lab's faults need a Python."""
+RESTORE_PYTHON = f"{_EACH_PYTHON}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 
 
 class LabKeywords(Component):
@@ -147,6 +155,22 @@ class LabKeywords(Component):
         directory = self.context.lab.offer_ray(ray)
         for node in nodes:
             self.shell_on(node, f"ln --symbolic --force --no-dereference {directory} /opt/ray")
+
+    @keyword
+    def the_nodes_have_no_python(self) -> None:
+        """Takes Python and Ray away from the cluster's user on every node, until the test or suite ends.
+
+        Stop the cluster first. It then starts only with ``cluster.python_version`` and ``cluster.ray_version``; the
+        environments that these install are removed at the end. Fails if a node's programs are read-only.
+
+        | The Nodes Have No Python |
+        """
+        for key in ("python_path", "ray_command", "conda_env"):
+            for section in ("head", "worker", "remote"):
+                self.context.cluster.config.unset(f"{section}.{key}")
+        for node in self.context.lab.nodes:
+            self.context.cleanups.add(partial(self.shell_on, node.name, RESTORE_PYTHON))
+            self.shell_on(node.name, DENY_PYTHON)
 
     @keyword(tags=breaks("power cut", left_broken=True))
     def cut_the_power(self, node: NodeName) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.nodes.spec import head_node
 from SageLibrary.context import Context
 
 WITHOUT_TOKEN = {"RAY_AUTH_MODE": "disabled"}
@@ -10,6 +12,9 @@ WITHOUT_TOKEN = {"RAY_AUTH_MODE": "disabled"}
 
 def driver_python(context: Context) -> str:
     """The head's Python, which has Ray."""
+    if context.cluster.config.get("cluster.ray_version"):
+        python = head_node(SharedConfig(context.cluster.config).load()).spec["python_path"]
+        return python.replace("~/", "/home/sage/", 1)
     return str(context.cluster.config.get("head.python_path"))
 
 

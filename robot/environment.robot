@@ -1,0 +1,145 @@
+*** Settings ***
+Documentation     From bare machines to a cluster: the managers install Python and Ray, upgrade them, and go back.
+...               The nodes have no internet access. This machine needs conda-forge and a package index.
+
+Library           OperatingSystem
+Resource          ../resources/cluster.resource
+
+Suite Setup       Bring The Lab Up With A Stopped Cluster
+Suite Teardown    Return To The Nodes' Own Ray And Leave The Lab
+Test Setup        The Nodes Have No Python
+Test Teardown     Stop And Restore Everything
+Test Timeout      20 minutes
+
+Test Tags         upgrade    destructive
+
+
+*** Variables ***
+${ENVIRONMENTS}    /home/sage/.sage/environments
+${SHOP}            ${OUTPUT DIR}/managed-shop
+
+
+*** Test Cases ***
+Two Lines Make A Cluster Of Bare Nodes
+    [Tags]    smoke
+    Given Command Should End With    1    start    cluster.python_version
+    When The Versions Are    3.13    2.61
+    And The Cluster Is Started
+    Then The Operation Should Succeed
+    And Nodes Should Run    3.13    2.61    @{NODES}
+    And A Task Should Run On Nodes    @{NODES}
+
+Repairs And New Workers Get The Environment That Runs
+    Given The Cluster Runs With    3.10    2.55
+    When The Versions Are    3.13    2.61
+    And Scale The Cluster    add    new-worker
+    Then The Operation Should Succeed
+    And Fault Should Be Repaired    raylet killed    worker-1
+    And Nodes Should Run    3.10    2.55    @{NODES}    new-worker
+    And Command Should End With    0    status    the cluster uses Python 3.10
+    And Command Should End With    0    --wait 60 scale remove new-worker
+
+A Broken Upgrade Is Undone, And A Good One Keeps The Service
+    Given The Shop Is Declared    import ray; assert ray.__version__ < "2.56", "made for an older Ray"
+    And The Cluster Runs With    3.10    2.55
+    When The Versions Are    3.10    2.61
+    And Restart The Cluster
+    Then The Operation Should Fail    made for an older Ray    runs again with Python 3.10
+    And Nodes Should Run    3.10    2.55    @{NODES}
+    And The Shop Should Answer
+    When The Shop Is Declared    ${EMPTY}
+    And Restart The Cluster
+    Then The Operation Should Succeed
+    And Nodes Should Run    3.10    2.61    @{NODES}
+    And The Shop Should Answer
+
+An Upgrade That Is Cut Short Stops Nothing And Can Be Repeated
+    Given The Cluster Runs With    3.10    2.55
+    ${raylet}=    The Raylet Of    worker-2
+    And The Versions Are    3.13    2.61
+    When Inject Fault    disk full    worker-1
+    And Restart The Cluster
+    Then The Operation Should Fail    worker-1    MiB are free    nothing was stopped
+    When Heal Every Fault
+    And A Restart Loses The Link To    worker-1
+    Then The Operation Should Fail    worker-1    nothing was stopped
+    When Begin Operation    --wait    60    restart
+    And Operation Should Say    worker-1: unpacking
+    And Interrupt The Operation
+    Then Raylet Should Be The One Before    worker-2    ${raylet}
+    When Restart The Cluster
+    Then The Operation Should Succeed
+    And Nodes Should Run    3.13    2.61    @{NODES}
+
+SAGE Is Deployed And Runs A Pipeline
+    Given Configure    deploy.requirements    ["isage>=0.3.2,<0.4"]
+    When The Cluster Runs With    3.11    2.61
+    ${answers}=    Run Job    sage_on_every_node.py
+    Then Job Should Answer On Nodes    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
+
+
+*** Keywords ***
+Bring The Lab Up With A Stopped Cluster
+    [Documentation]    An earlier suite may have left it running.
+    Bring The Lab Up
+    The Cluster Is Stopped
+
+Stop And Restore Everything
+    [Documentation]    The cluster is stopped while the nodes still have their Python.
+    End Every Operation
+    Heal Every Fault
+    Plug In    worker-1
+    The Cluster Is Stopped
+    Restore The Configuration
+
+Return To The Nodes' Own Ray And Leave The Lab
+    [Documentation]    A start without the two versions ends the use of managed environments.
+    The Cluster Is Running
+    Leave The Lab
+
+The Versions Are
+    [Documentation]    Names a Python and a Ray release in the configuration.
+    [Arguments]    ${python}    ${ray}
+    Configure    cluster.python_version    ${python}
+    Configure    cluster.ray_version    ${ray}
+
+The Cluster Runs With
+    [Documentation]    Starts the cluster with a Python and a Ray release.
+    [Arguments]    ${python}    ${ray}
+    The Versions Are    ${python}    ${ray}
+    The Cluster Is Running
+
+A Restart Loses The Link To
+    [Documentation]    The node is unplugged while it receives packages, until the restart has ended.
+    [Arguments]    ${node}
+    Inject Fault    limited bandwidth    ${node}    kilobytes=4000
+    Begin Operation    --wait    60    restart
+    Operation Should Say    ${node}: sending
+    Unplug    ${node}
+    Operation Should End    within=2 minutes
+    Plug In    ${node}
+    Heal Every Fault
+
+Nodes Should Run
+    [Documentation]    The raylet of each node belongs to these releases of Python and Ray.
+    [Arguments]    ${python}    ${ray}    @{names}
+    FOR    ${node}    IN    @{names}
+        ${program}=    Run On Node    ${node}    readlink /proc/$(pgrep -x raylet)/exe
+        Should Match    ${program}    ${ENVIRONMENTS}/*/lib/python${python}/*
+        Run On Node    ${node}    test -d ${{ $program.partition('/ray/core/')[0] }}/ray-${ray}.*.dist-info
+    END
+
+The Shop Is Declared
+    [Documentation]    A Serve application with one more line of code, which is deployed with Serve's packages.
+    [Arguments]    ${line}
+    ${source}=    Get File    ${CURDIR}/../resources/applications/shop/shop.py
+    Create File    ${SHOP}/shop.py    ${source}${line}
+    Create File    ${SHOP}/requirements.txt    ray[serve]
+    Configure    deploy.project    ${SHOP}
+    Configure    work.serve    {applications: [{name: shop, import_path: "shop:app"}]}
+
+The Shop Should Answer
+    [Documentation]    The proxy on the head answers a request correctly.
+    VAR    ${ask}=    import urllib.request as r; print(r.urlopen('http://127.0.0.1:8000/?item=3', None, 9).read())
+    ${answer}=    Run On Node    head    ${ENVIRONMENTS}/current/bin/python -B -c "${ask}"
+    Should Contain    ${answer}    42
