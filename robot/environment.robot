@@ -42,7 +42,7 @@ Repairs And New Workers Get The Environment That Runs
 A Broken Upgrade Is Undone, And A Good One Keeps The Service
     Given The Shop Is Declared    import ray; assert ray.__version__ < "2.56", "made for an older Ray"
     And The Cluster Runs With    3.10    2.55
-    When The Versions Are    3.10    2.61
+    When The Versions Are    3.13    2.61
     And Restart The Cluster
     Then The Operation Should Fail    made for an older Ray    runs again with Python 3.10
     And Nodes Should Run    3.10    2.55    @{NODES}
@@ -50,7 +50,7 @@ A Broken Upgrade Is Undone, And A Good One Keeps The Service
     When The Shop Is Declared    ${EMPTY}
     And Restart The Cluster
     Then The Operation Should Succeed
-    And Nodes Should Run    3.10    2.61    @{NODES}
+    And Nodes Should Run    3.13    2.61    @{NODES}
     And The Shop Should Answer
 
 An Upgrade That Is Cut Short Stops Nothing And Can Be Repeated
@@ -112,7 +112,7 @@ The Cluster Runs With
 A Restart Loses The Link To
     [Documentation]    The node is unplugged while it receives packages, until the restart has ended.
     [Arguments]    ${node}
-    Inject Fault    limited bandwidth    ${node}    kilobytes=4000
+    Inject Fault    limited bandwidth    ${node}
     Begin Operation    --wait    60    restart
     Operation Should Say    ${node}: sending
     Unplug    ${node}

@@ -168,6 +168,7 @@ class LabKeywords(Component):
         for key in ("python_path", "ray_command", "conda_env"):
             for section in ("head", "worker", "remote"):
                 self.context.cluster.config.unset(f"{section}.{key}")
+        self.context.allow_files()
         for node in self.context.lab.nodes:
             self.context.cleanups.add(partial(self.shell_on, node.name, RESTORE_PYTHON))
             self.shell_on(node.name, DENY_PYTHON)
