@@ -16,6 +16,7 @@ from packaging.version import VERSION_PATTERN
 from sage_cluster.deployment.platform import NodePlatform, normal
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.tools import pip_settings, run_tool
+from sage_cluster.errors import DeploymentError
 
 FIX = (
     "put the missing wheels into a directory and name it in deploy.wheels, "
@@ -64,7 +65,12 @@ def resolve(
                 for name, version in installed.items()
             ]
             write_lines(fixed, [*pins, *wanted.constraints])
-            done = run_tool(argv, _environ(settings), task, fix)
+            try:
+                done = run_tool(argv, _environ(settings), task, fix)
+            except DeploymentError as error:
+                named = sorted(installed.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
+                error.what += "".join(f"\nthe node has {name}=={installed[name]}" for name in named)
+                raise
             if not (more := set(_LACKS_EXTRA.findall(done.stderr)) & installed.keys() - with_extras):
                 break
             with_extras |= more

@@ -109,7 +109,7 @@ def test_a_directory_of_wheels_may_have_a_space_in_its_name(tmp_path: Path, whee
 def test_another_version_than_the_node_has_is_refused(tmp_path: Path, wheels: Path) -> None:
     project = read_wheel(make_wheel(tmp_path, requires=("needed>=2",)))
     platform = replace(HERE, installed=(("needed", "1.0"),))
-    with pytest.raises(DeploymentError, match=r"needed") as caught:
+    with pytest.raises(DeploymentError, match=r"the node has needed==1\.0") as caught:
         WheelCache(tmp_path / "cache", wheels).needed_by(project, platform)
     assert "could not resolve what hello-1.0-py3-none-any.whl needs" in str(caught.value)
     assert "a constraint is what the node has installed" in caught.value.fix
