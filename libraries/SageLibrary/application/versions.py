@@ -59,8 +59,8 @@ def missing_bounds(requirements: Requirements, release: str) -> list[str]:
 
 
 def packages_of_the_tool() -> set[str]:
-    """The names of the installed packages that this tool needs and Ray does not."""
-    return _closure(DISTRIBUTION) - _closure(RAY) - {DISTRIBUTION}
+    """The names of the installed packages that this tool or its virtual environment needs, and Ray does not."""
+    return {*_closure(DISTRIBUTION), "setuptools"} - _closure(RAY) - {DISTRIBUTION}
 
 
 def _closure(root: str) -> set[str]:

@@ -149,7 +149,10 @@ def test_the_path_and_packages_of_a_project_reach_the_nodes(project):
 
 
 def test_only_rays_own_dependencies_keep_their_versions():
-    assert packages_of_the_tool() & {"paramiko", "ray", "protobuf", "aiohttp"} == {"paramiko"}
+    assert packages_of_the_tool() & {"paramiko", "ray", "protobuf", "aiohttp", "setuptools"} == {
+        "paramiko",
+        "setuptools",
+    }
 
 
 def test_training_that_lacks_a_file_is_not_told_to_retry():
