@@ -58,6 +58,11 @@ def blocked(raylet: ReachedRaylet, own: str) -> str:
     address, unused = raylet["address"], raylet["worker_port"]
     for port in filter(None, (*raylet["ports"], unused)):
         problem = can_connect(address, port, CONNECT_SECONDS)
+        if problem == os.strerror(errno.ENETUNREACH):
+            return (
+                f"Ray's packets do not pass from {own} to {address}, as there is no route; add one, or set the "
+                "bind_host of both nodes to addresses in a common network"
+            )
         if problem and not (port == unused and problem == os.strerror(errno.ECONNREFUSED)):
             return (
                 f"Ray's packets do not pass from {own} to port {port} of {address}: {problem}; let {address} accept "

@@ -219,3 +219,9 @@ def test_a_directory_carries_the_name_of_who_logs_in() -> None:
     name = pwd.getpwuid(os.geteuid()).pw_name
     answered = answer(lambda spec: spec["temp_dir"], {"temp_dir": "/tmp/ray_{user}_w"})
     assert answered in (f"/tmp/ray_{name}_w", f"/tmp/ray_{os.geteuid()}_w")
+
+
+def test_a_missing_route_is_not_blamed_on_a_firewall(monkeypatch):
+    monkeypatch.setattr("sage_cluster.on_node.ports.can_connect", lambda *_: "Network is unreachable")
+    problem = all_blocked([{"node_id": "a", "address": "192.0.2.1", "ports": [1], "worker_port": 2}], "10.0.0.1")["a"]
+    assert ("bind_host" in problem, "ufw" in problem) == (True, False)
