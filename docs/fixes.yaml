@@ -8,6 +8,8 @@ fix:
   WrongResultError: Follow the advice in the message, and compare the files of both runs in results/jobs.
   NoSuchNodeError: Correct the target, or start the application and declare its workers first.
   InputLostError: Change the login script so that it reads standard input only in interactive shells.
+  # Packages
+  "could not …: …": Correct the versions or requirements that the message names. Without a package index, put the packages into `deploy.wheels`.
   # The command line
   "--… does not apply to a …": Leave it out; `sage-test try --help` says which options are for jobs and which for services.
   "… exists already; name a new file for --save": Choose another file name, or delete the file first.

@@ -11,7 +11,7 @@ Test Setup        The Nodes Have No Python
 Test Teardown     Stop And Restore Everything
 Test Timeout      20 minutes
 
-Test Tags         upgrade    destructive
+Test Tags         upgrade    orchestration    destructive
 
 
 *** Variables ***

@@ -19,7 +19,7 @@ UNMANAGED = ""
 Name = Annotated[str, Field(pattern=f"^({NAME.pattern})?$")]
 
 
-class Selection(BaseModel, frozen=True, defer_build=True):
+class Selection(BaseModel, frozen=True):
     """The environment that nodes start in. It ``is_proven`` once the cluster has come up in it."""
 
     current: Name = UNMANAGED
