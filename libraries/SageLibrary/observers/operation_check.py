@@ -25,6 +25,8 @@ SETTLE_SECONDS = 5.0  # for a supervisor to end, and a file to be written comple
 LEAST_START = 1.0  # no Ray starts faster, in seconds
 IS_WANTED = {"running": True, "stopped": False, "removed": False}
 """Whether the supervisor cares for a node from now on, by what became of it."""
+WORK = ("job ", "application ")
+"""The prefixes of results that are declared work, not nodes."""
 MEMBERS = ("add worker", "remove worker")
 """Operations that change whether the supervisor cares for a node only where they succeed."""
 SEEN_AS: Mapping[NodeState, Callable[[RayOnNode], bool]] = {
@@ -45,7 +47,7 @@ def wrong_on_nodes(result: OperationResult, before: Looks | None, after: Looks) 
     if result.operation in HEAD_AT and names and names[HEAD_AT[result.operation]] != "head":
         yield f"its nodes were done in the order {names}, should have the head at place {HEAD_AT[result.operation]}"
     # Ray opens the directory again with each process for a job (2.60), and a new head has none but declared work.
-    head_is_new = not any(name.startswith(("job ", "application ")) for name in names) and any(
+    head_is_new = not any(name.startswith(WORK) for name in names) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
     )
@@ -143,7 +145,7 @@ def _wrong_beside(result: OperationResult, config: ConfigManager, before: frozen
     wanted = Membership(config.path).wanted()
     if result.operation.startswith("restart") and (forgotten := sorted(before - wanted)):
         yield f"{forgotten} were no longer wanted, though they were only to restart"
-    for node in result.nodes:
+    for node in (one for one in result.nodes if not one.name.startswith(WORK)):
         if not node.success and result.operation.startswith("remove worker") and node.name in before - wanted:
             yield f"{node.name} was no longer wanted, though the operation failed there"
         if not node.success and result.operation.startswith(MEMBERS) and node.name in wanted - before:
