@@ -43,13 +43,18 @@ class PlacementHistory:
         events = [("", event) for event in gcs if event.name == "placement"]
         actors = [actor for _, event in events for actor in event.details["actors"]]
         pids = {(names.get(address), str(pid)) for _, address, pid in actors}
+        # An actor has its title before the GCS lists it, and may die before that.
+        classes = {unqualified(name) for name, _, _ in actors}
         events += [(node, event) for node, own in samples.items() for event in own if event.name == "titles"]
         copies: dict[str, list[tuple[Component, str]]] = {}
         changes = []
         for source, event in sorted(events, key=lambda pair: pair[1].at):
             if source:
                 titles = (title for pid, title in event.details["titles"].items() if (source, pid) not in pids)
-                copies[source] = [(Component(TASK, title), source) for title in titles if "__init__" not in title]
+                tasks = (
+                    title for title in titles if "__init__" not in title and title.partition(".")[0] not in classes
+                )
+                copies[source] = [(Component(TASK, title), source) for title in tasks]
             else:
                 copies[source] = [(component, names.get(address, HEAD)) for component, address in _copies(event)]
             placement: dict[Component, Counter[str]] = defaultdict(Counter)

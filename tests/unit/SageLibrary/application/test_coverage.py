@@ -18,7 +18,10 @@ def test_the_gcs_and_process_titles_give_the_placement():
     actors = [("ServeReplica:default:Door", "a", 1), ("ServeReplica:default:Door", "b", 1)]
     actors += [("ServeReplica:till:Ledger", "b", 2), ("main.<locals>.Store", "h", 3)]
     gcs = [Event(1, "placement", "", {"actors": actors, "groups": [("tune_0123abcd", {"CPU": 1.0}, "a")]})]
-    titles = [Event(at, "titles", "", {"titles": own}) for at, own in ((2, {"1": "Door.call", "7": "read"}), (5, {}))]
+    titles = [
+        Event(at, "titles", "", {"titles": own})
+        for at, own in ((2, {"1": "Door.call", "7": "read", "8": "Store"}), (5, {}))
+    ]
     history = PlacementHistory.of(gcs, {"w1": titles}, {"a": "w1", "b": "w2", "h": "head"})
     group = Component(GROUP, "bundle of 1 CPU")
     assert history.copies() == {DOOR: 2, LEDGER: 1, STORE: 1, group: 1, READ: 1}
