@@ -54,8 +54,9 @@ class Coverage:
             key=lambda one: (self._earlier_hits[one], -self.seconds[one]),
         )
         others = [one for one in reachable if one.kind != TASK and one not in self.hit]
-        if self.hit.intersection(tasks):
-            tasks = []
+        if self.hit.intersection(tasks):  # perhaps in passing: a function that no row has hit still gets one attempt
+            new = [one for one in tasks if not self._earlier_hits[one]]
+            tasks = [] if any(one in self.hit or self.attempts[one] for one in new) else new
         tasks = sorted(tasks, key=self.attempts.__getitem__)[:1]
         return sorted(others, key=lambda one: (self._copies[one], one)) + tasks
 

@@ -50,6 +50,14 @@ def test_the_rarest_component_comes_first_and_rows_take_tasks_in_turn():
     assert list(targets(coverage)) == [LEDGER, DOOR, WRITE]
 
 
+def test_a_task_that_is_hit_in_passing_does_not_take_anothers_turn():
+    coverage = coverage_of({READ: 5, WRITE: 2})
+    list(targets(coverage))
+    with coverage.row():
+        coverage.hit.add(READ)
+        assert [coverage.next_target(), coverage.next_target()] == [WRITE, None]
+
+
 def test_a_task_that_has_become_too_short_is_still_listed():
     coverage = coverage_of({READ: 5, WRITE: 2})
     coverage.learn_from_miss(READ, {WRITE: 2})
