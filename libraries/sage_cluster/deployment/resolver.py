@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 import tempfile
@@ -25,7 +26,7 @@ FIX = (
 )
 COMPILE = (
     *(sys.executable, "-m", "uv", "pip", "compile", "--python", sys.executable, "--no-config", "--color=never"),
-    *("--only-binary=:all:", "--generate-hashes", "--no-header", "--no-annotate"),
+    *("--only-binary=:all:", "--generate-hashes", "--no-header", "--no-annotate", "--no-cache"),
     "--index-strategy=unsafe-best-match",  # as pip, which downloads the result
 )
 VARIABLES = {
@@ -103,6 +104,10 @@ def _may_exist(place: str) -> bool:
 
 def _environ(settings: Mapping[str, str]) -> dict[str, str]:
     own = {variable: " ".join(settings[key].split()) for key, variable in VARIABLES.items() if settings.get(key)}
+    if bundle := os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE"):
+        own.setdefault("SSL_CERT_FILE", bundle)
+    if settings.get("keyring-provider") in {"import", "subprocess"}:
+        own["UV_KEYRING_PROVIDER"] = "subprocess"
     return {"UV_SYSTEM_CERTS": "1", "UV_NO_WRAP": "1", **own}
 
 
