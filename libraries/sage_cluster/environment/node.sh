@@ -86,12 +86,16 @@ remove_programs() {
 
 # Makes NAME the current one. Removes those that no owner keeps and no process runs; this owner also keeps the arguments.
 activate() {
+    configuration=$home/config.yaml
+    if [ -z "$name" ] && [ "$(readlink "$configuration")" = environments/current/config.yaml ]; then
+        rm "$configuration"
+        [ ! -f "$home/deploy/current/config.yaml" ] || ln -s deploy/current/config.yaml "$configuration"
+    fi
     [ -f "$prefix/.complete" ] || return 0
     lock
     link_current
     echo "$name $*" >"$root/.new-$owner"
     mv "$root/.new-$owner" "$root/.keep-$owner"
-    configuration=$home/config.yaml
     if [ -f "$prefix/config.yaml" ] && { [ ! -e "$configuration" ] || [ "$(readlink "$configuration")" = deploy/current/config.yaml ]; }; then
         ln -sfn environments/current/config.yaml "$configuration"
     fi

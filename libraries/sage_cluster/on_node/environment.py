@@ -71,7 +71,7 @@ def run(
 
 def environment_of(spec: NodeSpec) -> RayEnvironment:
     """As `find_environment`, by a node's specification, and with its ``env``. Raises EnvironmentNotFoundError."""
-    if "environment" in spec and not Path(spec["sage_home"], ".complete").expanduser().exists():
+    if "environment" in spec and not (Path(spec["python_path"]).expanduser().parents[1] / ".complete").exists():
         raise EnvironmentNotFoundError(f"{spec['environment']} is not installed here; 'sage-cluster start' installs it")
     found = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], tuple(spec["setup_commands"]))
     if "environment" in spec:  # a Ray in ~/.local would come first

@@ -12,6 +12,7 @@ from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import Packages, file_digest
 from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.nodes.spec import head_node
+from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
 
 NAMES = [f"python3.12.1-ray2.{minor}.0-abcdef" for minor in range(55, 60)]
 
@@ -71,3 +72,25 @@ def test_a_lock_from_a_node_names_only_files_of_the_channel(name):
 def test_a_directory_with_a_quote_is_refused_before_anything_is_sent(tmp_path):
     with pytest.raises(NodeError, match="path with quotes"):
         environment(tmp_path / "it's").inspect()
+
+
+def test_only_a_complete_environment_is_used_also_by_the_heads_service(tmp_path):
+    config = Config.model_validate({"head": {"sage_home": str(tmp_path)}}).in_environment(NAMES[0])
+    spec, prefix = {**head_node(config).spec, "sage_home": "/of/the/service"}, tmp_path / "environments" / NAMES[0]
+    (prefix / "bin").mkdir(parents=True)
+    for program in ("python", "ray"):
+        (prefix / "bin" / program).touch(0o755)
+    with pytest.raises(EnvironmentNotFoundError, match="'sage-cluster start' installs it"):
+        environment_of(spec)
+    (prefix / ".complete").touch()
+    assert environment_of(spec).ray == f"{prefix}/bin/ray"
+
+
+def test_the_nodes_configuration_follows_the_environment(tmp_path):
+    home = tmp_path / "my home"
+    for name, directory in ((NAMES[0], home / "environments" / NAMES[0]), ("", home / "deploy/current")):
+        directory.mkdir(parents=True)
+        (directory / ".complete").touch()
+        (directory / "config.yaml").write_text(name)
+        environment(tmp_path, name).activate("")
+        assert (home / "config.yaml").read_text() == name
