@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import select
 import subprocess
@@ -25,18 +26,25 @@ COMMANDS = b"[console_scripts]\ngreet = greeting:main\n"
 
 
 class PipeStream:
-    """What `SshStream` is, for a process on this machine; ``spoil`` changes what is sent."""
+    """What `SshStream` is, for a process on this machine; ``spoil`` changes each message and piece of a file."""
 
-    def __init__(self, argv: list[str], spoil: Callable[[str], str]) -> None:
+    def __init__(self, argv: list[str], spoil: Callable[[bytes], bytes]) -> None:
         self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self._spoil = spoil
         self._rest = b""
+        self._announced = 0
 
-    def send(self, text: str) -> None:
+    def send(self, data: bytes) -> None:
         assert self._process.stdin
         try:
-            for line in text.splitlines(keepends=True):
-                self._process.stdin.write(self._spoil(line).encode())
+            while data:
+                piece = data[: self._announced or data.index(b"\n") + 1]
+                data = data[len(piece) :]
+                if self._announced:
+                    self._announced -= len(piece)
+                else:
+                    self._announced = json.loads(piece).get("length", 0)
+                self._process.stdin.write(self._spoil(piece))
             self._process.stdin.flush()
         except OSError as error:
             raise ConnectionLostError(str(error), where="here") from error
@@ -71,7 +79,7 @@ class PipePool:
     """What `SshPool` is to a deployment."""
 
     def __init__(self) -> None:
-        self.spoil: Callable[[str], str] = lambda text: text
+        self.spoil: Callable[[bytes], bytes] = lambda data: data
         self.dropped: list[Target] = []
 
     def stream(self, _: Target, argv: list[str], greeting: str) -> PipeStream:

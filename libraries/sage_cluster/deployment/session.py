@@ -5,7 +5,6 @@ Controller and node exchange messages over one SSH session.
 
 from __future__ import annotations
 
-import base64
 import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
@@ -35,7 +34,7 @@ REPORT_SECONDS = 1.0
 SILENCE_SECONDS = 12.0  # a node that works sends a heartbeat every two seconds
 POLL_SECONDS = 0.5
 FINAL_OUTPUT_SECONDS = 2.0
-BATCH_CHARACTERS = 1 << 16
+BATCH_BYTES = 1 << 16
 """Messages are sent together: a packet of SSH for each took more time than their bytes."""
 Spec = TypeVar("Spec", bound=Mapping[str, object])
 Answer = TypeVar("Answer")
@@ -79,7 +78,7 @@ class DeploymentNodes:
         """Send missing files, install and test the release, and switch; with ``dry_run`` only ask what is missing.
 
         The answer is that of `sage_cluster.on_node.deploy.deploy.deploy`, with ``package``, ``files_sent``,
-        ``files_skipped``, ``bytes_sent`` (as sent, compressed and encoded; for a dry run those of the files) and the
+        ``files_skipped``, ``bytes_sent`` (as sent, compressed; for a dry run those of the files) and the
         first SHOWN_FILES paths that were ``sent``.
         """
         by_digest = {file.digest: file for file in reversed(package.files)}
@@ -127,7 +126,7 @@ class NodeSession(Generic[Answer]):
         arguments = {**spec, "message_frame": f"{ANSWER}{self._message_nonce}"}
         argv = command_line(node.spec["pythons"], command, arguments, self._answer_nonce)
         self._stream = pool.stream(node.target, argv, ANSWER)
-        self._unsent = ""
+        self._unsent = bytearray()
         self.bytes_sent = 0
         self.send({"begin": True, "env": node.spec["env"]})
 
@@ -146,10 +145,13 @@ class NodeSession(Generic[Answer]):
 
     def send(self, message: DeployOrder) -> None:
         """Send a message, at the latest when one is awaited."""
-        line = json.dumps(message) + "\n"
-        self.bytes_sent += len(line)
-        self._unsent += line
-        if len(self._unsent) >= BATCH_CHARACTERS:
+        self.write(f"{json.dumps(message)}\n".encode())
+
+    def write(self, data: bytes) -> None:
+        """Send bytes that the last message announced."""
+        self.bytes_sent += len(data)
+        self._unsent += data
+        if len(self._unsent) >= BATCH_BYTES:
             self.flush()
 
     def facts(self) -> Facts:
@@ -187,9 +189,9 @@ class NodeSession(Generic[Answer]):
             return
         if self._deadline.passed():
             raise self._late()
-        text, self._unsent = self._unsent, ""
+        data, self._unsent = bytes(self._unsent), bytearray()
         try:
-            self._stream.send(text)
+            self._stream.send(data)
         except ConnectionLostError:
             self._final_output()
             raise
@@ -243,14 +245,13 @@ def _send_files(session: NodeSession[Deployed], files: Sequence[PackageFile], re
     report(f"sending {len(files)} files, {whole:,} bytes")
     try:
         for file in files:
-            session.send({"blob": file.digest, "deflated": file.deflated})
+            session.send({"blob": file.digest, "deflated": file.deflated, "length": file.packed})
             for chunk in file.chunks():
-                session.send({"data": base64.b64encode(chunk).decode()})
+                session.write(chunk)
                 sent += len(chunk)
                 if next_report.passed():
                     next_report = Deadline(REPORT_SECONDS)
                     report(f"sent {sent * 100 // whole} %")
-            session.send({"end": True})
             done += 1
         session.flush()
     except ConnectionLostError as error:

@@ -23,7 +23,7 @@ from pathlib import Path, PurePosixPath
 
 from sage_cluster.errors import DeploymentError
 
-CHUNK_BYTES = 48 * 1024
+CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
 NOT_IMPORTED = {"tests", "test", "docs", "examples"}  # names that many wheels bring along by mistake
 SUFFIXES = (".py", ".so", ".pyd")
 _LOCAL_HEADER_BYTES = 30

@@ -599,7 +599,7 @@ class DeployOrder(TypedDict, total=False):
     """The controller's messages in a deployment, in this order.
 
     To ``begin``, with Ray's ``env``; the ``manifest``; of each missing file the digest (``blob``) and whether it is
-    ``deflated``, then its bytes as ``data`` in Base64, as often as it takes, and the ``end``; to ``switch``.
+    ``deflated``, followed by ``length`` raw bytes; to ``switch``.
     """
 
     begin: bool
@@ -607,8 +607,7 @@ class DeployOrder(TypedDict, total=False):
     manifest: Manifest
     blob: str
     deflated: bool
-    data: str
-    end: bool
+    length: int
     switch: bool
 
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +16,7 @@ from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.ssh.connection import READY_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_lab import Lab
+from tests.support.nodes import packages_in
 from tests.support.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
@@ -45,7 +48,7 @@ def test_a_status_is_the_same_whatever_the_login_script_does(
 
 
 def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
-    lab: Lab, cluster_manager: ClusterManager, worker: str
+    lab: Lab, cluster_manager: ClusterManager, worker: str, tmp_path: Path
 ) -> None:
     """The supervisor's pings, and the files of a deployment."""
     assert lab.run(worker, ["sh", "-c", "cat > ~/.bashrc"], user="sage", stdin="cat > /dev/null\n").returncode == 0
@@ -61,6 +64,12 @@ def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
         began = time.monotonic()
         assert DeploymentNodes(pool).facts(node)["python"]
         assert time.monotonic() - began < READY_SECONDS, "what one conversation found, the next one knows"
+        node.spec["sage_home"] = "/tmp/through-a-terminal"
+        package = packages_in(tmp_path)("hello", every_byte=os.urandom(1_000_000))
+        nodes = DeploymentNodes(pool)
+        answer = nodes.deploy(nodes.begin(node, keep=1, timeout=60), package, timeout=60, report=lambda _: None)
+        lab.run(worker, ["rm", "-r", node.spec["sage_home"]])
+        assert answer["files_sent"] == len(package.files)
 
 
 def test_a_login_script_that_ends_the_shell_is_that_nodes_problem(

@@ -61,13 +61,14 @@ def test_what_arrives_damaged_is_refused(node: Node, package: Make, damage: str)
     node.deploy(package("hello"))
     before = node.files()
 
-    def spoil(text: str) -> str:
-        message = json.loads(text) if text.startswith("{") else {}
-        if damage == "data" and "data" in message:
-            return json.dumps({"data": message["data"][::-1].replace("=", "A")}) + "\n"
-        if damage == "blob" and "blob" in message:
-            return json.dumps({**message, "blob": "0" * 64}) + "\n"
-        return text
+    is_sending = False
+
+    def spoil(data: bytes) -> bytes:
+        nonlocal is_sending
+        if data.startswith(b'{"blob"'):
+            is_sending = True
+            return json.dumps({**json.loads(data), "blob": "0" * 64}).encode() + b"\n" if damage == "blob" else data
+        return data[::-1] if is_sending and damage == "data" else data
 
     node.pool.spoil = spoil
     more = {f"random{number}": os.urandom(300_000) for number in range(2)}  # the node gives up while they are sent
@@ -75,7 +76,7 @@ def test_what_arrives_damaged_is_refused(node: Node, package: Make, damage: str)
         node.deploy(package("goodbye", **more))
     assert node.greeting() == "hello"
     assert node.files() == before
-    node.pool.spoil = lambda text: text
+    node.pool.spoil = lambda data: data
     node.deploy(package("goodbye"))
     assert node.greeting() == "goodbye"
 
@@ -84,10 +85,10 @@ def test_a_cut_transfer_goes_on_where_it_ended(node: Node, package: Make) -> Non
     extra = {f"random{number}": os.urandom(30_000) for number in range(6)}
     blobs = iter(range(100))
 
-    def cut(text: str) -> str:
-        if text.startswith('{"blob"') and next(blobs) == 4:
+    def cut(data: bytes) -> bytes:
+        if data.startswith(b'{"blob"') and next(blobs) == 4:
             raise ConnectionLostError("the cable was pulled", where="here")
-        return text
+        return data
 
     node.pool.spoil = cut
     with pytest.raises(ConnectionLostError, match=r"\d of \d+ files had been sent"):
@@ -95,7 +96,7 @@ def test_a_cut_transfer_goes_on_where_it_ended(node: Node, package: Make) -> Non
     assert node.pool.dropped == [node.node.target]
     assert node.store.current() == ""
     assert len(list(node.store.blobs.iterdir())) == 4, "what arrived whole is kept, and no more"
-    node.pool.spoil = lambda text: text
+    node.pool.spoil = lambda data: data
     whole = package("hello", **extra)
     answer = node.deploy(whole)
     assert answer["files_sent"] == len({file.digest for file in whole.files}) - 4

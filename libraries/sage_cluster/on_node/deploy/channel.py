@@ -1,4 +1,4 @@
-"""The node's end of a deployment session: lines of JSON from standard input and to standard output."""
+"""The node's end of a deployment session: lines of JSON and raw bytes over standard input and output."""
 
 from __future__ import annotations
 
@@ -37,23 +37,29 @@ class Channel:
 
     def __init__(self, frame: str) -> None:
         self._frame = frame
-        self._rest = b""
-        self._lines: list[bytes] = []
+        self._unread = bytearray()
         self._guard = threading.Lock()
 
     def receive(self, seconds: float | None = SILENCE_SECONDS) -> DeployOrder:
         """The next message. Raises DeployError when the controller left, or was silent for ``seconds``, if any."""
-        while not self._lines:
-            ready, _, _ = select.select([0], [], [], seconds)
-            if not ready:
-                raise DeployError(f"the controller was silent for {seconds:g} s, so this deployment ended")
-            chunk = os.read(0, CHUNK_BYTES)
-            if not chunk:
-                raise DeployError("the controller disconnected, so this deployment ended")
-            *lines, self._rest = (self._rest + chunk).split(b"\n")
-            self._lines = lines[::-1]
-        message: DeployOrder = json.loads(self._lines.pop().lstrip(END_OF_INPUT))
+        searched = 0
+        while (end := self._unread.find(b"\n", searched)) < 0:
+            searched = len(self._unread)
+            self._unread += _read(CHUNK_BYTES, seconds)
+        message: DeployOrder = json.loads(self._take(end + 1).lstrip(END_OF_INPUT).decode())
         return message
+
+    def chunks(self, length: int) -> Iterator[bytes]:
+        """Yield the next ``length`` raw bytes. Raises DeployError as `receive` does."""
+        while length:
+            chunk = self._take(length) or _read(min(length, CHUNK_BYTES), SILENCE_SECONDS)
+            length -= len(chunk)
+            yield chunk
+
+    def _take(self, limit: int) -> bytes:
+        data = bytes(self._unread[:limit])
+        del self._unread[:limit]
+        return data
 
     def send(self, message: DeployMessage) -> None:
         line = f"{self._frame}{json.dumps(message)}\n".encode()
@@ -80,6 +86,16 @@ class Channel:
         finally:
             ended.set()
             thread.join()
+
+
+def _read(limit: int, seconds: float | None) -> bytes:
+    ready, _, _ = select.select([0], [], [], seconds)
+    if not ready:
+        raise DeployError(f"the controller was silent for {seconds:g} s, so this deployment ended")
+    chunk = os.read(0, limit)
+    if not chunk:
+        raise DeployError("the controller disconnected, so this deployment ended")
+    return chunk
 
 
 def with_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec], Answer]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import errno
 import hashlib
 import os
@@ -13,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
-from sage_cluster.on_node.deploy.channel import Channel, with_channel
+from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, with_channel
 from sage_cluster.on_node.deploy.facts import facts
 from sage_cluster.on_node.deploy.store import BEFORE, NODE, DeployError, Store
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
@@ -145,19 +144,18 @@ def _receive(store: Store, channel: Channel, digest: str) -> None:
     head = channel.receive()
     unpack = zlib.decompressobj(RAW_DEFLATE) if head["deflated"] else None
     whole = hashlib.sha256()
-    half = store.blobs / f".{digest}"
+    half = f"{store.blobs}/.{digest}"
     try:
-        with half.open("wb") as file:
-            while "data" in (message := channel.receive()):
-                data = base64.b64decode(message["data"])
-                data = unpack.decompress(data) if unpack else data
+        with open(half, "wb", buffering=CHUNK_BYTES) as file:
+            for chunk in channel.chunks(head["length"]):
+                data = unpack.decompress(chunk) if unpack else chunk
                 whole.update(data)
                 file.write(data)
+            os.fchmod(file.fileno(), 0o444)
     except zlib.error as error:
-        half.unlink()
+        os.unlink(half)
         raise DeployError(f"file {digest} arrived damaged ({error}); deploy again") from error
     if head["blob"] != digest or whole.hexdigest() != digest:
-        half.unlink()
+        os.unlink(half)
         raise DeployError(f"file {digest} arrived damaged (its digest is {whole.hexdigest()}); deploy again")
-    half.chmod(0o444)
-    half.replace(store.blobs / digest)
+    os.replace(half, f"{store.blobs}/{digest}")
