@@ -123,7 +123,7 @@
   subtle: true
 - name: a change that keeps the length of a file is not deployed
   file: deployment/source_tree.py
-  find: "content = hashlib.sha256(path.read_bytes()).hexdigest()"
+  find: content = hashlib.file_digest(file, "sha256").hexdigest()
   put: "content = path.stat().st_size"
   harm: Who changes a 1 to a 2 and deploys again is told that all went well, and the old code runs.
   caught_by: deployment / Rollback Brings The Release Before

@@ -79,7 +79,8 @@ class SourceTree:
         whole = hashlib.sha256()
         for name in self.files:
             path = self.root / name
-            content = hashlib.sha256(path.read_bytes()).hexdigest()
+            with path.open("rb") as file:
+                content = hashlib.file_digest(file, "sha256").hexdigest()
             whole.update(f"{name}\0{os.access(path, os.X_OK)}\0{content}\n".encode())
         return whole.hexdigest()
 

@@ -11,25 +11,59 @@ import csv
 import email
 import hashlib
 import io
+import os
 import re
 import stat
 import struct
 import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
-from functools import partial
+from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
+from typing import NamedTuple
 
 from sage_cluster.errors import DeploymentError
 
 CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
 NOT_IMPORTED = {"tests", "test", "docs", "examples"}  # names that many wheels bring along by mistake
 SUFFIXES = (".py", ".so", ".pyd")
+IN_MEMORY_BYTES = 1 << 18
 _LOCAL_HEADER_BYTES = 30
 
 
-@dataclass(frozen=True)
+class FileRange(NamedTuple):
+    """A range of bytes in a local file, such as a member of a wheel."""
+
+    path: str
+    offset: int
+    length: int
+
+    def __call__(self) -> Iterator[bytes]:
+        """Yield the bytes in chunks. Raises DeploymentError when some are missing."""
+        position, end = self.offset, self.offset + self.length
+        try:
+            descriptor = os.open(self.path, os.O_RDONLY)
+        except OSError as error:
+            raise self._changed() from error
+        try:
+            while position < end:
+                chunk = os.pread(descriptor, min(end - position, CHUNK_BYTES), position)
+                if not chunk:
+                    raise self._changed()
+                position += len(chunk)
+                yield chunk
+        finally:
+            os.close(descriptor)
+
+    def _changed(self) -> DeploymentError:
+        return DeploymentError(
+            "the file became shorter or unreadable while it was being sent",
+            where=self.path,
+            fix="deploy again when nothing is writing to it",
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class PackageFile:
     """A file of a release: its path there, its SHA-256, its size in bytes.
 
@@ -53,6 +87,16 @@ class PackageFile:
 
         return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, chunks)
 
+    @classmethod
+    def read(cls, path: str, source: Path) -> PackageFile:
+        """Describe a local file. A small one is held in memory, so that it can be edited during a deployment."""
+        executable = os.access(source, os.X_OK)
+        if source.stat().st_size <= IN_MEMORY_BYTES:
+            return replace(cls.of(path, source.read_bytes()), executable=executable)
+        with source.open("rb") as file:
+            digest, size = hashlib.file_digest(file, "sha256").hexdigest(), file.tell()
+        return cls(path, digest, size, executable, size, False, FileRange(str(source), 0, size))
+
 
 @dataclass(frozen=True)
 class Wheel:
@@ -74,13 +118,13 @@ class Wheel:
 def read_wheel(path: Path) -> Wheel:
     """Read a wheel and check every file in it. Raises DeploymentError when a file does not match the RECORD."""
     try:
-        with zipfile.ZipFile(path) as archive:
-            return _read(path, archive)
+        with path.open("rb") as file, zipfile.ZipFile(file) as archive:
+            return _read(path, archive, file.fileno())
     except (OSError, zipfile.BadZipFile, zlib.error, NotImplementedError, RuntimeError, EOFError) as error:
         raise _damaged(path, f"it cannot be read: {error or type(error).__name__}") from error
 
 
-def _read(path: Path, archive: zipfile.ZipFile) -> Wheel:
+def _read(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel:
     name, version = [*path.name.split("-"), ""][:2]
     information = next((one for one in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/RECORD", one)), None)
     if information is None:
@@ -98,7 +142,7 @@ def _read(path: Path, archive: zipfile.ZipFile) -> Wheel:
             raise _damaged(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
         executable = bool(mode & 0o111) or target.startswith("bin/")
         deflated = info.compress_type == zipfile.ZIP_DEFLATED
-        chunks = partial(_stored, path, info)
+        chunks = FileRange(str(path), _data_offset(descriptor, info), info.compress_size)
         members.append(PackageFile(target, digest, info.file_size, executable, info.compress_size, deflated, chunks))
     missing = record.keys() - set(archive.namelist())
     if missing:
@@ -108,19 +152,11 @@ def _read(path: Path, archive: zipfile.ZipFile) -> Wheel:
     return Wheel(path, name, version, requires, tuple(members), _imports(members), entry_points, scripts)
 
 
-def _stored(path: Path, info: zipfile.ZipInfo) -> Iterator[bytes]:
-    """The bytes of a member as they are in the archive. Raises DeploymentError when some are missing."""
-    with path.open("rb") as file:
-        file.seek(info.header_offset)
-        header = file.read(_LOCAL_HEADER_BYTES)
-        file.seek(sum(struct.unpack("<HH", header[26:30])), io.SEEK_CUR)
-        left = info.compress_size
-        while left:
-            chunk = file.read(min(left, CHUNK_BYTES))
-            if not chunk:
-                raise _damaged(path, "it became shorter while it was being sent")
-            left -= len(chunk)
-            yield chunk
+def _data_offset(descriptor: int, info: zipfile.ZipInfo) -> int:
+    """The position of a member's bytes, after its local header with the name and the extra field."""
+    header = os.pread(descriptor, _LOCAL_HEADER_BYTES, info.header_offset)
+    lengths: tuple[int, ...] = struct.unpack("<HH", header[-4:])
+    return info.header_offset + _LOCAL_HEADER_BYTES + sum(lengths)
 
 
 def _record(path: Path, text: str) -> dict[str, str]:
@@ -171,7 +207,7 @@ def _target(path: Path, name: str) -> str:
 def _imports(members: list[PackageFile]) -> tuple[str, ...]:
     names = set()
     for member in members:
-        first, *rest = PurePosixPath(member.path).parts[1:] or ("",)
+        first, *rest = member.path.split("/")[1:] or ("",)
         if member.path.startswith("site/") and member.path.endswith(SUFFIXES):
             names.add(first if rest else first.split(".")[0])
     return tuple(sorted(name for name in names if name.isidentifier() and name not in NOT_IMPORTED))

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.deployment.package import make_package
-from sage_cluster.deployment.wheel import Wheel, read_wheel
+from sage_cluster.deployment.wheel import PackageFile, Wheel, read_wheel
 from sage_cluster.errors import DeploymentError
 from tests.support.wheels import PLAIN, make_wheel
 
@@ -128,3 +128,15 @@ def test_a_nodes_own_file_does_not_change_the_name(tmp_path: Path) -> None:
     own = package.with_text("config.yaml", "node: a\n")
     assert own.name == package.name
     assert ("config.yaml", hashlib.sha256(b"node: a\n").hexdigest(), 8, False) in own.manifest()["files"]
+
+
+def test_a_large_local_file_is_read_when_it_is_sent(tmp_path: Path) -> None:
+    source, data = tmp_path / "model", b"weights" * 100_000
+    source.write_bytes(data)
+    file = PackageFile.read("site/model", source)
+    assert file == PackageFile.of("site/model", data)
+    assert b"".join(file.chunks()) == data
+    for change in (lambda: source.write_bytes(data[:-1]), source.unlink):
+        change()
+        with pytest.raises(DeploymentError, match="shorter or unreadable"):
+            list(file.chunks())
