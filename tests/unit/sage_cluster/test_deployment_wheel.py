@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from sage_cluster.deployment import wheel_index
 from sage_cluster.deployment.package import make_package
 from sage_cluster.deployment.wheel import PackageFile, Wheel, read_wheel
 from sage_cluster.errors import DeploymentError
@@ -140,3 +141,28 @@ def test_a_large_local_file_is_read_when_it_is_sent(tmp_path: Path) -> None:
         change()
         with pytest.raises(DeploymentError, match="shorter or unreadable"):
             list(file.chunks())
+
+
+def test_a_cached_wheel_is_verified_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path = make_wheel(tmp_path, entry_points=SCRIPTS, requires=("a",))
+    verified = wheel_index.read_cached_wheel(path)
+    monkeypatch.delattr(wheel_index, "read_wheel")
+    indexed = wheel_index.read_cached_wheel(path)
+    assert indexed == verified
+    for ours, theirs in zip(indexed.members, verified.members, strict=True):
+        assert (ours.packed, ours.deflated, *ours.chunks()) == (theirs.packed, theirs.deflated, *theirs.chunks())
+
+
+def test_a_cached_wheel_is_verified_again_after_a_change(tmp_path: Path) -> None:
+    path = make_wheel(tmp_path)
+    wheel_index.read_cached_wheel(path)
+    path.write_bytes(path.read_bytes()[:-30])
+    with pytest.raises(DeploymentError, match="damaged"):
+        wheel_index.read_cached_wheel(path)
+
+
+@pytest.mark.parametrize("text", ["", "[]", "{}"])
+def test_a_damaged_index_is_ignored(tmp_path: Path, text: str) -> None:
+    path = make_wheel(tmp_path)
+    path.with_suffix(wheel_index.SUFFIX).write_text(text)
+    assert wheel_index.read_cached_wheel(path) == read_wheel(path)

@@ -1,0 +1,54 @@
+"""An index beside each cached wheel, so that the controller unpacks and verifies a wheel only once.
+
+Nodes still check the digest of every file that they receive.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, cast
+
+from sage_cluster.deployment.wheel import FileRange, PackageFile, Wheel, read_wheel
+
+SUFFIX = ".index-1.json"
+"""Raise the number when the index or the result of `read_wheel` changes."""
+
+
+def read_cached_wheel(path: Path) -> Wheel:
+    """Read a wheel of the cache from its index, or verify and index a new or changed one. Raises DeploymentError."""
+    index, signature = path.with_suffix(SUFFIX), None
+    with suppress(OSError, ValueError, LookupError, TypeError):
+        status = path.stat()
+        signature = [status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns]
+        content = json.loads(index.read_bytes())
+        if content["signature"] == signature:
+            return _from_index(path, content)
+    wheel = read_wheel(path)
+    with suppress(OSError):  # a full or read-only cache only costs time
+        partial = index.with_name(f".{secrets.token_hex(8)}")
+        partial.write_text(json.dumps({**_to_index(wheel), "signature": signature}), encoding="utf-8")
+        partial.replace(index)
+    return wheel
+
+
+def _to_index(wheel: Wheel) -> dict[str, Any]:
+    members = []
+    for file in wheel.members:
+        offset = cast(FileRange, file.chunks).offset
+        members.append((file.path, file.digest, file.size, file.executable, file.packed, file.deflated, offset))
+    return {**vars(wheel), "path": wheel.path.name, "members": members}
+
+
+def _from_index(path: Path, content: dict[str, Any]) -> Wheel:
+    source = str(path)
+    members = tuple(
+        PackageFile(name, digest, size, executable, packed, deflated, FileRange(source, offset, packed))
+        for name, digest, size, executable, packed, deflated, offset in content["members"]
+    )
+    requires, imports, entry_points = (tuple(content[key]) for key in ("requires", "imports", "entry_points"))
+    return Wheel(
+        path, content["name"], content["version"], requires, members, imports, entry_points, content["scripts"]
+    )
