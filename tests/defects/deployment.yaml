@@ -55,8 +55,8 @@
   subtle: true
 - name: a damaged file on a node is taken for good
   file: on_node/deploy/store.py
-  find: if file_digest(self.blobs / digest) != digest]
-  put: if not (self.blobs / digest).is_file()]
+  find: if found and (found == trusted.get(digest) or file_digest(path) == digest)
+  put: if found
   harm: After a bad disk or a hand edit, deploy says unchanged for ever.
   caught_by: deployment / A Second Deployment Sends Nothing
   subtle: true

@@ -5,13 +5,14 @@ Controller and node exchange messages over one SSH session.
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from typing import Generic, Self, TypeVar
 
 from sage_cluster.deployment.package import Package
-from sage_cluster.deployment.wheel import PackageFile
+from sage_cluster.deployment.wheel import CHUNK_BYTES, PackageFile
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError
 from sage_cluster.nodes.answers import answer_of, checked, find_answer, new_nonce
 from sage_cluster.nodes.program import ANSWER, command_line
@@ -81,11 +82,11 @@ class DeploymentNodes:
         ``files_skipped``, ``bytes_sent`` (as sent, compressed; for a dry run those of the files) and the
         first SHOWN_FILES paths that were ``sent``.
         """
-        by_digest = {file.digest: file for file in reversed(package.files)}
         with session:
             session.allow(timeout)
-            session.send({"manifest": package.manifest()})
-            lacking = {digest: by_digest[digest] for digest in session.lacking() if digest in by_digest}
+            digests = session.lacking(json.dumps(package.manifest()).encode())
+            by_digest = {file.digest: file for file in reversed(package.files)} if digests else {}
+            lacking = {digest: by_digest[digest] for digest in digests if digest in by_digest}
             paths = {file.path for file in package.files if file.digest in lacking}
             sent: dict[str, object] = {
                 "package": package.name,
@@ -119,6 +120,7 @@ class NodeSession(Generic[Answer]):
         self._silence = Deadline(SILENCE_SECONDS)
         self._facts: Facts | None = None
         self._lacking: list[str] | None = None
+        self._needs_manifest = False
         self._ready = False
         self._answer: Answer | None = None
         self._command = command
@@ -160,8 +162,15 @@ class NodeSession(Generic[Answer]):
             self._read()
         return self._facts
 
-    def lacking(self) -> list[str]:
-        """The digests of the files that are missing on the node, once it has received the manifest."""
+    def lacking(self, manifest: bytes) -> list[str]:
+        """The digests of the files that are missing on the node. The manifest is sent only if the node asks for it."""
+        self.send({"manifest_digest": hashlib.sha256(manifest).hexdigest()})
+        while self._lacking is None and not self._needs_manifest:
+            self._read()
+        if self._needs_manifest:
+            self.send({"length": len(manifest)})
+            for start in range(0, len(manifest), CHUNK_BYTES):
+                self.write(manifest[start : start + CHUNK_BYTES])
         while self._lacking is None:
             self._read()
         return self._lacking
@@ -219,6 +228,7 @@ class NodeSession(Generic[Answer]):
                     self._facts = message["facts"]
                 if "lacking" in message:
                     self._lacking = message["lacking"]
+                self._needs_manifest |= "needs_manifest" in message
                 self._ready |= "ready" in message
 
     def _final_output(self) -> None:

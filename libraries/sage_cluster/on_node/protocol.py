@@ -545,6 +545,13 @@ WatchMessage = HeartbeatMessage | ProcessEnded
 
 
 @final
+class NeedsManifest(TypedDict):
+    """A request for the manifest, of which the node has only the digest."""
+
+    needs_manifest: bool
+
+
+@final
 class Lacking(TypedDict):
     """The digests of the files that are missing on a node."""
 
@@ -582,7 +589,7 @@ class Found(TypedDict):
     facts: Facts
 
 
-DeployMessage = Found | Lacking | Ready | Working
+DeployMessage = Found | NeedsManifest | Lacking | Ready | Working
 
 
 class Manifest(TypedDict):
@@ -598,13 +605,14 @@ class Manifest(TypedDict):
 class DeployOrder(TypedDict, total=False):
     """The controller's messages in a deployment, in this order.
 
-    To ``begin``, with Ray's ``env``; the ``manifest``; of each missing file the digest (``blob``) and whether it is
-    ``deflated``, followed by ``length`` raw bytes; to ``switch``.
+    To ``begin``, with Ray's ``env``; the ``manifest_digest``; on request the manifest's ``length``; of each missing
+    file the digest (``blob``), whether it is ``deflated``, and its ``length``; to ``switch``. A message with a
+    ``length`` is followed by that many raw bytes.
     """
 
     begin: bool
     env: dict[str, str]
-    manifest: Manifest
+    manifest_digest: str
     blob: str
     deflated: bool
     length: int

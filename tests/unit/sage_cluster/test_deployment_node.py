@@ -7,15 +7,17 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from sage_cluster.deployment.package import make_package
+from sage_cluster.deployment.package import Package, make_package
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.errors import NodeError
 from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.deploy.facts import installed
+from sage_cluster.on_node.deploy.signatures import SIGNATURES
 from sage_cluster.on_node.deploy.store import DeployError, Store, python_paths
 from sage_cluster.on_node.sessions import COOKIE
 from tests.support.nodes import Make, Node
@@ -278,3 +280,41 @@ def test_a_repeated_rollback_goes_back_once(node, package):
     for operation_id, word in (("1", "two"), ("1", "two"), ("2", "one")):
         node.nodes.rollback(node.node, 60.0, operation_id)
         assert node.greeting() == word
+
+
+@pytest.mark.parametrize("change", [Path.touch, Path.unlink, lambda file: file.write_text("{")])
+def test_an_unchanged_release_needs_no_manifest(node: Node, package: Make, change: Callable[[Path], None]) -> None:
+    """Signatures that are missing, as in the stores of earlier releases, or damaged are written again."""
+    node.deploy(package("hello"))
+    change(node.home / "deploy/current" / SIGNATURES)
+    assert node.deploy(package("hello"))["unchanged"]
+    sent: list[bytes] = []
+    node.pool.spoil = lambda data: sent.append(data) or data
+    assert node.deploy(package("hello"))["unchanged"]
+    assert b"same.txt" not in b"".join(sent)
+
+
+@pytest.mark.parametrize("word", ["hello", "goodbye"])
+def test_an_edit_that_keeps_the_size_is_repaired(node: Node, package: Make, word: str) -> None:
+    node.deploy(package("hello"))
+    file = node.home / "deploy/current/site/greeting/same.txt"
+    file.chmod(0o644)
+    file.write_bytes(b"edit" * 1000)
+    node.deploy(package(word))
+    assert file.read_bytes() == b"same" * 1000
+
+
+def with_mode(package: Package, executable: bool) -> Package:
+    return replace(package, files=tuple(replace(file, executable=executable) for file in package.files))
+
+
+@pytest.mark.parametrize("executable", [True, False])
+def test_a_file_is_copied_only_for_a_second_mode(node: Node, package: Make, executable: bool) -> None:
+    node.deploy(with_mode(package("hello"), executable))
+    file = node.home / "deploy/current/site/greeting/same.txt"
+    former = file.resolve()
+    node.deploy(with_mode(package("hello"), not executable))
+    assert (former.stat().st_nlink, os.access(former, os.X_OK)) == (2, executable)
+    assert (file.stat().st_nlink, os.access(file, os.X_OK)) == (1, not executable)
+    file.touch()
+    assert node.deploy(with_mode(package("hello"), not executable))["unchanged"]

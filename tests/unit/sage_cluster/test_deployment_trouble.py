@@ -156,7 +156,7 @@ def test_a_home_that_cannot_be_written_is_named(node: Node, package: Make) -> No
         node.deploy(package("hello"))
 
 
-@pytest.mark.parametrize("path", ["../evil", "/etc/evil", "manifest.json"])
+@pytest.mark.parametrize("path", ["../evil", "/etc/evil", "manifest.json", "./manifest.json", "signatures.json", ""])
 def test_a_manifest_cannot_write_outside_of_its_release(node: Node, package: Make, path: str) -> None:
     hello = package("hello")
     evil = replace(hello, files=(replace(hello.files[0], path=path), *hello.files[1:]))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import json
 import os
 import shutil
 import time
@@ -13,7 +14,9 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
 from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, with_channel
+from sage_cluster.on_node.deploy.environ import CURRENT
 from sage_cluster.on_node.deploy.facts import facts
+from sage_cluster.on_node.deploy.signatures import Signatures, signature
 from sage_cluster.on_node.deploy.store import BEFORE, NODE, DeployError, Store
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
@@ -28,18 +31,21 @@ RAW_DEFLATE = -15
 def deploy(spec: DeploySpec, channel: Channel) -> Deployed:
     """Take part in a deployment.
 
-    The messages: facts out, manifest in, missing files out, blobs in, ready out, switch in.
+    The messages: facts out, the manifest's digest in, the manifest on request, missing files out, blobs in,
+    ready out, switch in.
     With ``dry_run`` it ends with the missing files. When it raises, the current release is unchanged.
     """
     store = Store(spec["sage_home"])
     environment = _environment(spec, store)
     channel.send({"facts": facts(environment)})
-    manifest = channel.receive(None)["manifest"]  # to build and fetch a package may take the controller minutes
+    digest = channel.receive(None)["manifest_digest"]  # to build and fetch a package may take the controller minutes
+    key = f"{digest} {environment.python} {store.root}"  # scripts contain both paths
     if spec["dry_run"]:
-        channel.send({"lacking": store.missing([digest for _, digest, *_ in manifest["files"]])})
+        _, lacking = _check_blobs(store, _request_manifest(channel), Signatures.read(store.root / CURRENT))
+        channel.send({"lacking": list(lacking)})
         return {"release": store.current(), "previous": store.current()}
     with store.locked(LOCK_SECONDS):
-        return _deploy(spec, environment, store, channel, manifest)
+        return _deploy(spec, environment, store, channel, key)
 
 
 @with_channel
@@ -83,26 +89,28 @@ def _environment(spec: NodeSpec, store: Store) -> RayEnvironment:
     return environment
 
 
-def _deploy(
-    spec: DeploySpec, environment: RayEnvironment, store: Store, channel: Channel, manifest: Manifest
-) -> Deployed:
+def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel: Channel, key: str) -> Deployed:
     began = time.monotonic()
     store.remove_partial()
     previous = store.current()
-    lacking = store.missing([digest for _, digest, *_ in manifest["files"]])
-    if not lacking and previous and install.is_intact(store, previous, manifest, environment.python):
-        channel.send({"lacking": []})
-        return {"release": previous, "previous": previous, "unchanged": True, **_afterwards(spec, store, previous)}
-    sizes = {digest: (size, executable) for _, digest, size, executable in manifest["files"]}
-    copies = sum(size for size, executable in sizes.values() if executable)
-    store.check_space(sum(sizes[digest][0] for digest in lacking) + copies)
+    known = Signatures.read(store.root / CURRENT)
+    if previous and known.key == key and known.match(store.releases / previous):
+        return _unchanged(spec, store, channel, previous)
+    manifest = _request_manifest(channel)
+    blobs, lacking = _check_blobs(store, manifest, known)
+    if previous and not lacking and (files := install.verify(store, previous, manifest, environment.python, blobs)):
+        Signatures(key, files, blobs).write(store.releases / previous)
+        return _unchanged(spec, store, channel, previous)
+    store.check_space(sum(lacking.values()))
     directory = store.new_release(manifest["name"])
     try:
-        channel.send({"lacking": lacking})
+        channel.send({"lacking": list(lacking)})
         for digest in lacking:
             _receive(store, channel, digest)
+            blobs[digest] = signature(f"{store.blobs}/{digest}")
         received = time.monotonic()
-        install.lay_out(store, directory, manifest, environment.python)
+        files = install.lay_out(store, directory, manifest, environment.python, blobs)
+        Signatures(key, files, blobs).write(directory)
         # The same package came again for its configuration or a repair: to go back to it would change nothing.
         again = previous.partition("-")[2] == manifest["name"] and store.nodes_of(previous) == {spec["name"]}
         (directory / BEFORE).write_text((again and store.before(previous)) or previous, encoding="utf-8")
@@ -130,6 +138,24 @@ def _deploy(
         "seconds": {"receive": round(received - began, 3), "install and try": round(tried - received, 3)},
         **_afterwards(spec, store, directory.name),
     }
+
+
+def _request_manifest(channel: Channel) -> Manifest:
+    channel.send({"needs_manifest": True})
+    manifest: Manifest = json.loads(b"".join(channel.chunks(channel.receive()["length"])))
+    return manifest
+
+
+def _check_blobs(store: Store, manifest: Manifest, known: Signatures) -> tuple[dict[str, str], dict[str, int]]:
+    """Return the signatures of the manifest's intact blobs and the sizes of the others, both by digest."""
+    sizes = {digest: size for _, digest, size, _ in manifest["files"]}
+    intact = store.intact_blobs(sizes, known.blobs)
+    return intact, {digest: size for digest, size in sizes.items() if digest not in intact}
+
+
+def _unchanged(spec: NodeSpec, store: Store, channel: Channel, release: str) -> Deployed:
+    channel.send({"lacking": []})
+    return {"release": release, "previous": release, "unchanged": True, **_afterwards(spec, store, release)}
 
 
 def _afterwards(spec: NodeSpec, store: Store, release: str) -> OptionalDeployed:

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
+import shutil
+import stat
 import subprocess
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import DEPLOY
-from sage_cluster.on_node.deploy.store import FORMAT_VERSION, MANIFEST, DeployError, Store
+from sage_cluster.on_node.deploy.signatures import SIGNATURES, signature
+from sage_cluster.on_node.deploy.store import FORMAT_VERSION, MANIFEST, DeployError, Store, file_digest
 from sage_cluster.on_node.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Mapping
 
     from sage_cluster.on_node.protocol import Manifest
 
 CONFIG = "config.yaml"
+ANY_PYTHON = b"#!python"
 TRIED = "sage-cluster-tried:"
 TRY = """
 import importlib, json, sys
@@ -57,49 +62,74 @@ sys.exit(target())
 """
 
 
-def lay_out(store: Store, directory: Path, manifest: Manifest, python: str) -> None:
-    """Make the files of a release: links to the blobs, and its programs, which run with ``python``."""
-    (directory / "site").mkdir(parents=True, exist_ok=True)
-    for path, digest, _, executable in manifest["files"]:
-        if not executable:
-            target = directory / inside(path)
-            target.parent.mkdir(parents=True, exist_ok=True)
-            os.link(store.blobs / digest, target)
-    for program, data in _programs(store, directory, manifest, python):
-        program.parent.mkdir(parents=True, exist_ok=True)
-        program.write_bytes(data)
-        program.chmod(0o755)
+def lay_out(store: Store, directory: Path, manifest: Manifest, python: str, blobs: Mapping[str, str]) -> dict[str, str]:
+    """Make the files of a release: links to the blobs, and its scripts, which run with ``python``.
 
-
-def is_intact(store: Store, release: str, manifest: Manifest, python: str) -> bool:
-    """Whether a release is what `lay_out` would make of the manifest; the blobs were checked before."""
-    directory = store.releases / release
-    if store.manifest(release) != manifest:
-        return False
-    for path, digest, _, executable in manifest["files"]:
-        file = directory / inside(path)
-        if not executable and not (file.is_file() and file.samefile(store.blobs / digest)):
-            return False
-    programs = _programs(store, directory, manifest, python)
-    return all(program.is_file() and program.read_bytes() == data for program, data in programs)
-
-
-def _programs(store: Store, directory: Path, manifest: Manifest, python: str) -> Iterator[tuple[Path, bytes]]:
-    """Each program of a release with its content: the executable files, and the project's commands.
-
-    They are copies, since their mode differs. A script for any Python gets this one.
+    Takes the signatures of the ``blobs``, and returns those of the files.
     """
+    scripts = _scripts(store, directory, manifest, python)
+    paths = [*(file[0] for file in manifest["files"]), *scripts]
+    for parent in sorted({"site", *(inside(path).rpartition("/")[0] for path in paths)}):
+        os.makedirs(f"{directory}/{parent}", exist_ok=True)
+    signatures = {}
+    for path, digest, _, executable in manifest["files"]:
+        if path not in scripts:
+            target = f"{directory}/{path}"
+            is_linked = _link_or_copy(f"{store.blobs}/{digest}", target, 0o555 if executable else 0o444)
+            signatures[path] = blobs[digest] if is_linked else signature(target)
+    for path, data in scripts.items():
+        (directory / path).write_bytes(data)
+        (directory / path).chmod(0o755)
+        signatures[path] = signature(f"{directory}/{path}")
+    return signatures
+
+
+def _link_or_copy(blob: str, target: str, mode: int) -> bool:
+    """Link a blob and return True. Links share their mode, so a blob that is in use with the other mode is copied."""
+    status = os.stat(blob)
+    if (status.st_mode ^ mode) & stat.S_IXUSR:
+        if status.st_nlink > 1:
+            shutil.copyfile(blob, target)
+            os.chmod(target, mode)
+            return False
+        os.chmod(blob, mode)
+    os.link(blob, target)
+    return True
+
+
+def verify(
+    store: Store, release: str, manifest: Manifest, python: str, blobs: Mapping[str, str]
+) -> dict[str, str] | None:
+    """Return the signatures of a release's files, or None unless `lay_out` would make the same of the manifest."""
+    if store.manifest(release) != manifest:
+        return None
+    directory = store.releases / release
+    digests = {path: digest for path, digest, _, _ in manifest["files"]}
+    for path, data in _scripts(store, directory, manifest, python).items():
+        digests[path] = hashlib.sha256(data).hexdigest()
+    signatures = {}
+    for path, digest in digests.items():
+        file = f"{directory}/{inside(path)}"
+        signatures[path] = signature(file)
+        if signatures[path] != blobs.get(digest) and not (os.path.isfile(file) and file_digest(file) == digest):
+            return None
+    return signatures
+
+
+def _scripts(store: Store, directory: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
+    """The content of each file that names ``python``, by path: scripts for any Python, and the project's commands."""
+    scripts = {}
     for path, digest, _, executable in manifest["files"]:
         if executable:
-            data = (store.blobs / digest).read_bytes()
-            if data.startswith(b"#!python"):
-                data = f"#!{python}".encode() + data[data.index(b"\n") :]
-            yield directory / inside(path), data
+            with open(f"{store.blobs}/{digest}", "rb") as file:
+                if file.read(len(ANY_PYTHON)) == ANY_PYTHON:
+                    scripts[path] = f"#!{python}\n".encode() + file.read().partition(b"\n")[2]
     for name, value in manifest["scripts"].items():
         module, _, attribute = value.partition(":")
         names = {"module": module.strip(), "attribute": attribute.strip()}
         script = SCRIPT.format(python=python, site=str(directory / "site"), **names)
-        yield directory / "bin" / inside(name), script.encode()
+        scripts[f"bin/{inside(name)}"] = script.encode()
+    return scripts
 
 
 def try_out(directory: Path, manifest: Manifest, environment: RayEnvironment, timeout: float) -> None:
@@ -144,9 +174,9 @@ def link_configuration(store: Store) -> str:
     return "linked"
 
 
-def inside(path: str) -> PurePosixPath:
+def inside(path: str) -> str:
     """The path, if it lies inside of a release. Raises DeployError."""
-    pure = PurePosixPath(path)
-    if pure.is_absolute() or ".." in pure.parts or not pure.parts or pure.parts[0] == MANIFEST:
+    parts = path.split("/")
+    if ".." in parts or parts[0] in ("", ".", MANIFEST, SIGNATURES):
         raise DeployError(f"the manifest names '{path}', which would lie outside of the release")
-    return pure
+    return path

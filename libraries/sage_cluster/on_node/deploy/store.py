@@ -1,13 +1,13 @@
 """What is deployed on this node: blobs by their digests, releases made of them, and the one that is current.
 
 <sage_home>/deploy/blobs/<sha256>              each file's bytes, once
-<sage_home>/deploy/releases/<number>-<name>/   site/, bin/, config.yaml, before, node, and manifest.json, written last
+<sage_home>/deploy/releases/<number>-<name>/   site/, bin/, config.yaml, before, node, signatures.json,
+                                               and manifest.json, written last
 <sage_home>/deploy/current -> releases/...     switched by one rename
 """
 
 from __future__ import annotations
 
-import ctypes
 import fcntl
 import hashlib
 import json
@@ -15,12 +15,13 @@ import os
 import re
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import CURRENT, DEPLOY
+from sage_cluster.on_node.deploy.signatures import signature
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import all_processes, read_strings, variable
 from sage_cluster.on_node.sessions import session_processes
@@ -144,9 +145,15 @@ class Store:
         numbers = [int(path.name.split("-")[0]) for path in self._release_directories()]
         return self.releases / f"{max(numbers, default=0) + 1:04d}-{name}"
 
-    def missing(self, digests: list[str]) -> list[str]:
-        """Those of the blobs that are missing or damaged, each once."""
-        return [digest for digest in dict.fromkeys(digests) if file_digest(self.blobs / digest) != digest]
+    def intact_blobs(self, digests: Iterable[str], trusted: Mapping[str, str]) -> dict[str, str]:
+        """The signatures of the blobs that are present and undamaged. Those with a ``trusted`` one are not read."""
+        intact = {}
+        for digest in digests:
+            path = f"{self.blobs}/{digest}"
+            found = signature(path)
+            if found and (found == trusted.get(digest) or file_digest(path) == digest):
+                intact[digest] = found
+        return intact
 
     def check_space(self, wanted: int) -> None:
         """Raise DeployError unless ``wanted`` bytes more fit on the disk."""
@@ -176,9 +183,8 @@ class Store:
         for path in self._release_directories():
             if path.name not in whole:
                 shutil.rmtree(path, ignore_errors=True)
-        for path in self.blobs.iterdir():
-            if HALF_BLOB.fullmatch(path.name):
-                path.unlink()
+        for name in filter(HALF_BLOB.fullmatch, os.listdir(self.blobs)):
+            os.unlink(f"{self.blobs}/{name}")
 
     def prune(self, keep: int) -> list[str]:
         """Remove all releases but the current one with those before it, ``keep`` in all, and those in use.
@@ -197,10 +203,11 @@ class Store:
         return removed
 
     def drop_unused_blobs(self) -> None:
-        used = {digest for name in self.complete() for _, digest, *_ in self.manifest(name)["files"]}
-        for path in self.blobs.iterdir():
-            if BLOB.fullmatch(path.name) and path.name not in used:
-                path.unlink()
+        unused = set(os.listdir(self.blobs))
+        for release in self.complete():
+            unused.difference_update(file[1] for file in self.manifest(release)["files"])
+        for name in filter(BLOB.fullmatch, unused):
+            os.unlink(f"{self.blobs}/{name}")
 
     def in_use(self) -> set[str]:
         """The releases that a running process was started with: Ray, or a driver."""
@@ -232,10 +239,10 @@ def python_paths() -> list[str]:
     return [variable(read_strings(process.pid, "environ"), "PYTHONPATH") for process in all_processes()]
 
 
-def file_digest(path: Path) -> str:
+def file_digest(path: str) -> str:
     """A file's SHA-256; empty without the file. Raises OSError."""
     whole = hashlib.sha256()
-    with suppress(FileNotFoundError), path.open("rb") as file:
+    with suppress(FileNotFoundError), open(path, "rb") as file:
         while chunk := file.read(CHUNK_BYTES):
             whole.update(chunk)
         return whole.hexdigest()
@@ -244,6 +251,8 @@ def file_digest(path: Path) -> str:
 
 def flush(directory: Path) -> None:
     """Write the file system to its disk: else a power cut could leave a release of empty files. Raises OSError."""
+    import ctypes
+
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         if ctypes.CDLL(None, use_errno=True).syncfs(descriptor):
