@@ -169,9 +169,10 @@ def commands_command(repeat: int) -> None:
 @lab_option
 @workers_option
 @repeat_option
-def deployment_command(lab: str, workers: int, repeat: int) -> None:
+@click.option("--size", type=click.Choice(list(deployment.SIZES)), default="4MB", help="Installed size of the project.")
+def deployment_command(lab: str, workers: int, repeat: int, size: str) -> None:
     """Deploy files by the manager and by rsync."""
-    _print(deployment.measure_deployment(lab, workers, repeat))
+    _print(deployment.measure_deployment(lab, workers, repeat, size))
 
 
 @main.command("ray-up")

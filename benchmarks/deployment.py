@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import os
 import random
 import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -24,35 +27,84 @@ from sage_lab import Lab
 FILES, BYTES = 200, 20_000
 CASES = ("fresh", "unchanged", "one file changed")
 MANAGER, RSYNC = "manager", "rsync"
+TUNED_RSYNC = "tuned rsync"
+OPTIONS = {
+    RSYNC: (["-az"], []),
+    TUNED_RSYNC: (
+        ["-a", "--whole-file", "--inplace"],
+        ["-c", "aes128-gcm@openssh.com", "-o", "KexAlgorithms=curve25519-sha256"],
+    ),
+}
+"""The options of rsync and of ssh. The lab's network is so fast that compression and deltas only cost time."""
+SIZES = {
+    "4MB": "",
+    "100MB": "pandas",
+    "1GB": "botocore matplotlib numba opencv-python-headless pandas plotly pyarrow scikit-learn statsmodels sympy",
+}
+"""The project's requirements, by their approximate size when installed."""
 RSYNC_SECONDS = 120.0
+PREPARATION_SECONDS = 900.0
+PEAK_MEMORY = """
+import re, sys
+from sage_cluster import ClusterManager, ConfigManager
+result = ClusterManager(ConfigManager(sys.argv[1])).deployment.deploy(project=sys.argv[2])
+assert result.success, result.message
+print(re.search(r"VmHWM:\\s*(\\d+)", open("/proc/self/status").read())[1])
+"""
 
 
-def measure_deployment(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Deploy ``repeat`` times in each case by both; a way is who and the case: "rsync fresh"."""
-    samples: list[Sample] = []
-    with measured_lab(name, workers) as lab, tempfile.TemporaryDirectory() as directory:
-        trees = [_tree(Path(directory) / str(version), version) for version in (1, 2)]
-        config = ConfigManager(lab.config_path)
-        (Path(directory) / "wheels").mkdir()
-        config.set("deploy.wheels", f"{directory}/wheels")
-        config.set("deploy.cache", f"{directory}/cache")
-        for number in range(repeat):
-            _remove(lab)
-            await_quiet(lab.name)
-            for case in CASES:
-                tree = trees[case == CASES[-1]]
-                for who in in_turn((MANAGER, RSYNC), number):
-                    work = _by_manager if who == MANAGER else _by_rsync
-                    do = lambda work=work, tree=tree: work(lab, tree)  # noqa: E731
-                    samples.append(measure(f"{who} {case}", number, do, lab.name, children=True))
-                    log(f"deployment, round {number + 1}, {samples[-1].way}: {samples[-1].seconds:.2f} s")
+def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") -> dict[str, Any]:
+    """Deploy ``repeat`` times in each case with each tool; a way is the tool and the case: "rsync fresh"."""
+    requirements = SIZES[size].split()
+    with tempfile.TemporaryDirectory() as directory:
+        root = Path(directory)
+        projects = [_tree(root / str(version), version) for version in (1, 2)]
+        (root / "wheels").mkdir()
+        if requirements:  # before the lab is entered, which has no package index
+            _python("-m", "pip", "download", "--only-binary=:all:", f"--dest={root}/wheels", *requirements)
+        with measured_lab(name, workers) as lab:
+            config = ConfigManager(lab.config_path)
+            config.set("deploy.wheels", f"{root}/wheels")
+            config.set("deploy.cache", f"{root}/cache")
+            config.set("deploy.requirements", requirements)
+            # In a new process with an empty cache, which it fills for the rounds.
+            memory = int(_python("-c", PEAK_MEMORY, str(lab.config_path), str(next(projects[0].glob("*.whl"))))) * 1024
+            for wheel in [*root.glob("cache/needed/*/*.whl"), *projects[0].glob("*.whl")]:
+                shutil.unpack_archive(wheel, root / "site", "zip")
+            os.sync()  # else the kernel writes these files during the first round
+            samples = [sample for number in range(repeat) for sample in _round(lab, number, projects, root / "site")]
+        sizes = [path.stat().st_size for path in (root / "site").rglob("*") if path.is_file()]
     return {
         "workers": workers,
-        "files": FILES,
-        "bytes": FILES * BYTES,
+        "files": len(sizes),
+        "bytes": sum(sizes),
+        "memory": memory,
         "cases": list(CASES),
         "samples": [sample.to_dict() for sample in samples],
     }
+
+
+def _round(lab: Lab, number: int, projects: list[Path], site: Path) -> list[Sample]:
+    """Run all cases with one tool after another, since a node's disk holds only one copy of the largest size."""
+    samples = []
+    await_quiet(lab.name)
+    for tool in in_turn((RSYNC, MANAGER, TUNED_RSYNC), number):
+        _remove(lab)
+        for case in CASES:
+            project = projects[case == CASES[-1]]
+            shutil.copy2(project / "tree/bench_payload/__init__.py", site / "bench_payload")
+            work = partial(_by_manager, lab, project) if tool == MANAGER else partial(_by_rsync, lab, site, tool)
+            samples.append(measure(f"{tool} {case}", number, work, lab.name, children=True))
+            log(f"deployment, round {number + 1}, {samples[-1].way}: {samples[-1].seconds:.2f} s")
+    return samples
+
+
+def _python(*arguments: str) -> str:
+    argv = [sys.executable, *arguments]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=PREPARATION_SECONDS, check=False)
+    if done.returncode:
+        raise BenchmarkError(done.stderr[-1000:], where="preparing the deployment", fix="see the message")
+    return done.stdout
 
 
 def _tree(directory: Path, version: int) -> Path:
@@ -64,6 +116,7 @@ def _tree(directory: Path, version: int) -> Path:
         text = random.Random(seed).randbytes(BYTES // 2 - 10).hex()
         name = "__init__.py" if number == 0 else f"part_{number}.py"
         (package / name).write_text(f"DATA = '{text}'\n", encoding="ascii")
+    os.utime(package / "__init__.py", (1e9 + version,) * 2)  # rsync compares sizes and whole seconds
     info = directory / "tree" / f"bench_payload-{version}.dist-info"
     info.mkdir()
     (info / "METADATA").write_text(f"Metadata-Version: 2.1\nName: bench-payload\nVersion: {version}\n")
@@ -89,20 +142,22 @@ def _by_manager(lab: Lab, directory: Path) -> dict[str, Any]:
     manager.close()
     if not result.success:
         raise BenchmarkError(result.message, where=MANAGER, fix="see the message")
-    return {"sent": sum(node.details["bytes_sent"] for node in result.nodes)}
+    sent = sum(node.details["bytes_sent"] for node in result.nodes)
+    return {"sent": sent, "steps": result.nodes[0].details.get("seconds", {})}
 
 
-def _by_rsync(lab: Lab, directory: Path) -> dict[str, Any]:
-    """One rsync for each node, all at once, with compression and the same check of host keys."""
+def _by_rsync(lab: Lab, site: Path, tool: str) -> dict[str, Any]:
+    """One rsync for each node, all at once, with the same check of host keys."""
     settings = ConfigManager(lab.config_path).load().ssh
     program = shutil.which("rsync")
     if not program:
         raise BenchmarkError("there is no rsync", where="this machine", fix="provision/controller/install.sh bench")
-    shell = ["ssh", "-i", settings.key_path or "", "-o", f"UserKnownHostsFile={settings.known_hosts}"]
+    options, ssh_options = OPTIONS[tool]
+    shell = ["ssh", *ssh_options, "-i", settings.key_path or "", "-o", f"UserKnownHostsFile={settings.known_hosts}"]
     shell += ["-o", "StrictHostKeyChecking=yes", "-o", "BatchMode=yes"]
 
     def send(host: str) -> None:
-        argv = [program, "-az", "--delete", "-e", shlex.join(shell), f"{directory}/tree/"]
+        argv = [program, *options, "--delete", "-e", shlex.join(shell), f"{site}/"]
         argv.append(f"{settings.user}@{host}:bench-rsync/")
         done = subprocess.run(argv, capture_output=True, text=True, timeout=RSYNC_SECONDS, check=False)
         if done.returncode:

@@ -6,7 +6,7 @@ from typing import Any
 
 from rich.table import Table
 
-from benchmarks.deployment import MANAGER, RSYNC
+from benchmarks.deployment import MANAGER, RSYNC, TUNED_RSYNC
 from benchmarks.ray_up import RAY_UP
 from benchmarks.samples import Sample, shown_ratio, shown_seconds
 
@@ -29,14 +29,15 @@ def ray_up(measurements: Measurements) -> Table:
 
 def deployments(measurements: Measurements) -> Table:
     """Deployment by the manager and by rsync."""
-    columns = ("workers", "case", "manager s", "rsync s", "manager / rsync")
+    columns = ("workers", "MB", "memory MiB", "case", "manager s", "manager / rsync", "manager / tuned rsync")
     table = Table(*columns, title="deployment beside rsync", title_justify="left")
-    measured = measurements.get("deployment", {})
-    samples = [Sample.from_dict(sample) for sample in measured.get("samples", [])]
-    for case in measured.get("cases", []):
-        ways = f"{MANAGER} {case}", f"{RSYNC} {case}"
-        ours, theirs = (shown_seconds(samples, way) for way in ways)
-        table.add_row(str(measured["workers"]), case, ours, theirs, shown_ratio(samples, *ways))
+    for measured in (value for name, value in measurements.items() if name.startswith("deployment")):
+        samples = [Sample.from_dict(sample) for sample in measured.get("samples", [])]
+        memory = f"{measured['memory'] / MIB:.0f}" if "memory" in measured else "-"
+        for case in measured.get("cases", []):
+            way, size = f"{MANAGER} {case}", f"{measured['bytes'] / 1e6:.0f}"
+            ratios = (shown_ratio(samples, way, f"{peer} {case}") for peer in (RSYNC, TUNED_RSYNC))
+            table.add_row(str(measured["workers"]), size, memory, case, shown_seconds(samples, way), *ratios)
     return table
 
 

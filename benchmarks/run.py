@@ -35,6 +35,7 @@ SIZES_OF_TODAY = (1,)
 BURST_ROUNDS = 10
 MANY = 10
 PEER_SIZE = 3
+LARGE_DEPLOYMENTS = ("100MB", "1GB")
 QUICK_SCALE = (10, 100)
 LAB_SIZES, QUICK_LAB_SIZES = (3, 10), (3,)
 LAB = "bench"
@@ -93,6 +94,13 @@ def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iter
         if kind in kinds:
             size, lab = QUICK_SIZES[0] if quick else PEER_SIZE, f"{LAB}-{kind}"
             yield kind, [lab], [kind, "--lab", lab, "--workers", str(size), *times]
+    for payload in LARGE_DEPLOYMENTS if "deployment" in kinds and not quick else ():
+        lab = f"{LAB}-deployment"
+        yield (
+            f"deployment {payload}",
+            [lab],
+            ["deployment", "--lab", lab, f"--workers={PEER_SIZE}", f"--size={payload}", *times],
+        )
     if "power-on" in kinds:  # two machines, so that each has a core
         yield "power-on", [f"{LAB}-power"], ["power-on", "--lab", f"{LAB}-power", "--workers", "1", *times]
     if "commands" in kinds:
