@@ -21,6 +21,7 @@ from sage_cluster.deployment.session import DeploymentNodes, NodeSession
 from sage_cluster.deployment.source_tree import EXCLUDED, LeftOut, read_source_tree, summarize
 from sage_cluster.deployment.wheel import Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
+from sage_cluster.deployment.wheel_index import read_cached_wheel
 from sage_cluster.environment.installer import Installer
 from sage_cluster.errors import DeploymentError, NodeError, SageError
 from sage_cluster.model import NodeResult, OperationResult
@@ -231,10 +232,10 @@ class DeploymentManager:
         if path.suffix == ".whl":
             return read_wheel(path), ()
         tree = read_source_tree(path, settings.exclude, self.config)
-        return as_wheel(tree) if is_plain(path) else read_wheel(self._wheels().build(tree)), tree.left_out
+        return as_wheel(tree) if is_plain(path) else read_cached_wheel(self._wheels().build(tree)), tree.left_out
 
     def _package(self, wheel: Wheel | None, left_out: tuple[LeftOut, ...], platform: NodePlatform) -> Package:
-        return make_package(wheel, [read_wheel(path) for path in self._needed(wheel, platform)], left_out)
+        return make_package(wheel, [read_cached_wheel(path) for path in self._needed(wheel, platform)], left_out)
 
     def _needed(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
         entries = self._context.config.load().deploy.requirements

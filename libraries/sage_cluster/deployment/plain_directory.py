@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sys
 import tomllib
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -47,10 +45,7 @@ def as_wheel(tree: SourceTree) -> Wheel:
                 where=str(root / name),
                 fix="rename it, or list it in .rayignore",
             )
-    members = tuple(
-        replace(PackageFile.of(f"site/{name}", (root / name).read_bytes()), executable=os.access(root / name, os.X_OK))
-        for name in tree.files
-    )
+    members = tuple(PackageFile.read(f"site/{name}", root / name) for name in tree.files)
     requires = [str(root / name) for name in DEPENDENCY_FILES if (root / name).is_file()][:1]
     name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
     return Wheel(root, name, "0", tuple(requires), members, (), (), {})

@@ -331,13 +331,13 @@ class SshStream:
         channel = self._channel
         return bool(self._unread or channel.recv_ready() or channel.eof_received or channel.closed)
 
-    def send(self, text: str) -> None:
+    def send(self, text: str | bytes) -> None:
         """Write to the command. Raises ConnectionLostError."""
         seconds = self._connection.answer_timeout
         self._channel.settimeout(seconds)
         try:
             with self._bounded(seconds):
-                self._channel.sendall(text.encode())
+                self._channel.sendall(text.encode() if isinstance(text, str) else text)
         except BROKEN as error:
             raise self._connection.lost(error) from error
 
