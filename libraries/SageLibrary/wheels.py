@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -17,8 +16,7 @@ from sage_results.recording.verdict import InfraError
 Result = TypeVar("Result")
 FETCH_SECONDS = 300
 NOTE = "fetched.txt"
-THREAD = "outside"
-_outside = ThreadPoolExecutor(max_workers=1, thread_name_prefix=THREAD)
+_outside = ThreadPoolExecutor(max_workers=1)
 
 
 def stay_outside() -> None:
@@ -28,9 +26,10 @@ def stay_outside() -> None:
 
 
 def outside(work: Callable[[], Result]) -> Result:
-    """Do work that needs the package index in this machine's own network."""
-    if threading.current_thread().name.startswith(THREAD):
-        return work()
+    """Do work that needs the package index in this machine's own network.
+
+    Calls cannot be nested, and the managers' package tools make their own.
+    """
     return _outside.submit(on_host, work).result()
 
 

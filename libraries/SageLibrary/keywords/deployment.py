@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
-from functools import partial
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -19,7 +18,7 @@ from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.waiting import as_text
-from SageLibrary.wheels import fetch, outside
+from SageLibrary.wheels import fetch
 
 DEPLOY = "/home/sage/.sage/deploy"
 CURRENT = f"{DEPLOY}/current"
@@ -48,7 +47,7 @@ class DeploymentKeywords(Component):
         """
         if requirements == ("sage-cluster",):
             for platform in self.context.deployment.platforms():
-                outside(partial(own_wheels, platform, self.context.cluster.config.load().deploy))
+                own_wheels(platform, self.context.cluster.config.load().deploy)
             return
         directory = self.context.results().absolute() / "wheels"
         logger.info(f"wheels: {', '.join(wheel.name for wheel in fetch(directory, *requirements))}")

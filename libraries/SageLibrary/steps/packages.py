@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Sequence
-from functools import partial
 
 from robot.api import logger
 
@@ -28,7 +27,6 @@ from SageLibrary.application.versions import (
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import BUSY_SECONDS
 from SageLibrary.waiting import scaled
-from SageLibrary.wheels import outside
 
 KEY = "deploy.requirements"
 HOME = "~/.sage/applications"
@@ -97,7 +95,7 @@ def _resolve(context: Context, wanted: list[str], platforms: Sequence[NodePlatfo
         context.configure_for_suite({KEY: list(dict.fromkeys(requirements)), REPLACEABLE: sorted(replaceable)})
         try:
             for platform in platforms:
-                wheels = outside(partial(context.deployment.fetch, platform))
+                wheels = context.deployment.fetch(platform)
                 logger.info(f"packages for Python {platform.python}: {', '.join(one.name for one in wheels) or 'none'}")
         except DeploymentError as error:
             problem = f"the application's requirements cannot be installed: {error.what}"

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import psutil
 import pytest
 
 from sage_lab import sweep
@@ -74,6 +75,8 @@ CASES = {
 
 @pytest.fixture
 def start(tmp_path):
+    started = []
+
     def start_try(program, fault):
         (tmp_path / "src").mkdir()
         (tmp_path / "src/mine.py").touch()
@@ -85,9 +88,13 @@ def start(tmp_path):
             *(f"--fault={name}" for name in fault.split(", ")),
         ]
         environ = {**os.environ, "SAGE_LAB": LAB}
-        return subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True)
+        started.append(subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True))
+        return started[-1]
 
     yield start_try
+    for process in (psutil.Process(one.pid) for one in started if one.poll() is None):
+        for hung in (*process.children(), process):
+            hung.kill()
     sweep(LAB)
 
 
