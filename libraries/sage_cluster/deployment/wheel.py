@@ -20,7 +20,6 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
-from typing import NamedTuple
 
 from sage_cluster.errors import DeploymentError
 
@@ -31,7 +30,8 @@ IN_MEMORY_BYTES = 1 << 18
 _LOCAL_HEADER_BYTES = 30
 
 
-class FileRange(NamedTuple):
+@dataclass(slots=True)
+class FileRange:
     """A range of bytes in a local file, such as a member of a wheel."""
 
     path: str
