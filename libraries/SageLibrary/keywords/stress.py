@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import secrets
 import time
-from functools import partial
 
 from robot.api import logger
 from robot.api.deco import keyword
@@ -27,7 +26,6 @@ from SageLibrary.stress.seed import the_seed
 from SageLibrary.stress.team import CONTROLLERS, LEASE_SECONDS, WORKERS, TeamRun
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import scaled
-from SageLibrary.wheels import outside
 
 ANSWER_SECONDS = 10.0
 """How long Ray may take to name its nodes: it has much to do here."""
@@ -120,7 +118,7 @@ class StressKeywords(Component):
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
         run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated
         platform = next(iter(self.context.deployment.platforms()))
-        package = outside(partial(own_package, platform, self.context.cluster.config.load().deploy))
+        package = own_package(platform, self.context.cluster.config.load().deploy)
         try:
             for controller in controllers:
                 controller.install(package)
