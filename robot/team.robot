@@ -17,8 +17,10 @@ Test Tags         team    orchestration    destructive
 *** Test Cases ***
 A Colleague's Stop Is Not Undone By Your Supervisor
     [Tags]    smoke
+    Given Note The Moment
     When The Colleague Runs    worker stop worker-2
-    Then Node Should Stay Without Ray    worker-2    4 s
+    Then Supervisor Should Record    worker-2    let go    within=30 s
+    And Node Should Stay Without Ray    worker-2    4 s
     When The Colleague Runs    stop
     Then Your Supervisor Should End    stopped the cluster
     And Every Node Should Be Clean
