@@ -27,8 +27,10 @@ def operations() -> list[tuple[str, inspect.Signature]]:
     found = []
     for manager in MANAGERS:
         for name, method in inspect.getmembers(manager, inspect.isfunction):
+            if name.startswith("_"):
+                continue
             signature = inspect.signature(inspect.unwrap(method), eval_str=True)  # without deprecated positions
-            if not name.startswith("_") and signature.return_annotation is OperationResult:
+            if signature.return_annotation is OperationResult:
                 found.append((f"{manager.__name__}.{name}", signature))
     return found
 

@@ -75,7 +75,10 @@ def test_the_package_names_every_dependency_that_the_managers_import():
         *sys.stdlib_module_names,
     }
     owners = packages_distributions()
-    assert {normal(owners[name][0]) for name in outside} - {"pydantic-core"} == NEEDED
+    # Only a subprocess of an installation imports rattler, and a supervisor installs nothing.
+    assert graph.find_modules_that_directly_import("rattler") == {"sage_cluster.environment.conda"}
+    assert not graph.find_modules_that_directly_import("sage_cluster.environment.conda")
+    assert {normal(owners[name][0]) for name in outside} - {"pydantic-core", "py-rattler"} == NEEDED
 
 
 def test_the_package_runs_by_itself(tmp_path):
