@@ -10,6 +10,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from sage_cluster.on_node.addresses import is_local
 from sage_cluster.on_node.ports import can_connect
 from sage_cluster.on_node.sessions import is_own
 
@@ -26,7 +27,9 @@ def announce(address: str) -> list[str]:
     advice = f"ray.init() here needs RAY_ADDRESS={address}"
     if named == address:
         return []
-    if _is_listening(named):
+    host, _, port = named.rpartition(":")
+    is_this_gcs = address.endswith(f":{port}") and is_local(host.strip("[]"))  # as after a change of bind_host
+    if not is_this_gcs and _is_listening(named):
         return [f"{advice}: without it, it joins the other cluster at {named}"]
     try:
         if not path.parent.exists():

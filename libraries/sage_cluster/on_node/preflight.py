@@ -125,7 +125,9 @@ def check_directory_to_be(temp_dir: str) -> None:
     above = (Path(temp_dir), *Path(temp_dir).parents)
     place = next(path for path in above if os.path.exists(path))  # Path's raises where it may not look
     if not os.access(place, os.W_OK | os.X_OK):
-        raise StartError(f"temp_dir {temp_dir} cannot be written: no right to write to {place}")
+        is_read_only = os.statvfs(place).f_flag & os.ST_RDONLY
+        reason = f"{place} is on a read-only file system" if is_read_only else f"no right to write to {place}"
+        raise StartError(f"temp_dir {temp_dir} cannot be written: {reason}; fix that, or change temp_dir")
     if place == Path(temp_dir):  # which may end in a slash
         _check_owner(temp_dir)
         if not session_directories(temp_dir):

@@ -165,3 +165,11 @@ def test_state_lies_in_temp_dir_where_the_home_takes_none(tmp_path, monkeypatch)
     monkeypatch.setattr(state_files, "HOME", "/dev/null/state")
     assert state_files.write(str(tmp_path), "token", "a") == state_files.find(str(tmp_path), "token")
     assert (tmp_path / "token").read_text() == "a"
+
+
+def test_an_earlier_address_of_this_head_is_no_other_cluster(address_file):
+    with socket.create_server(("127.0.0.1", 0)) as gcs:
+        port = gcs.getsockname()[1]
+        default_address.announce(f"127.0.0.1:{port}")
+        assert default_address.announce(f"127.0.0.2:{port}") == []
+    assert address_file.read_text() == f"127.0.0.2:{port}"

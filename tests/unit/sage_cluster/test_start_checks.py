@@ -142,8 +142,8 @@ def test_only_a_worker_on_the_heads_machine_may_have_its_address():
     [
         ("2.51.0", "3.11.2", "minor", ""),
         ("2.51.0", "3.11.2", "patch", versions.MATCH_LEVEL),
-        ("2.51.0", "3.12.7", "minor", "right one$"),
-        ("2.50.1", "3.11.2", "minor", "right one$"),
+        ("2.51.0", "3.12.7", "minor", r"right one\."),
+        ("2.50.1", "3.11.2", "minor", r"right one\."),
     ],
 )
 def test_rays_switch_allows_another_patch_level(monkeypatch, ray, python, level, error):
@@ -160,3 +160,10 @@ def test_rays_switch_allows_another_patch_level(monkeypatch, ray, python, level,
 @pytest.mark.parametrize(("skew", "expected"), [(2, "{}"), (-300, "s behind"), (300, "s ahead")])
 def test_a_skewed_clock_is_a_warning(skew, expected):
     assert expected in str(warns_of_skew(lambda: {"clock": time.time() + skew})())
+
+
+def test_a_dry_run_names_a_read_only_file_system(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "access", lambda *_: False)
+    monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY))
+    with pytest.raises(StartError, match=r"read-only file system.*change temp_dir"):
+        preflight.check_directory_to_be(f"{tmp_path}/ray")
