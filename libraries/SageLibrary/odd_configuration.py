@@ -8,6 +8,7 @@ import secrets
 from robot.api import logger
 
 from sage_cluster import ConfigManager
+from sage_cluster.config.schema import FAST_KEEPALIVE
 from sage_cluster.coordination.membership import Membership
 from sage_results.report.baseline import DIRECTORIES
 from SageLibrary.waiting import scaled
@@ -37,6 +38,7 @@ def make_odd(config: ConfigManager, chosen: str = "") -> None:
     for section, values in odd.items():
         config.set(section, {**config.get(section), **values})
     config.set("head.ray_args", [*config.get("head.ray_args"), METRICS_PORT])
+    config.set("cluster.keepalive", FAST_KEEPALIVE)
 
 
 def odd_values(seed: int) -> dict[str, dict[str, object]]:

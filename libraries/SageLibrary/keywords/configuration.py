@@ -26,7 +26,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.config import is_known, unknown_key
 from sage_cluster.config.document import parse_value
-from sage_cluster.config.importers.draft import LOG_LIMITS
+from sage_cluster.config.importers.draft import NEW_CLUSTER
 from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import ClusterBusyError, ConfigError
 from sage_cluster.operations.journal import Journal
@@ -366,7 +366,7 @@ class ConfigurationKeywords(Component):
         made = config_manager(source.with_name(f"new-{source.name}")).import_config(source)
         found, should = yaml.safe_load(made.read_text()), yaml.safe_load(expected)
         # A table need not name what every new file has.
-        complete = {**STAMP, **should, "cluster": LOG_LIMITS | should.get("cluster", {})}
+        complete = {**STAMP, **should, "cluster": NEW_CLUSTER | should.get("cluster", {})}
         if found not in (should, {**STAMP, **should}, complete):
             raise AssertionError(f"the configuration was {found}, should be {should}")
 

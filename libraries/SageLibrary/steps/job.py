@@ -101,13 +101,17 @@ class SubmittedJob:
                 runs.append(self._hit_target(replace(row, target=BUSIEST), judge))
         message = judge.describe(max(runs, key=lambda run: run.ended.seconds)) + self._coverage.summary
         if "power cut" in row.faults.names and self._keepalive != DEFAULT_KEEPALIVE:
-            setting = f"{KEEPALIVE}={self._keepalive}"
+            setting = f"{KEEPALIVE}={self._keepalive} (or cluster.keepalive)"
             return with_advice(message, f"set {setting} on your nodes too: by default, Ray can wait 5 minutes here")
         return message
 
     @property
     def _keepalive(self) -> str:
-        environ = {**(self._context.cluster.config.get("head.env") or {}), **self._job.sources.environment}
+        config = self._context.cluster.config
+        of_head = config.get("head.env") or {}
+        if KEEPALIVE not in of_head and (seconds := config.get("cluster.keepalive")):
+            return str(1000 * int(seconds))
+        environ = {**of_head, **self._job.sources.environment}
         return str(environ.get(KEEPALIVE, DEFAULT_KEEPALIVE))
 
     def _await_end(self, seconds: float, job: RunningJob) -> None:

@@ -205,7 +205,7 @@ def config_edit(call: Call) -> None:
 
 def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
     from sage_cluster.cli.resolved import print_settings, print_sources, resolved_nodes
-    from sage_cluster.config.check import doubts
+    from sage_cluster.config.check import doubts, failover_note
     from sage_cluster.config.exposure import open_ports_warning
 
     loaded = manager.validate()
@@ -216,6 +216,8 @@ def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
     exposure = [] if loaded.cluster.auth_token_path else [open_ports_warning(loaded, manager.path)]
     for doubt in (*doubts(loaded), *exposure):
         click.echo(f"{manager.path}: warning: {doubt}", err=True)
+    if note := failover_note(loaded):
+        click.echo(f"{manager.path}: note: {note}", err=True)
     nodes = resolved_nodes(loaded, with_ssh=resolve)
     if wants_json():
         print_json([asdict(node) for node in nodes])

@@ -18,12 +18,13 @@ from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import format_of, needs_import
 from sage_cluster.config.migration import migrated
 from sage_cluster.config.node_settings import NodeSettings
-from sage_cluster.config.schema import FORMER_KEYS, Config, is_loopback
+from sage_cluster.config.schema import FAST_KEEPALIVE, FORMER_KEYS, Config, is_loopback
 from sage_cluster.config.setup_guard import SkippedCommand, skipped_commands, without
 from sage_cluster.config.shell.redaction import redacted
 from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.config.unread_hosts import unread_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
+from sage_cluster.on_node.keepalive import sets_interval
 from sage_cluster.on_node.ray_arguments import gpu_problem, worker_port_problem
 
 VALUE_CHARACTERS = 80
@@ -119,6 +120,16 @@ def doubts(config: Config) -> Iterator[str]:
         for problem in filter(None, (gpus, worker_port_problem(node.num_cpus, node.ray_args))):
             affected.setdefault(problem, []).append(name)
     yield from (f"{', '.join(names)}: {problem}" for problem, names in affected.items())
+
+
+def failover_note(config: Config) -> str:
+    """Advice for a cluster with Ray's default keepalive; empty for any other."""
+    if not config.workers or config.cluster.keepalive or sets_interval(config.head.ray_args, config.head.env):
+        return ""
+    return (
+        "cluster.keepalive is not set, so a task waits five minutes after its worker has lost power; "
+        f"set it to {FAST_KEEPALIVE} and restart"
+    )
 
 
 def dotted(key: Sequence[object]) -> str:

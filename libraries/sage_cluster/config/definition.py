@@ -33,7 +33,7 @@ _SHARED = {
     "worker": _NODE,
     "remote": set(RemoteConfig.model_fields),
     "recovery": {"keep_workers"},
-    "cluster": {"auth_fallback", "python_version", "ray_version"},
+    "cluster": {"auth_fallback", "keepalive", "python_version", "ray_version"},
 }
 _OF_MEMBER = {*_NODE, "host", "port", "user", "group"}
 

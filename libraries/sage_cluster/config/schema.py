@@ -75,6 +75,8 @@ RayVersion = Annotated[
     Field(description="a version from 2.49 on, such as 2.61 or 2.61.0"),
 ]
 LOG_DIR = "~/.sage/logs"
+FAST_KEEPALIVE = 10
+"""The ``cluster.keepalive`` of new files."""
 
 
 # "head:" with nothing below it is how people leave a section at its defaults.
@@ -210,6 +212,8 @@ class ClusterConfig(Section):
     """Time for running work to finish before its worker is removed."""
     lease_timeout: Seconds = 20.0
     """Time until an unresponsive controller's lease expires and another controller may operate or supervise."""
+    keepalive: Annotated[Count | None, Field(le=3600, description="an integer from 1 to 3600, or null")] = None
+    """Interval of the pings by which Ray's callers notice a lost machine. Ray's 300 if unset; new files set 10."""
     auth_token_path: values.OptionalLocalPath = None
     """Local file with Ray's token; created, or fetched from the head, if missing. If unset, Ray requires no token."""
     auth_fallback: Switch = False

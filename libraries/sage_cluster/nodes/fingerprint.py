@@ -21,6 +21,8 @@ def fingerprint(node: RayNode) -> str:
     spec: Any = node.spec
     settings = {key: spec[key] for key in (*OF_EVERY_NODE, *(OF_THE_HEAD if node.role == "head" else ()))}
     settings |= {"keep_workers": spec["gcs_storage"], "auth_token_path": node.auth_token_path is not None}
+    if node.role == "head":
+        settings["keepalive"] = spec.get("keepalive")
     digests = {key: zlib.crc32(json.dumps(value, sort_keys=True).encode()) & 0xFFFF for key, value in settings.items()}
     return ",".join(f"{key}:{digest:x}" for key, digest in digests.items())
 

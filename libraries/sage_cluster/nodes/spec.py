@@ -127,6 +127,8 @@ def _node(
         "answer_timeout": config.cluster.answer_timeout,
         "heartbeat_interval": config.recovery.heartbeat_interval,
     }
+    if role == "head" and config.cluster.keepalive:
+        spec["keepalive"] = config.cluster.keepalive
     if config.is_managed:
         _use_environment(spec, config.environment_name)
     node = "" if name == place[0] else name

@@ -44,6 +44,7 @@ class NodeSpec(TypedDict):
     """
 
     environment: NotRequired[str]
+    keepalive: NotRequired[float]
     needs_mark: NotRequired[bool]
     next_cluster: NotRequired[str]
     role: Role

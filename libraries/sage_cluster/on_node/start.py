@@ -40,6 +40,7 @@ from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.gcs_storage import RECONNECT, make_room_for_storage, remove_storage
+from sage_cluster.on_node.keepalive import keepalive_arguments
 from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.logind import logout_warnings
 from sage_cluster.on_node.main import send
@@ -270,7 +271,8 @@ def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str)
         command.append(f"--resources={json.dumps(spec['resources'])}")
     if spec["labels"]:
         command.append(f"--labels={','.join(f'{name}={label}' for name, label in spec['labels'].items())}")
-    return [*command, *spec["ray_args"]]
+    keepalive = keepalive_arguments(spec.get("keepalive"), spec["ray_args"], {**os.environ, **environment.environ})
+    return [*command, *spec["ray_args"], *keepalive]
 
 
 def _command(spec: StartSpec, found: preflight.Found, address: str, ending: Collection[int] = ()) -> list[str]:

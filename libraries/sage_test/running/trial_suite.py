@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from robot import running
 
 from sage_cli.data import shipped
+from sage_cluster.config import schema
 from sage_results.recording.findings import APPLICATION
 from SageLibrary.application.advice import KEEPALIVE
 from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
 from SageLibrary.arguments.target import EACH_COMPONENT
 
 SERVICE_PROMISES = ("answer at least 95 %", "stall at most 5 s")
-FAST_KEEPALIVE = "10000"
+FAST_KEEPALIVE = str(1000 * schema.FAST_KEEPALIVE)
 OBJECT_STORE = 400_000_000
 """Bytes. The lab's own default suits only the small workloads of its suites."""
 LASTING = "5 s"
@@ -55,8 +56,11 @@ def _lasting(fault: str) -> str:
 def cluster_settings(resources: Mapping[str, object], keepalive: str, *, has_default_size: bool) -> dict[str, object]:
     """The configuration keys of a trial's cluster. ``resources`` are keys too; those with None are left out."""
     settings: dict[str, object] = {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": 2}
+    if keepalive == FAST_KEEPALIVE:
+        settings["cluster.keepalive"] = schema.FAST_KEEPALIVE
     for role in ("head", "worker"):
-        settings[f"{role}.env.{KEEPALIVE}"] = escaped(keepalive)
+        if keepalive != FAST_KEEPALIVE:
+            settings[f"{role}.env.{KEEPALIVE}"] = escaped(keepalive)
         if has_default_size:
             settings[f"{role}.object_store_memory"] = OBJECT_STORE
     return settings | {key: value for key, value in resources.items() if value is not None}

@@ -10,12 +10,12 @@ import yaml
 from pydantic import ValidationError
 
 from sage_cli.formats import STAMP
-from sage_cluster.config.schema import HeadConfig, RemoteConfig, SshConfig, WorkerConfig
+from sage_cluster.config.schema import FAST_KEEPALIVE, HeadConfig, RemoteConfig, SshConfig, WorkerConfig
 from sage_cluster.config.shell.redaction import redacted
 
 Data = dict[str, Any]
 
-LOG_LIMITS: Data = {"log_max_size": "1 GB", "log_max_days": 30}
+NEW_CLUSTER: Data = {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": FAST_KEEPALIVE}
 USE_A_KEY = "log in with a key: `sage-cluster setup-ssh` puts it there"
 _NOT_NEEDED = "the machines exist already, and no others are made"
 _REASONS = {
@@ -84,5 +84,5 @@ class Draft:
         # A line break in a name would end the comment.
         header = "".join(f"# {''.join(filter(str.isprintable, line))}\n" for line in lines)
         sections = {name: section for name, section in self.sections.items() if section}
-        content = {**STAMP, **sections, "cluster": LOG_LIMITS | (cluster or {}), "workers_ssh_hosts": self.workers}
+        content = {**STAMP, **sections, "cluster": NEW_CLUSTER | (cluster or {}), "workers_ssh_hosts": self.workers}
         return header + "\n" + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)

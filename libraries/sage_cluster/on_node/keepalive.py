@@ -1,0 +1,36 @@
+"""Sets the gRPC keepalive by which a caller learns that a machine has lost its power.
+
+Ray's servers answer "too many pings" to a client with a shorter interval than their own. The head's system config
+reaches every raylet and driver, whoever starts them, so their intervals cannot differ as environment variables could.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.ray_arguments import argument
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+OPTION = "--system-config"
+INTERVAL = "grpc_client_keepalive_time_ms"
+TIMEOUT = "grpc_client_keepalive_timeout_ms"
+TIMEOUT_MS = 90_000
+"""Longer than Ray's five health checks of 13 s, so that no caller gives up on a node that Ray still calls ALIVE."""
+
+
+def keepalive_arguments(seconds: float | None, ray_args: Sequence[str], environ: Mapping[str, str]) -> list[str]:
+    """The arguments that follow the head's ``ray_args``. The user's own Ray settings take precedence."""
+    if not seconds or sets_interval(ray_args, environ):
+        return []
+    settings = {INTERVAL: round(seconds * 1000), **({} if f"RAY_{TIMEOUT}" in environ else {TIMEOUT: TIMEOUT_MS})}
+    try:
+        return [f"{OPTION}={json.dumps({**settings, **json.loads(argument(ray_args, OPTION) or '{}')})}"]
+    except (ValueError, TypeError):
+        return []  # Ray reports the malformed option
+
+
+def sets_interval(ray_args: Sequence[str], environ: Mapping[str, str]) -> bool:
+    return f"RAY_{INTERVAL}" in environ or INTERVAL in (argument(ray_args, OPTION) or "")

@@ -1,0 +1,46 @@
+"""New files get a fast keepalive; existing files and the user's own Ray settings keep theirs."""
+
+import json
+
+import pytest
+
+from sage_cluster import ConfigManager
+from sage_cluster.config.check import failover_note
+from sage_cluster.config.schema import Config
+from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.on_node.environment import RayEnvironment
+from sage_cluster.on_node.keepalive import INTERVAL, OPTION, TIMEOUT
+from sage_cluster.on_node.start import ray_start_command
+
+
+def system_config(node):
+    last = ray_start_command(node.spec, RayEnvironment("ray", "python", (), node.spec["env"]), "192.0.2.1")[-1]
+    return json.loads(last.partition("=")[2]) if last.startswith(OPTION) else {}
+
+
+def test_a_new_file_sets_it_on_the_head_only(tmp_path):
+    manager = ConfigManager(tmp_path / "config.yaml")
+    manager.create_default_config()
+    manager.set("workers_ssh_hosts", "worker")
+    assert system_config(head_node(manager.load()))[INTERVAL] == 10_000
+    assert not system_config(worker_nodes(manager.load())[0])
+    assert not failover_note(manager.load())
+
+
+def test_an_existing_file_only_gets_a_note():
+    config = Config.model_validate({"workers_ssh_hosts": "worker"})
+    assert not system_config(head_node(config))
+    assert "cluster.keepalive" in failover_note(config)
+
+
+@pytest.mark.parametrize(
+    ("head", "expected"),
+    [
+        ({"env": {f"RAY_{INTERVAL}": "300000"}}, {}),
+        ({"env": {f"RAY_{TIMEOUT}": "600000"}}, {INTERVAL: 10_000}),
+        ({"ray_args": [f'{OPTION}={{"{INTERVAL}": 7}}']}, {INTERVAL: 7}),
+        ({"ray_args": [OPTION, f'{{"other": 1, "{TIMEOUT}": 7}}']}, {INTERVAL: 10_000, TIMEOUT: 7, "other": 1}),
+    ],
+)
+def test_the_users_ray_settings_take_precedence(head, expected):
+    assert system_config(head_node(Config.model_validate({"head": head, "cluster": {"keepalive": 10}}))) == expected
