@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -73,7 +74,11 @@ def environment_of(spec: NodeSpec) -> RayEnvironment:
     """As `find_environment`, by a node's specification, and with its ``env``. Raises EnvironmentNotFoundError."""
     if "environment" in spec and not (Path(spec["python_path"]).expanduser().parents[1] / ".complete").exists():
         raise EnvironmentNotFoundError(f"{spec['environment']} is not installed here; 'sage-cluster start' installs it")
-    found = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], tuple(spec["setup_commands"]))
+    commands, network = tuple(spec["setup_commands"]), _network_variables(spec)
+    if commands:
+        commands = (*(f"export {name}={shlex.quote(value)}" for name, value in network.items()), *commands)
+    found = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], commands)
+    found.environ |= network
     if "environment" in spec:  # a Ray in ~/.local would come first
         found.environ["PYTHONNOUSERSITE"] = "1"
     own = spec.get("env", {})
@@ -130,6 +135,14 @@ def python_of_script(program: str, path: str | None) -> str:
     if interpreter and Path(interpreter[0]).name == "env":
         interpreter = [shutil.which(interpreter[-1], path=path) or ""]
     return interpreter[0] if interpreter and Path(interpreter[0]).name.startswith("python") else ""
+
+
+def _network_variables(spec: NodeSpec) -> dict[str, str]:
+    if not (spec["setup_commands"] or spec.get("expand_env") or "health_check" in spec):
+        return {}  # nothing reads them before Ray starts, and they may cost a DNS query
+    from sage_cluster.on_node.interfaces import network_variables, ray_address
+
+    return network_variables(ray_address(spec))
 
 
 def _conda(ray_command: str, name: str, environ: Mapping[str, str], path: str) -> RayEnvironment:

@@ -16,6 +16,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.environment import RayEnvironment, python_of_script
+from sage_cluster.on_node.interfaces import ADDRESS, GLOO, INTERFACE
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 ENTRY = b"from ray.scripts.scripts import main"
 """What pip's script has. Any other `ray`, such as a wrapper or one of a release that differs, is run as it is."""
 SCRIPT_BYTES = 1000
-READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH"})
+READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH", ADDRESS, INTERFACE, GLOO})
 """Variables that Ray does not read while it is imported."""
 PROGRAM = """
 import os, sys

@@ -40,6 +40,7 @@ from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.gcs_storage import RECONNECT, make_room_for_storage, remove_storage
+from sage_cluster.on_node.interfaces import gloo_variables, network_variables
 from sage_cluster.on_node.keepalive import keepalive_arguments
 from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.logind import logout_warnings
@@ -173,7 +174,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
         keep_token(temp_dir, found.token)
         make_room_for_storage(found.keep)
         notice = executor.submit(report_ended, spec, ended)
-        _run(command, found, spec, launcher)
+        _run(command, found, spec, launcher, address)
     cleared += notice.result()
     preflight.close_directory(temp_dir)
     for process in session_processes(temp_dir):
@@ -310,7 +311,7 @@ def environ_of_ray(spec: StartSpec, environment: RayEnvironment, own: Mapping[st
     return environ | deployed_environ(spec["sage_home"], environ)
 
 
-def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: Launcher | None) -> None:
+def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: Launcher | None, address: str) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
     has_port_files = _waits_for_port_files(spec, found)
     oom_kills = cgroups.oom_kills()
@@ -322,6 +323,8 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: 
     environ = environ_of_ray(
         spec, found.environment, {**found.keep, **as_environ(found.versions), **ray_environ(temp_dir)}
     )
+    environ |= network_variables(address)
+    environ |= gloo_variables(environ)
     earlier = _server_logs(temp_dir) if linked_sessions(temp_dir) else {}  # of other nodes on this machine
     if launcher and not launcher.release(command, environ):
         launcher.discard()

@@ -1,0 +1,42 @@
+"""A node's address and interface reach its settings, and Gloo gets the interface only where it needs it."""
+
+import sys
+
+import pytest
+
+from sage_cluster.config.schema import Config
+from sage_cluster.nodes.spec import worker_nodes
+from sage_cluster.on_node import ports
+from sage_cluster.on_node.environment import environment_of
+from sage_cluster.on_node.interfaces import GLOO, INTERFACE, gloo_variables, interface_of
+
+
+@pytest.mark.parametrize(("address", "name"), [("127.0.0.1", "lo"), ("203.0.113.9", ""), ("2001:db8::9", ""), ("", "")])
+def test_the_interface_of_an_address(address, name):
+    assert interface_of(address) == name
+
+
+@pytest.mark.parametrize(
+    ("resolved", "environ", "added"),
+    [
+        ("127.0.1.1", {INTERFACE: "eth1"}, {GLOO: "eth1"}),
+        ("127.0.1.1", {INTERFACE: "eth1", GLOO: "ib0"}, {}),
+        ("127.0.1.1", {INTERFACE: ""}, {}),
+        ("192.0.2.1", {INTERFACE: "eth1"}, {}),
+    ],
+)
+def test_gloo_is_kept_off_the_loopback(monkeypatch, resolved, environ, added):
+    monkeypatch.setattr(ports, "resolve", lambda _: resolved)
+    assert gloo_variables(environ) == added
+
+
+def test_env_and_setup_commands_see_both(tmp_path):
+    worker = {
+        "python_path": sys.executable,
+        "setup_commands": ["export HOST_IP=$SAGE_NODE_ADDRESS"],
+        "env": {"NIC": "$SAGE_NODE_INTERFACE"},
+        "expand_env": True,
+    }
+    (node,) = worker_nodes(Config.model_validate({"worker": worker, "workers_ssh_hosts": "worker"}))
+    environ = environment_of({**node.spec, "temp_dir": str(tmp_path)}).environ
+    assert (environ["HOST_IP"], environ["NIC"]) == ("127.0.0.1", "lo")
