@@ -88,6 +88,10 @@ class WorkStatus:
     name: str
     state: str
     message: str = ""
+    attempts: int = 0
+    """The number of a job's latest attempt since an operator started it."""
+    last_error: str = ""
+    """The reason of a job's last failure, also while its retry runs."""
 
     @property
     def is_well(self) -> bool:

@@ -7,6 +7,7 @@ import hashlib
 import json
 import logging
 import time
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from sage_cluster.config.definition import OF_WORK, work_in
@@ -18,7 +19,8 @@ from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node.protocol import PackageSpec, WorkSpec
+from sage_cluster.on_node.job_retries import check_jobs
+from sage_cluster.on_node.protocol import FailedJob, JobsSpec, PackageSpec, WorkSpec
 from sage_cluster.on_node.work import FILE, RECORDED, apply_work
 from sage_cluster.on_node.work_packages import DATA, store_package
 
@@ -39,7 +41,7 @@ def declaration(config: ConfigManager | SharedConfig) -> dict[str, Any]:
     """The declared work as JSON values, with a Serve config in place of its path. Raises ConfigError."""
     work = config.load().work
     serve = read_serve_config(config.path, work.serve) if isinstance(work.serve, str) else work.serve
-    jobs = {name: {"entrypoint": job.entrypoint, "runtime_env": job.runtime_env} for name, job in work.jobs.items()}
+    jobs = {name: job.definition for name, job in work.jobs.items()}
     declared: dict[str, Any] = json.loads(json.dumps({"serve": serve, "jobs": jobs}, default=str))
     return declared
 
@@ -98,6 +100,18 @@ class WorkManager:
             fallback = {"serve": None, "jobs": {}}
         return self._apply(fallback, restores=True)
 
+    def failed_jobs(self, *, reported: Sequence[str] = (), retry: Sequence[str] = ()) -> list[FailedJob]:
+        """List the failed jobs; see `JobsSpec`. Only a ``retry`` needs an operation. Raises NodeError, SshError."""
+        config, work = self._context.config.load(), self._recorded()
+        if work and not work["jobs"]:
+            return []
+        limits = {name: job.get("retries", 0) for name, job in work["jobs"].items()} if work else {}
+        head = head_node(config)
+        spec: JobsSpec = {**head.spec, "env": {}, "limits": limits, "reported": [*reported], "retry": [*retry]}
+        if retry:
+            self._coordinator.confirm()
+        return self._nodes.call(head, check_jobs, spec, 4 * config.cluster.answer_timeout)["failed"]
+
     def _upload(self) -> dict[str, Any]:
         """Send the work's local directories to the head, and return the declaration with their URIs."""
         packed = prepare_work(self._context.config)
@@ -126,12 +140,20 @@ class WorkManager:
     def _apply(self, declared: dict[str, Any], *, restores: bool) -> list[WorkStatus]:
         config = self._context.config.load()
         head, timeout = head_node(config), config.work.timeout
-        private = {FILE: json.dumps(declared), RECORDED: json.dumps(self._recorded())}
+        private = {FILE: _for_head(declared), RECORDED: _for_head(self._recorded())}
         spec: WorkSpec = {**head.spec, "env": private, "timeout": timeout, "restores": restores}
         self._coordinator.confirm()
         waits = 1 if restores else 3  # for old jobs to stop, for the work, and for a rollback
         answer = self._nodes.call(head, apply_work, spec, waits * timeout + 2 * config.cluster.answer_timeout)
         return [WorkStatus(**row) for row in answer["work"]]
+
+
+def _for_head(work: dict[str, Any] | None) -> str:
+    """Serialise work without its retry limits, which are not part of a job's identity."""
+    if work is None:
+        return "null"
+    jobs = {name: {key: job[key] for key in job.keys() - {"retries"}} for name, job in work["jobs"].items()}
+    return json.dumps({**work, "jobs": jobs})
 
 
 def _result(part: WorkStatus, seconds: float) -> NodeResult:

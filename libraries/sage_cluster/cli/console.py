@@ -111,11 +111,16 @@ def print_status(status: ClusterStatus) -> None:
 
 def print_work(work: Sequence[WorkStatus]) -> None:
     """One row per declared application and job, then Ray's messages."""
-    rows = [(part.name, part.kind, click.style(part.state, fg="green" if part.is_well else "red")) for part in work]
-    print_table(("WORK", "KIND", "STATE"), rows)
+    rows = [
+        (part.name, part.kind, click.style(part.state, fg="green" if part.is_well else "red"), str(part.attempts or ""))
+        for part in work
+    ]
+    print_table(("WORK", "KIND", "STATE", "ATTEMPTS"), rows)
     for part in work:
         if part.message:
             click.secho(f"{part.kind} {part.name}: {part.message}", fg="red")
+        elif part.last_error:
+            click.secho(f"{part.kind} {part.name}: last error: {part.last_error}", fg="yellow")
 
 
 def _print_warnings(warnings: Sequence[str]) -> None:

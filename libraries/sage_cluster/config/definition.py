@@ -47,7 +47,7 @@ def definition_of(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: ANN401
         values.update(_flat((GROUP, name), group.model_dump(include=_NODE, exclude_unset=True)))
     values.update({(MEMBER, name): _shared(member) for name, member in _members(config).items()})
     for name, job in config.work.jobs.items():
-        values[JOB, name] = {"entrypoint": job.entrypoint, "runtime_env": job.runtime_env}
+        values[JOB, name] = job.definition
     if serve:
         values.update({(SERVE, str(key)): value for key, value in serve.items() if key != "applications"})
         values.update({(APPLICATION, str(app.get("name", "default"))): app for app in serve["applications"]})

@@ -18,6 +18,7 @@ from pydantic import AliasChoices, BeforeValidator, Field, ValidationInfo, field
 from sage_cli.deprecation import warn
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import NodeSettings, Section, nearest
+from sage_cluster.config.values import Count, Retries, Switch
 from sage_cluster.config.work import WorkConfig
 from sage_cluster.config.workers import (
     SSH_PORT,
@@ -59,9 +60,6 @@ def is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
-Switch = Annotated[bool, Field(strict=True, description="true or false")]
-Count = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), values.NUMBER_IN_QUOTES]
-Retries = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), values.NUMBER_IN_QUOTES]
 Seconds = values.Seconds
 Unjudged = Annotated[Any, Field(description="any value (used only by SAGE)")]
 Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]

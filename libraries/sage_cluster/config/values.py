@@ -196,3 +196,6 @@ Arguments = Annotated[
     AfterValidator(lambda arguments, info: check_arguments(arguments, info.data)),
     Field(description="a list of strings, one per argument of ray start"),
 ]
+Switch = Annotated[bool, Field(strict=True, description="true or false")]
+Count = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), NUMBER_IN_QUOTES]
+Retries = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), NUMBER_IN_QUOTES]

@@ -49,6 +49,14 @@ class DeclaredJob(Section):
         dict[str, Any], AfterValidator(as_ray_data), Field(description="a Ray runtime environment")
     ] = {}  # noqa: RUF012
     """As in Ray's Jobs API. Local directories, relative to the configuration file, are uploaded."""
+    retries: values.Retries = 0
+    """Number of times that the supervisor submits the job again after a failure. Changing it restarts nothing."""
+
+    @property
+    def definition(self) -> dict[str, Any]:
+        """The job as the cluster records it. Without retries, that is as earlier releases did."""
+        retries = {"retries": self.retries} if self.retries else {}
+        return {"entrypoint": self.entrypoint, "runtime_env": self.runtime_env, **retries}
 
 
 JobName = Annotated[
@@ -70,7 +78,7 @@ class WorkConfig(Section):
     ] = {}  # noqa: RUF012 - pydantic copies it
     """Long-running jobs by name: `{ingest: python -m ingest}`. A job that has succeeded is not run again."""
     timeout: values.Seconds = 300.0
-    """Seconds that `start` and `reconcile` wait for the work to be running."""
+    """Seconds that `start` and `reconcile` wait for the work to be running, and that a retry waits for workers."""
 
     @property
     def is_declared(self) -> bool:

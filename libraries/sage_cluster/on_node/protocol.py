@@ -227,6 +227,33 @@ class WorkRow(TypedDict):
     name: str
     state: str
     message: str
+    attempts: NotRequired[int]
+    last_error: NotRequired[str]
+
+
+class JobsSpec(NodeSpec):
+    """The retry ``limits`` by job name, the failed runs that have been ``reported``, and those to ``retry`` now."""
+
+    limits: dict[str, int]
+    reported: list[str]
+    retry: list[str]
+
+
+class FailedJob(TypedDict):
+    """A declared job whose latest ``run`` failed. That run was this ``attempt``, counted from 1."""
+
+    name: str
+    run: str
+    attempt: int
+    error: str
+    is_final: bool
+    is_reported: bool
+
+
+class FailedJobs(TypedDict):
+    """The declared jobs that are in the state FAILED."""
+
+    failed: Many[FailedJob]
 
 
 class WorkState(TypedDict):

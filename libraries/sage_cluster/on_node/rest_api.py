@@ -88,3 +88,8 @@ class RestApi:
 
 def run_number(run: dict[str, Any]) -> int:
     return int(run["submission_id"].rpartition("-")[2])
+
+
+def reason_in(message: str | None) -> str:
+    """The end of Ray's message about a job or application, without the traceback of Ray's own job manager."""
+    return (message or "").partition(" Full traceback:")[0].strip()[-MESSAGE_CHARACTERS:]

@@ -7,20 +7,18 @@ from __future__ import annotations
 
 import fcntl
 import json
-import shlex
 import time
-import zlib
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.record import FINISHED, finished_jobs
-from sage_cluster.on_node.rest_api import JOBS, MESSAGE_CHARACTERS, SERVE, RestApi, WorkError, run_number
+from sage_cluster.on_node.job_runs import identity_of, read_failures, submit, success_key, write_failures
+from sage_cluster.on_node.record import finished_jobs
+from sage_cluster.on_node.rest_api import JOBS, SERVE, RestApi, WorkError, reason_in, run_number
 from sage_cluster.on_node.serve_options import ignored_changes
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.waiting import wait_until
 from sage_cluster.on_node.work_packages import publish, remove_unused, reuse_uploads
-from sage_cluster.on_node.work_paths import references
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -50,7 +48,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
     if raylet is None:
         raise WorkError("the head does not run, so the declared work was not started; start the head")
     ray, declared = RestApi(spec, raylet, spec["timeout"]), json.loads(spec["env"][FILE])
-    with _locked(spec) as stored:
+    with locked_work(spec) as stored:
         is_applied = stored.get("applied_on") == ray.node_id
         declared = stored.get("declared", declared) if spec["restores"] else declared
         if missing := reuse_uploads(declared, stored.get("declared")):
@@ -67,7 +65,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
         runs = _change_or_revert(spec, ray, declared, previous, working, is_applied=is_applied)
     rows = _settled(spec, ray, declared, runs)
     failed = _failed_change(ray, rows, runs, declared, working) if working and any(working.values()) else None
-    with _locked(spec) as stored:
+    with locked_work(spec) as stored:
         if stored.get("declared") != declared:  # this call's controller is gone, and another has taken over
             return {"work": rows}
         if not (failed and working):
@@ -139,13 +137,13 @@ def _failed_change(ray: RestApi, rows: list[WorkRow], runs: list[str], declared:
     failed = {("DEPLOY_FAILED", app.get("name", "default")) for app in now if app not in before}
     latest = ray.latest_runs(runs)
     for name, job in declared["jobs"].items():
-        if job != working["jobs"].get(name) and latest.get(_identity(name, job), {}).get("driver_exit_code") is None:
+        if job != working["jobs"].get(name) and latest.get(identity_of(name, job), {}).get("driver_exit_code") is None:
             failed.add(("FAILED", name))
     return next((row for row in rows if (row["state"], row["name"]) in failed), None)
 
 
 @contextmanager
-def _locked(spec: NodeSpec) -> Iterator[dict[str, Any]]:
+def locked_work(spec: NodeSpec) -> Iterator[dict[str, Any]]:
     """Yield the stored work under a lock: the call of an interrupted controller may still be running."""
     try:
         with open(f"{cluster_files.make_directory(spec)}/{FILE}.lock", "a") as lock:
@@ -169,7 +167,7 @@ def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
 
 def _apply_jobs(spec: WorkSpec, ray: RestApi, declared: dict[str, Any], deadline: float) -> list[str]:
     """Stop outdated jobs and submit missing ones. Returns the submission id of each declared job's latest run."""
-    wanted = {_identity(name, job): job for name, job in declared.items()}
+    wanted = {identity_of(name, job): job for name, job in declared.items()}
 
     def outdated() -> list[str]:
         active = (job for job in ray.jobs() if job["status"] in ACTIVE)
@@ -181,26 +179,20 @@ def _apply_jobs(spec: WorkSpec, ray: RestApi, declared: dict[str, Any], deadline
         raise WorkError(f"the job {left[0]} did not stop in time, so no job was submitted; try again")
     submitted = ray.jobs()
     finished = finished_jobs(spec)  # after Ray's list: a job that ends in between is in one of the two
-    latest = {}
+    latest, failures = {}, read_failures(spec)
     for identity, job in wanted.items():
         runs = [run for run in submitted if run["metadata"]["sage_job"] == identity]
         states = [run["status"] for run in runs]
         if runs:
             latest[identity] = runs[-1]["submission_id"]
-        success = _success_key(identity.rpartition("-")[0], job)
+        success = success_key(identity.rpartition("-")[0], job)
         if success in finished or {*ACTIVE, "SUCCEEDED"} & set(states) or (states and spec["restores"]):
             continue
-        # The job itself records its success: the head may die before anybody has asked Ray.
-        mark = shlex.quote(f"{cluster_files.directory_of(spec)}/{FINISHED}{success}")
-        # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
-        latest[identity] = f"{identity}-{ray.head}-{run_number(runs[-1]) + 1 if runs else 1}"
-        request = {
-            "entrypoint": f"(\n{job['entrypoint']}\n) && {{ touch {mark} && sync {mark} || true; }}",
-            "submission_id": latest[identity],
-            "runtime_env": job["runtime_env"],
-            "metadata": {"sage_job": identity, "sage_head": ray.head},
-        }
-        ray.call("POST", JOBS, request)
+        if spec["restores"] and failures.get(identity, {}).get("is_exhausted"):
+            continue
+        latest[identity] = submit(spec, ray, identity.rpartition("-")[0], job, run_number(runs[-1]) if runs else 0)
+        if not spec["restores"] and failures.pop(identity, None):  # an operator's start renews the retries
+            write_failures(spec, failures)
     return list(latest.values())
 
 
@@ -212,32 +204,25 @@ def _rows(spec: NodeSpec, ray: RestApi | None, declared: dict[str, Any], runs: l
         found = deployed.get(name, {})
         rows.append(_row("application", name, found.get("status", "NOT_STARTED"), found.get("message")))
     latest = ray.latest_runs(runs) if ray and declared["jobs"] else {}
-    finished = finished_jobs(spec)
+    finished, failures = finished_jobs(spec), read_failures(spec)
     for name, job in declared["jobs"].items():
-        run = latest.get(_identity(name, job), {})
-        state = "SUCCEEDED" if _success_key(name, job) in finished else run.get("status", "NOT_STARTED")
-        rows.append(_row("job", name, state, run.get("message")))
+        run = latest.get(identity_of(name, job), {})
+        state = "SUCCEEDED" if success_key(name, job) in finished else run.get("status", "NOT_STARTED")
+        row = _row("job", name, state, run.get("message"))
+        if failure := failures.get(identity_of(name, job)):
+            if state == "NOT_STARTED" and failure["is_exhausted"]:  # on an earlier head
+                row = _row("job", name, "FAILED", failure["error"])
+            was_retried = state == "SUCCEEDED" or run.get("submission_id", failure["run"]) != failure["run"]
+            row["attempts"], row["last_error"] = failure["attempt"] + was_retried, failure["error"]
+        elif state != "NOT_STARTED":
+            row["attempts"] = 1
+        rows.append(row)
     return rows
 
 
 def _row(kind: str, name: str, state: str, message: str | None) -> WorkRow:
-    reason = (message or "").partition(" Full traceback:")[0]  # of Ray's own job manager
-    detail = "" if state in ("RUNNING", "SUCCEEDED") else reason.strip()[-MESSAGE_CHARACTERS:]
+    detail = "" if state in ("RUNNING", "SUCCEEDED") else reason_in(message)
     return {"kind": kind, "name": name, "state": state, "message": detail}
-
-
-def _identity(name: str, job: dict[str, Any]) -> str:
-    """A job with another definition is another job."""
-    return f"{name}-{zlib.crc32(json.dumps(job, sort_keys=True).encode()):08x}"
-
-
-def _success_key(name: str, job: dict[str, Any]) -> str:
-    """The job's identity without its uploads: an edit in a directory must not repeat a job that has succeeded."""
-    job = json.loads(json.dumps(job))
-    for reference in references({"serve": None, "jobs": {name: job}}).values():
-        if reference.package:
-            reference.replace("")
-    return _identity(name, job)
 
 
 def _store(spec: NodeSpec, ray: RestApi, declared: Work, runs: list[str], working: Work | None = None) -> None:

@@ -16,9 +16,15 @@ from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.waiting import Deadline
 
 Event = Mapping[str, Any]
-NAMES = {"repaired": "repaired", "repair failed": "repair_failed", "quarantined": "quarantined"}
+NAMES = {
+    "repaired": "repaired",
+    "repair failed": "repair_failed",
+    "quarantined": "quarantined",
+    "job failed": "job_failed",
+    "job given up": "job_given_up",
+}
 """The alerts that are journal events, by their names there."""
-DETAILS = ("reason", "action", "seconds", "error", "tried")
+DETAILS = ("reason", "action", "seconds", "error", "tried", "job", "attempt")
 LOOK_SECONDS = 0.5
 SETTLE_HEARTBEATS = 3
 """After an operator's operation, the nodes that it restarted have this long to be seen running."""

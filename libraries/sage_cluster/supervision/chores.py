@@ -11,6 +11,7 @@ from sage_cluster.coordination.intent import WORK
 from sage_cluster.errors import ClusterBusyError, SageError
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.steps.former_heads import FormerHeads
+from sage_cluster.supervision.job_retries import JobRetries
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.work_manager import WorkManager
@@ -28,6 +29,9 @@ class Chores:
         self._leadership = leadership
         self._may_repair = may_repair
         self._coordinator = self._context.coordinator
+        self._retries = JobRetries(repairer)
+        self.has_all_workers = False
+        """Whether no worker is missing that may yet be repaired."""
         self._head = self._restored_on = ""
         self._head_changed = threading.Event()
         self._ended = threading.Event()
@@ -81,6 +85,8 @@ class Chores:
                 ):
                     self._context.journal.record("work restored", work=[f"{part.kind} {part.name}" for part in work])
             self._restored_on = head
+        elif head and self._coordinator.intent.value(WORK):
+            self._retries.run(has_all_workers=self.has_all_workers)
 
     def _stop_heads(self) -> None:
         if self._leadership.head_missed_stop:

@@ -16,6 +16,7 @@ from sage_cluster.on_node.conditions import FILES_MISSING
 from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessEnded
 
 BUSY_FACTOR = 5
+MAX_DOUBLINGS = 32
 REJOIN_SECONDS = 30.0  # how long a kept worker may take to come back to Ray's view after its head
 STEADY_SECONDS = 2.0  # how long Ray's view must contradict the node's own before it is believed
 
@@ -181,7 +182,7 @@ def _of_silence(record: NodeRecord, ray: Mapping[str, str] | None, silence: floa
 
 def backoff(attempt: int, settings: RecoveryConfig) -> float:
     """How long to wait after an attempt, counted from 1, before the next; seconds, with jitter."""
-    delay = min(settings.backoff * 2.0 ** (attempt - 1), settings.backoff_limit)
+    delay = min(settings.backoff * 2.0 ** min(attempt - 1, MAX_DOUBLINGS), settings.backoff_limit)
     return delay * random.uniform(0.5, 1.5)  # noqa: S311 - jitter, no secret
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from sage_cluster.context import ClusterContext
+from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
 from sage_cluster.supervision.alerts import Event
 from sage_cluster.supervision.health import Health
@@ -23,6 +24,10 @@ COUNTERS = {
     "repaired": ("repairs", "Repairs that succeeded."),
     "repair_failed": ("failed_repairs", "Repairs that failed."),
     "quarantined": ("quarantines", "Times that a node was left to an operator."),
+}
+JOB_COUNTERS = {
+    "job_failed": ("job_failures", "Failed attempts of a declared job."),
+    "job_given_up": ("jobs_given_up", "Times that a declared job failed with no retry left."),
 }
 
 
@@ -41,7 +46,7 @@ class Metrics:
 
     def __call__(self, event: Event) -> None:
         with self._guard:
-            self._counts[event["event"], event["node"]] += 1
+            self._counts[event["event"], event.get("job", event["node"])] += 1
 
     def serve(self, host: str, port: int | None) -> None:
         """Listen there from now on, or nowhere without a port. A failure is recorded once, and retried."""
@@ -83,9 +88,16 @@ class Metrics:
         yield gauge
         with self._guard:
             counts = self._counts.copy()
-        for event, (name, meaning) in COUNTERS.items():
-            counter = CounterMetricFamily(f"sage_cluster_{name}", meaning, labels=["node"])
-            # From zero, so that rate() sees the first one.
-            for node in sorted({*states, *(node for kind, node in counts if kind == event)}):
-                counter.add_metric([node], counts[event, node])
-            yield counter
+        for label, counters, known in (("node", COUNTERS, states), ("job_name", JOB_COUNTERS, self._jobs())):
+            for event, (name, meaning) in counters.items():
+                counter = CounterMetricFamily(f"sage_cluster_{name}", meaning, labels=[label])
+                # From zero, so that rate() sees the first one.
+                for value in sorted({*known, *(value for kind, value in counts if kind == event)}):
+                    counter.add_metric([value], counts[event, value])
+                yield counter
+
+    def _jobs(self) -> list[str]:
+        try:
+            return list(self._context.config.load().work.jobs)
+        except ConfigError:
+            return []

@@ -43,6 +43,7 @@ PAUSE_SECONDS = 1.0
 RESUME_SECONDS = 5.0
 """How long a node's silence is ignored after a pause of the supervisor: it may have to reconnect."""
 REPAIRS_AT_ONCE = 8
+SETTLED = (Health.RUNNING, Health.QUARANTINED)
 REST_FACTOR = 50
 """The pause after judging all nodes, as a multiple of the CPU time that it took."""
 REST_SECONDS = 1.0  # at most: after many nodes failed at once, which takes long to write down, more may follow
@@ -360,7 +361,7 @@ class Supervisor:
     def _publish_states(self) -> None:
         known = [r for r in self._records.values() if r.state]
         states: States = {r.name: {"state": str(r.state), "reason": r.reason, "tried": r.tried} for r in known}
-        self._team.show(states)
+        self._team.show(states, has_all_workers=all(r.state in SETTLED for r in self._records.values()))
         self._publish(states)
         self._unpublished = False  # only now, so that a failed write is retried
 

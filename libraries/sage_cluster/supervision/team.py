@@ -44,7 +44,9 @@ class Team:
             if part:
                 part.stop()
 
-    def show(self, states: Mapping[str, SupervisorView]) -> None:
+    def show(self, states: Mapping[str, SupervisorView], *, has_all_workers: bool) -> None:
+        if self._chores:
+            self._chores.has_all_workers = has_all_workers
         self._metrics.states = states
         self._leadership.show(states)
 

@@ -13,7 +13,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node import cluster_files, work
+from sage_cluster.on_node import cluster_files, job_retries, work
 from sage_cluster.work_manager import declaration
 
 SERVE = {"applications": [{"name": "shop", "import_path": "shop:app"}]}
@@ -60,8 +60,9 @@ def ray(tmp_path, monkeypatch):
     with HTTPServer(("127.0.0.1", 0), Head) as server:
         server.jobs, server.applications, server.status, server.listings = [], {}, 200, 0
         server.options = {}
-        server.raylet = SimpleNamespace(role="raylet", node_id="first", address="127.0.0.1")
+        server.raylet = SimpleNamespace(role="raylet", node_id="first", address="127.0.0.1", argv=[])
         monkeypatch.setattr(work, "session_processes", lambda _: [server.raylet])
+        monkeypatch.setattr(job_retries, "session_processes", lambda _: [server.raylet])
         (tmp_path / "config.yaml").write_text(
             f"head: {{dashboard_port: {server.server_port}, ray_args: [--max-worker-port=10003]}}"
         )
@@ -264,3 +265,69 @@ def test_variables_and_dates_stay_as_typed(tmp_path, is_inline):
     expected = {"env_vars": {"A": "3.10", "B": "no", "C": "0022", "D": "4", "E": "true", "ON": "2027-01-01"}}
     assert application["runtime_env"] == result["jobs"]["a"]["runtime_env"] == expected
     assert application["args"] == {"2027-01-01": 2.5}
+
+
+def check(ray, limit=1, **request):
+    return job_retries.check_jobs({**ray.spec, "limits": {"etl": limit}, "reported": [], "retry": [], **request})[
+        "failed"
+    ]
+
+
+def fail(ray):
+    ray.jobs[-1].update(status="FAILED", message="worker lost")
+    return ray.jobs[-1]["submission_id"]
+
+
+def test_a_failure_is_counted_and_retried_once_whoever_asks(ray):
+    ray.apply(etl="run")
+    run = fail(ray)
+    answers = [*check(ray), *check(ray, reported=[run]), *check(ray)]
+    assert [(job["attempt"], job["is_reported"]) for job in answers] == [(1, False), (1, True), (1, True)]
+    assert check(ray, retry=[run]) == check(ray, retry=[run]) == []
+    assert states(ray) == ["FAILED", "RUNNING"]
+    (row,) = work.work_rows(ray.spec, ray.raylet)
+    assert (row["state"], row["attempts"], row["last_error"]) == ("RUNNING", 2, "worker lost")
+
+
+def test_a_retry_that_was_not_stored_is_found(ray):
+    ray.apply(etl="run")
+    run, stored = fail(ray), cluster_files.read(ray.spec, work.FILE)
+    check(ray, retry=[run])
+    cluster_files.write(ray.spec, work.FILE, stored)
+    check(ray, retry=[run])
+    assert (states(ray), reported(ray)) == (["FAILED", "RUNNING"], ["RUNNING"])
+
+
+def test_a_retry_waits_for_the_failed_driver_to_exit(ray):
+    ray.apply(etl="run")
+    ray.raylet.argv = ["sh", "-c", ray.jobs[0]["entrypoint"]]
+    assert check(ray, retry=[fail(ray)])
+    assert states(ray) == ["FAILED"]
+
+
+def test_the_limit_holds_across_head_repairs_until_an_operator_starts_the_job(ray):
+    ray.apply(etl="run")
+    check(ray, retry=[fail(ray)])
+    ray.raylet.node_id = "second"
+    assert ray.apply(restores=True) == {"etl": "RUNNING"}
+    (job,) = check(ray, retry=[fail(ray)])
+    assert (job["attempt"], job["is_final"]) == (2, True)
+    ray.raylet.node_id = "third"
+    assert ray.apply(restores=True) == {"etl": "FAILED"}
+    assert ray.apply(etl="run") == {"etl": "RUNNING"}
+    fail(ray)
+    assert check(ray)[0]["attempt"] == 1
+
+
+def test_a_failed_job_without_a_limit_runs_again_on_a_new_head(ray):
+    ray.apply(etl="run")
+    assert check(ray, 0, retry=[fail(ray)])[0]["is_final"]
+    ray.raylet.node_id = "second"
+    assert ray.apply(restores=True) == {"etl": "RUNNING"}
+
+
+def test_a_stopped_job_is_not_retried(ray):
+    ray.apply(etl="run")
+    ray.jobs[0]["status"] = "STOPPED"
+    assert check(ray, retry=[ray.jobs[0]["submission_id"]]) == []
+    assert states(ray) == ["STOPPED"]

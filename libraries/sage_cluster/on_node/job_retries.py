@@ -1,0 +1,72 @@
+"""Counts the failures of declared jobs on the head, and submits their retries.
+
+A retry names the failed run that it replaces, so a repeated request, or one of another supervisor, changes nothing.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node import cluster_files
+from sage_cluster.on_node.job_runs import identity_of, read_failures, submit, success_key, write_failures
+from sage_cluster.on_node.record import finished_jobs
+from sage_cluster.on_node.rest_api import RestApi, reason_in, run_number
+from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.work import FILE, locked_work
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from sage_cluster.on_node.protocol import FailedJob, FailedJobs, JobsSpec
+
+
+def check_jobs(spec: JobsSpec) -> FailedJobs:
+    """Record new failures, submit the requested retries, and list the jobs that stay failed. Raises WorkError."""
+    raylet = next((p for p in session_processes(spec["temp_dir"]) if p.role == "raylet"), None)
+    failed: list[FailedJob] = []
+    with locked_work(spec) as stored:
+        if raylet is None or stored.get("applied_on") != raylet.node_id:
+            return {"failed": failed}
+        ray = RestApi(spec, raylet, spec["answer_timeout"])
+        # Only Ray's full list has a retry whose answer was lost.
+        latest, finished = ray.latest_runs(None if spec["retry"] else stored.get("runs")), finished_jobs(spec)
+        runs = {identity: run["submission_id"] for identity, run in latest.items()}
+        jobs = stored["declared"]["jobs"]
+        for name, job in jobs.items():
+            run = latest.get(identity := identity_of(name, job))
+            if not run or run["status"] != "FAILED" or success_key(name, job) in finished:
+                continue
+            failure = _record_failure(spec, name, identity, run)
+            if failure["run"] in spec["retry"] and not failure["is_final"] and not _driver_runs(spec, run):
+                runs[identity] = submit(spec, ray, name, job, run_number(run))
+            else:
+                failed.append(failure)
+        if spec["retry"]:
+            declared = runs.keys() & {identity_of(name, job) for name, job in jobs.items()}
+            cluster_files.write(spec, FILE, {**stored, "runs": [runs[identity] for identity in declared]})
+    return {"failed": failed}
+
+
+def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any]) -> FailedJob:
+    failures, limit, submission = read_failures(spec), spec["limits"].get(name, 0), run["submission_id"]
+    last = failures.get(identity, {})
+    is_new = last.get("run") != submission
+    attempt = last.get("attempt", 0) + is_new
+    failure: FailedJob = {
+        "name": name,
+        "run": submission,
+        "attempt": attempt,
+        "error": reason_in(run.get("message")),
+        "is_final": attempt > limit,
+        "is_reported": submission in spec["reported"] or (not is_new and last["is_reported"]),
+    }
+    # A new head runs a failed job again, unless that would exceed a limit.
+    if (entry := {**failure, "is_exhausted": 0 < limit < attempt}) != last:
+        others = {key: other for key, other in failures.items() if other["name"] != name}
+        write_failures(spec, {**others, identity: entry})
+    return failure
+
+
+def _driver_runs(spec: JobsSpec, run: dict[str, Any]) -> bool:
+    """Whether the run's shell is still there. Ray fails a job as soon as its supervising actor has died."""
+    return any(run["entrypoint"] in process.argv for process in session_processes(spec["temp_dir"]))
