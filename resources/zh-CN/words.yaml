@@ -148,6 +148,7 @@ faults:
   temp dir emptied: 临时目录被清空
   conda missing: 缺少conda
   ray missing: 缺少Ray
+  gpu lost: GPU丢失
   wrong ray version: Ray版本不符
 
 operations:

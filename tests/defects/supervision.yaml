@@ -1,7 +1,7 @@
 # The supervisor: what it notices, decides and repairs.
 - name: repairs are only reported
   file: supervision/repair.py
-  find: "                results = self._start({name: how for name, how in due.items() if name in wanted}, before)"
+  find: "                results = self._start({name: how for name, how in due.items() if name in wanted}, wanted, before)"
   put: "                results = dict.fromkeys(set(due) & wanted, \"started\")"
   harm: A dead worker is reported as repaired, and stays dead.
   caught_by: recovery / A Failed Worker Is Back Without Help
@@ -20,7 +20,7 @@
   caught_by: recovery / A Lost Login Is Reported And Nothing Is Restarted
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
-  find: ClusterStart(self.context, self._membership.wanted(),
+  find: ClusterStart(self.context, wanted,
   put: ClusterStart(self.context, set(),
   harm: After a crash of the head the cluster is one node.
   caught_by: recovery / The Cluster Forms Anew When Its Head Dies
@@ -47,7 +47,7 @@
   subtle: true
 - name: workers that were stopped come back with the head
   file: supervision/repair.py
-  find: ClusterStart(self.context, self._membership.wanted(),
+  find: ClusterStart(self.context, wanted,
   put: ClusterStart(self.context, self._workers.list_workers(),
   harm: A worker that an operator took out of service runs again after the head has been repaired.
   caught_by: recovery / What A Person Stopped Stays Stopped

@@ -17,6 +17,7 @@ head:
   # ray_args: []              # extra arguments for "ray start"
 
 worker:
+  # health_check: test -w /data   # a worker that keeps failing this is drained
   # bind_host: 10.0.0.2       # the address that Ray binds to
   temp_dir: /tmp/ray_{user}_{name}   # Ray's temporary directory on each worker
   log_dir: ~/.sage/logs

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Any
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
 from sage_cluster.config import values
 
@@ -22,6 +22,24 @@ class Section(BaseModel):
     @classmethod
     def _without_empty_texts(cls, data: Any) -> Any:  # noqa: ANN401 - whatever the file has in this place
         return {key: value for key, value in data.items() if value != ""} if isinstance(data, dict) else data
+
+
+class HealthCheck(Section):
+    """The long form of `health_check`. Times are in seconds."""
+
+    command: values.OptionalLine = None
+    """Shell command that exits with 0 on a healthy node. It runs there with Ray's environment."""
+    timeout: values.Seconds = 30.0
+    """Time after which a check is killed, and has failed."""
+    interval: values.Seconds = 30.0
+    """Time between the supervisor's checks."""
+    failures: values.Count = 3
+    """Consecutive failures until a worker is drained and quarantined."""
+    gpus: values.Switch = True
+    """Also require `nvidia-smi`, if it is installed, to list at least `num_gpus` devices."""
+
+
+_COMMAND_ALONE = BeforeValidator(lambda check: {"command": check} if isinstance(check, str) else check)
 
 
 class NodeSettings(Section):
@@ -51,6 +69,8 @@ class NodeSettings(Section):
     """The `ray` executable, or `uv run ray`. Default: found in `conda_env`, next to `python_path`, or on PATH."""
     setup_commands: values.Commands = ()
     """Commands run in a bash login shell before Ray is located and run. Ray inherits `ulimit`, `umask` and `cd`."""
+    health_check: Annotated[HealthCheck | None, _COMMAND_ALONE, Field(description="a command or a health check")] = None
+    """Command that must succeed before a start and periodically; a worker that fails it takes no work."""
     num_cpus: values.OptionalCpus = None
     """Number of CPUs that Ray may use. Default: all."""
     num_gpus: values.OptionalGpus = None

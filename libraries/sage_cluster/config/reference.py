@@ -12,7 +12,7 @@ from typing import Any
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
-from sage_cluster.config.node_settings import NodeSettings, Section
+from sage_cluster.config.node_settings import HealthCheck, NodeSettings, Section
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import DeclaredJob
 from sage_cluster.config.workers import Worker, WorkerGroup
@@ -56,7 +56,7 @@ def reference() -> str:
         else:
             single.append(_row(name, field, _meanings(Config)[name]))
     parts += [_section_table("A worker in a list", Worker), _section_table("A group of workers", WorkerGroup)]
-    parts.append(_section_table("A declared job", DeclaredJob))
+    parts += [_section_table("A declared job", DeclaredJob), _section_table("A health check", HealthCheck)]
     parts.append(_table("## At the top level", "", single))
     return "\n".join(parts)
 

@@ -148,7 +148,7 @@ class Coordinator:
     def version_to_start(self, node: str) -> list[int]:
         if self._lease is None:
             return []
-        return list(self.intent.of_node(node)[:2]) if self._repairs else [self._lease.clock, next(self._steps)]
+        return list(self.intent.of_node(node)[:2]) if self.is_repairing else [self._lease.clock, next(self._steps)]
 
     def version_to_stop(self, node: str) -> list[int]:
         intent = self.intent
@@ -171,7 +171,7 @@ class Coordinator:
 
     def define(self, values: Mapping[Key, object]) -> None:
         """Record changes of the cluster's definition; None removes a value. Only an operator's operation does."""
-        if values and self._lease and not self._repairs and not self._lost:
+        if values and self._lease and not self.is_repairing and not self._lost:
             self.config.record(values, (self._lease.clock, next(self._steps)), this_author())
 
     def publish(self) -> None:
@@ -183,7 +183,7 @@ class Coordinator:
 
     def accept_edits(self, select: Callable[[Key], bool]) -> None:
         """Record the selected edits of the operator's file, which have taken effect."""
-        if not self._repairs:
+        if not self.is_repairing:
             self.define(self.config.compare().edits(select))
 
     def refresh(self, witnesses: Sequence[RayNode] | None = None) -> None:
@@ -201,7 +201,7 @@ class Coordinator:
 
     def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
         """Record that nodes are to RUN or be STOPPED. A repair decides nothing: it follows earlier decisions."""
-        if not self._repairs:
+        if not self.is_repairing:
             self.decide({f"{NODE}{node}": value for node in nodes}, at_once=value == STOPPED)
 
     def check_head(self) -> None:
@@ -219,7 +219,7 @@ class Coordinator:
         self._minority = None if lease.has_majority else self._minority or Deadline(lease.config.cluster.lease_timeout)
 
     @property
-    def _repairs(self) -> bool:
+    def is_repairing(self) -> bool:
         return self._lease is not None and self._lease.operation.kind is Kind.REPAIR
 
     def _begin(self, operation: Operation, wait: float, config: Config | None = None, earliest: int = 0) -> None:
@@ -229,7 +229,7 @@ class Coordinator:
             self._take(lease, wait)
         if operation.kind not in AFTER_A_MOVE:
             self.check_head()
-        if self._repairs and (reason := self._why_not_repair(lease)):
+        if self.is_repairing and (reason := self._why_not_repair(lease)):
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
         self._ended = threading.Event()
         threading.Thread(target=self._keep, args=(lease, self._ended), name="lease", daemon=True).start()
@@ -247,10 +247,10 @@ class Coordinator:
 
     def _take(self, lease: Lease, wait: float) -> None:
         deadline, ties, awaited = Deadline(wait), 0, ""
-        while rival := lease.take(waits=not self._repairs):
+        while rival := lease.take(waits=not self.is_repairing):
             is_tie = any(record["outcome"] == "released" for record in lease.records.values())
             ties += is_tie
-            if rival["id"] != awaited and kind_of(rival) is Kind.REPAIR and not self._repairs:
+            if rival["id"] != awaited and kind_of(rival) is Kind.REPAIR and not self.is_repairing:
                 deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # it gives way
             if deadline.passed() and not (is_tie and ties <= TRIES_AFTER_A_TIE):
                 raise _busy(lease, rival)
@@ -283,9 +283,9 @@ class Coordinator:
             return
         if not is_kept:
             self._lost = "another controller took the cluster over while this one was cut off or asleep"
-        elif self._repairs and seen and seen["is_awaited"]:
+        elif self.is_repairing and seen and seen["is_awaited"]:
             self._lost = "an operator waits for the cluster"
-        if self._lost and self._repairs:
+        if self._lost and self.is_repairing:
             self.give_way()
 
 

@@ -28,7 +28,7 @@ from sage_cluster.nodes.clock import warns_of_skew
 from sage_cluster.nodes.fingerprint import fingerprint
 from sage_cluster.nodes.program import ANSWER, NO_PYTHON, command_line
 from sage_cluster.nodes.prompted import PromptedCall
-from sage_cluster.nodes.spec import RayNode
+from sage_cluster.nodes.spec import RayNode, check_seconds
 from sage_cluster.on_node import private_input, protocol, ray_view
 from sage_cluster.on_node.authentication import NONE_YET, client_environ
 from sage_cluster.on_node.held_start import held_start
@@ -57,6 +57,10 @@ KEPT_SECONDS = 3.0
 
 class Versions(Protocol):
     """The source of the versions by which a node orders starts and stops."""
+
+    @property
+    def is_repairing(self) -> bool:
+        """Whether the running operation is a supervisor's."""
 
     def version_to_start(self, node: str) -> list[int]:
         """The version of a start that begins now; empty outside an operation."""
@@ -100,13 +104,13 @@ class RayNodes:
         """Start Ray within ``timeout`` seconds, unless it runs already. A start that is ``held`` there is used."""
         spec = self._start_spec(node, request, timeout)
         if held and _is_sent(held, f"{json.dumps({**spec, 'env': {}})}\n{_auth_token(node)}\n"):
-            return held.answer(timeout + 3 * node.spec["answer_timeout"])
-        return self._call_with_env(node, start, spec, timeout + 3 * node.spec["answer_timeout"], _auth_token(node))
+            return held.answer(_start_seconds(spec))
+        return self._call_with_env(node, start, spec, _start_seconds(spec), _auth_token(node))
 
     def hold_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.Started]:
         """Let a worker prepare its start, which takes up to ``timeout`` seconds, as does the wait for its release."""
         spec = self._start_spec(node, StartRequest(), timeout)
-        held = PromptedCall(self._pool, node, held_start, spec, 2 * timeout + 6 * node.spec["answer_timeout"])
+        held = PromptedCall(self._pool, node, held_start, spec, 2 * _start_seconds(spec))
         held.send(f"{json.dumps(spec['env'])}\n")
         return held
 
@@ -116,7 +120,7 @@ class RayNodes:
         timeout = node.spec["answer_timeout"]
         spec = self._start_spec(node, request, timeout)
         token = (read(Path(node.auth_token_path)) or NONE_YET) if node.auth_token_path else ""
-        return self._call_with_env(node, plan_start, spec, 3 * timeout, token)
+        return self._call_with_env(node, plan_start, spec, 3 * timeout + check_seconds(spec), token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
@@ -134,7 +138,7 @@ class RayNodes:
         if on_stage:
             spec["stage_frame"] = frame = f"{ANSWER}{new_nonce()}"
             on_output = messages_to(on_stage, frame)
-        seconds = timeout + 3 * node.spec["answer_timeout"]
+        seconds = _start_seconds(spec)
         return self._call_with_env(node, start_head, spec, seconds, _auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.Stopped:
@@ -282,7 +286,7 @@ class RayNodes:
         return WatchStream(self._pool.connection(node.target).stream(argv, ANSWER), nonce, node.name)
 
     def _start_spec(self, node: RayNode, request: StartRequest, timeout: float) -> protocol.StartSpec:
-        return {
+        spec: protocol.StartSpec = {
             **node.spec,
             "session": request.session,
             "fence": request.fence,
@@ -301,6 +305,10 @@ class RayNodes:
             "stage_frame": "",
             "version": self._versions.version_to_start(node.name),
         }
+        # A supervisor runs the check itself, because it overrules one that fails on the head or on most nodes.
+        if "health_check" in spec and self._versions.is_repairing:
+            del spec["health_check"]
+        return spec
 
     def _call_with_env(
         self,
@@ -355,6 +363,10 @@ class RayNodes:
             fix=f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
             f"(ssh {node.target.host} true); set python_path or ray_command in the configuration",
         )
+
+
+def _start_seconds(spec: protocol.StartSpec) -> float:
+    return spec["timeout"] + 3 * spec["answer_timeout"] + check_seconds(spec)
 
 
 def _is_sent(call: PromptedCall[protocol.Started], lines: str) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from sage_cluster.config.definition import LEARNED
-from sage_cluster.config.node_settings import NodeSettings
+from sage_cluster.config.node_settings import HealthCheck, NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import short_name
 from sage_cluster.on_node.conda import CONDA_PREFIXES
@@ -17,6 +17,7 @@ KEPT_LOGS = 12
 """Sessions. A repair that fails leaves two, and five are tried: those of the crash itself have to outlive them."""
 SAGE_HOME = "~/.sage"
 PEERS = 5
+DEFAULT_CHECK = HealthCheck()
 FORMER_TEMP_DIRS = {"head": "/tmp/ray_head", "worker": "/tmp/ray_worker"}  # noqa: S108 - on the nodes
 """The defaults of the first release, in which its clusters may still run."""
 
@@ -129,11 +130,29 @@ def _node(
     }
     if role == "head" and config.cluster.keepalive:
         spec["keepalive"] = config.cluster.keepalive
+    _add_health_check(spec, settings.health_check or DEFAULT_CHECK)
     if config.is_managed:
         _use_environment(spec, config.environment_name)
     node = "" if name == place[0] else name
     target = Target(*place, user=settings.user, key_path=settings.key_path, node=node)
     return RayNode(name, role, target, spec, config.cluster.auth_token_path, config.cluster.auth_fallback)
+
+
+def _add_health_check(spec: NodeSpec, check: HealthCheck) -> None:
+    gpus = (spec["num_gpus"] or 0) if check.gpus else 0
+    if check.command or gpus:
+        spec["health_check"] = {
+            "command": check.command or "",
+            "gpus": gpus,
+            "timeout": check.timeout,
+            "interval": check.interval,
+            "failures": check.failures,
+        }
+
+
+def check_seconds(spec: NodeSpec) -> float:
+    """The time that a node's health check may add to a request."""
+    return spec["health_check"]["timeout"] if "health_check" in spec else 0.0
 
 
 def _use_environment(spec: NodeSpec, name: str) -> None:

@@ -47,7 +47,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, st
         else [os.environ.get("SHELL") or "sh", "-lc", PRINT]
     )
     # Not through pipes: their end would come with that of a program which a login script leaves running.
-    with _scratch_file() as output, _scratch_file() as errors:
+    with scratch_file() as output, scratch_file() as errors:
         try:
             done = subprocess.run(
                 argv,
@@ -88,7 +88,7 @@ def shell_state(environ: Mapping[str, str]) -> tuple[str, ...]:
     return "bash", "-c", "; ".join([*steps, 'cd "$0" && exec "$@"']), environ.get("PWD", ".")
 
 
-def _scratch_file() -> IO[bytes]:
+def scratch_file() -> IO[bytes]:
     """In memory, as the disk may be full; on a disk where this Python cannot, such as conda's."""
     if hasattr(os, "memfd_create"):
         return open(os.memfd_create("output"), "w+b")

@@ -19,6 +19,7 @@ from sage_cluster.on_node.environment import RayEnvironment, environment_of, pyt
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import is_node
 from sage_cluster.on_node.gcs_storage import storage_environ
+from sage_cluster.on_node.health_check import health_failure
 from sage_cluster.on_node.node_lock import is_used_by_another
 from sage_cluster.on_node.processes import owner, variable
 from sage_cluster.on_node.ray_arguments import ALL_PORTS, CLIENT_PORT, RAYS_PORTS, argument, given_port
@@ -88,6 +89,8 @@ def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
         raise StartError(f"Ray cannot start its own processes from '{place}', since the path has a space; move it")
     versions = check_versions(spec, environment)
     check_resources(spec, environment)
+    if failure := health_failure(spec, environment):
+        raise StartError(f"{failure}\nRay was not started; repair the node, or correct its health_check or num_gpus")
     check_environment(environment, {**os.environ, **environment.environ}, token)
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)

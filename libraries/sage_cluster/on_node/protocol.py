@@ -32,6 +32,23 @@ class LogLimits(TypedDict):
     max_days: float | None
 
 
+class HealthCheck(TypedDict):
+    """The settings of a node's check; ``gpus`` is the number that it must have."""
+
+    command: str
+    gpus: int
+    timeout: float
+    interval: float
+    failures: int
+
+
+class CheckResult(TypedDict):
+    """The ``failure`` of a health check, with its output; empty if it passed."""
+
+    failure: str
+    has_raylet: bool
+
+
 class NodeSpec(TypedDict):
     """The specification of a node. An empty string means "not configured". Times are in seconds.
 
@@ -44,6 +61,7 @@ class NodeSpec(TypedDict):
     """
 
     environment: NotRequired[str]
+    health_check: NotRequired[HealthCheck]
     keepalive: NotRequired[float]
     needs_mark: NotRequired[bool]
     next_cluster: NotRequired[str]

@@ -20,6 +20,7 @@ NAMES = {
     "repaired": "repaired",
     "repair failed": "repair_failed",
     "quarantined": "quarantined",
+    "unhealthy": "unhealthy",
     "job failed": "job_failed",
     "job given up": "job_given_up",
 }
@@ -84,6 +85,8 @@ class Alerts:
         elif event["event"] in NAMES and (event.get("action") != "rejoin" or kind == "repair failed"):
             self._announce(node)
             self._send(NAMES[kind], event)
+            if kind == "quarantined":  # by its health check, a node gets there without an incident
+                self._open.add(node)
 
     def _confirm(self) -> None:
         leadership = self._leadership

@@ -1,16 +1,20 @@
-"""What the leading supervisor does besides starting nodes: restore work, and stop heads that must not run."""
+"""The leading supervisor's other tasks: restore and retry work, drain sick workers, and stop former heads."""
 
 from __future__ import annotations
 
 import logging
 import threading
 from collections.abc import Callable
+from functools import partial
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK
-from sage_cluster.errors import ClusterBusyError, SageError
+from sage_cluster.errors import ClusterBusyError, ConfigError, SageError
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.steps.former_heads import FormerHeads
+from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.worker_steps import WorkerSteps
+from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.job_retries import JobRetries
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
@@ -23,10 +27,13 @@ log = logging.getLogger(__name__)
 class Chores:
     """Each runs in a thread of its own, as a repair, and is retried with backoff until it succeeds."""
 
-    def __init__(self, repairer: Repairer, leadership: Leadership, may_repair: Callable[[], bool]) -> None:
+    def __init__(
+        self, repairer: Repairer, leadership: Leadership, checks: HealthChecks, may_repair: Callable[[], bool]
+    ) -> None:
         self._context: ClusterContext = repairer.context
         self._repairer = repairer
         self._leadership = leadership
+        self._checks = checks
         self._may_repair = may_repair
         self._coordinator = self._context.coordinator
         self._retries = JobRetries(repairer)
@@ -39,6 +46,7 @@ class Chores:
     def start(self) -> None:
         for name, chore, wake in (
             ("work", self._restore_work, self._head_changed),
+            ("health checks", self._drain_sick, self._ended),
             ("heads", self._stop_heads, self._ended),
         ):
             threading.Thread(target=self._repeat, args=(name, chore, wake), name=f"chore-{name}", daemon=True).start()
@@ -87,6 +95,23 @@ class Chores:
             self._restored_on = head
         elif head and self._coordinator.intent.value(WORK):
             self._retries.run(has_all_workers=self.has_all_workers)
+
+    def _drain_sick(self) -> None:
+        try:
+            nodes = self._checks.run_due()
+        except ConfigError:
+            return  # the supervisor has reported it
+        if not nodes:
+            return
+        with self._repairer.operation(", ".join(node.name for node in nodes)):
+            names = self._checks.sick() & self._context.membership.wanted()
+            drain = partial(WorkerSteps(self._context).remove, configured=True)
+            nodes = [node for node in nodes if node.name in names]
+            for result in on_all(self._context, nodes, drain, doing="draining", done="stopped"):
+                if result.success:
+                    self._context.journal.record("drained", node=result.name)
+                else:  # it is tried again after the next check
+                    self._context.journal.record("drain failed", node=result.name, error=result.error)
 
     def _stop_heads(self) -> None:
         if self._leadership.head_missed_stop:

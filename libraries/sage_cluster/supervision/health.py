@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import TypedDict, final
 
 from sage_cluster.config.schema import RecoveryConfig
+from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.conditions import FILES_MISSING
 from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessEnded
 
@@ -75,10 +76,18 @@ class NodeRecord:
     tried: list[str] = field(default_factory=list)
     respawns: int = 0  # of its dashboard
     next_respawn: float = 0.0
+    check_failure: str = ""  # of its last health check
+    is_sick: bool = False  # quarantined by that check
 
     def is_new(self, now: float, settings: RecoveryConfig) -> bool:
         """Whether it is too early to judge: no heartbeat yet, and it is not late."""
         return self.state is None and self.heartbeat is None and now - self.known_since <= settings.suspect_after
+
+    @property
+    def view(self) -> SupervisorView:
+        """The state that operators see, in which a running node with a failed check is suspect."""
+        state = Health.SUSPECT if self.check_failure and self.state is Health.RUNNING else self.state
+        return {"state": str(state), "reason": self.reason or self.check_failure, "tried": self.tried}
 
     def forget_signals(self, now: float) -> None:
         """Its raylet was replaced: earlier signals are about the former one."""

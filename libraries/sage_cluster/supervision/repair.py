@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 
@@ -42,16 +42,18 @@ class Repairer:
         self._cluster_start: ClusterStart | None = None
         self._workers = WorkerManager(context=context)
 
-    def repair(self, due: dict[str, Repair]) -> Outcome:
+    def repair(self, due: dict[str, Repair], sick: Collection[str] = ()) -> Outcome:
         """Start the nodes again, fencing those that need it; with the head all wanted workers get a new session.
 
         Repairs of different nodes may run at once, in threads of their own: together they are one operation.
+        The ``sick`` workers are left out.
         """
         before = self.interruptions
         try:
             with self.operation(", ".join(due)):
-                wanted = self._membership.wanted()
-                results = self._start({name: how for name, how in due.items() if name in wanted}, before)
+                wanted = set(self._membership.wanted()).difference(sick)
+                results = self._start({name: how for name, how in due.items() if name in wanted}, wanted, before)
+                results |= {name: "its health check fails" for name in due if name in sick}
         except ClusterBusyError:
             return Outcome(deferred=True)
         except SageError as error:
@@ -86,7 +88,7 @@ class Repairer:
             self._cluster_start.interrupt()
         self.context.close()
 
-    def _start(self, due: dict[str, Repair], interruptions: int) -> dict[str, str]:
+    def _start(self, due: dict[str, Repair], wanted: set[str], interruptions: int) -> dict[str, str]:
         """Start the nodes and journal the results. ``interruptions`` is their count before this repair."""
         head = head_node(self.context.config.load()).name
         for name, how in due.items():
@@ -95,7 +97,7 @@ class Repairer:
         results: list[OperationResult] = []
         if head in due:
             request = StartRequest(fence=due[head] is Repair.FENCE, recover=True)
-            self._cluster_start = ClusterStart(self.context, self._membership.wanted(), request)
+            self._cluster_start = ClusterStart(self.context, wanted, request)
             started, joined = self._cluster_start.run()
             results = [started.result, *([joined] if joined else [])]
         else:

@@ -31,6 +31,7 @@ from sage_cluster.supervision.health import (
     judge,
     rays_view,
 )
+from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.repair import Outcome, Repairer
 from sage_cluster.supervision.team import Team
 from sage_cluster.supervision.watcher import NodeWatcher
@@ -74,6 +75,7 @@ class Supervisor:
         self._journal = context.journal
         self._nodes = self._context.nodes
         self._repairer = Repairer(context.with_own_connections())
+        self._checks = HealthChecks(self._context)
         self._publish = publish
         self._signals = NodeSignals()
         self._records: dict[str, NodeRecord] = {}
@@ -108,7 +110,7 @@ class Supervisor:
         self._awake = time.clock_gettime(time.CLOCK_BOOTTIME)
         self._journal.record("supervisor started")
         sys.setswitchinterval(SWITCH_SECONDS)
-        self._team.start(self._repairer)
+        self._team.start(self._repairer, self._checks)
         while not (reason := self._reason_to_end()):
             if not self._attempt("a cycle", self._tick):
                 self._ended.wait(TICK_SECONDS)
@@ -225,6 +227,7 @@ class Supervisor:
         started = {
             name for name, start in wanted.items() if start != self._starts.get(name) and start.pid != os.getpid()
         }
+        self._checks.follow(nodes.values(), started)
         for node in nodes.values():
             self._attempt(f"watching {node.name}", partial(self._look_at, node, started))
         self._starts = wanted
@@ -283,6 +286,9 @@ class Supervisor:
         due: dict[str, Repair] = {}
 
         def judge_one(record: NodeRecord) -> None:
+            self._follow_check(record, now)
+            if record.is_sick:
+                return
             if head_is_away and settings.keep_workers and record.role == "worker":
                 record.rejoin_by = now + REJOIN_SECONDS
             verdict = judge(record, ray, now, settings)
@@ -310,6 +316,19 @@ class Supervisor:
             self._begin_repair({head: due[head]}, settings)  # it restarts the workers too
         elif due and not self._head_is_away():
             self._begin_repair(due, settings)
+
+    def _follow_check(self, record: NodeRecord, now: float) -> None:
+        """Quarantine a worker for as long as its health check calls it sick."""
+        failure, is_sick = self._checks.failure_of(record.name), self._checks.is_sick(record.name)
+        self._unpublished |= failure != record.check_failure
+        was_sick, record.is_sick, record.check_failure = record.is_sick, is_sick, failure
+        if is_sick:
+            if not was_sick:
+                self._journal.record("quarantined", node=record.name, reason=failure)
+            self._set_state(record, Health.QUARANTINED, failure)
+        elif was_sick:
+            record.reset(now)
+            self._set_state(record, Health.RECOVERING, "its quarantine has ended")
 
     def _awaits_head(self, record: NodeRecord, verdict: Verdict, settings: RecoveryConfig) -> bool:
         """Whether a worker that still answers is unwell because its head is, so that it has no incident of its own."""
@@ -360,7 +379,7 @@ class Supervisor:
 
     def _publish_states(self) -> None:
         known = [r for r in self._records.values() if r.state]
-        states: States = {r.name: {"state": str(r.state), "reason": r.reason, "tried": r.tried} for r in known}
+        states: States = {r.name: r.view for r in known}
         self._team.show(states, has_all_workers=all(r.state in SETTLED for r in self._records.values()))
         self._publish(states)
         self._unpublished = False  # only now, so that a failed write is retried
@@ -380,7 +399,11 @@ class Supervisor:
             return
         for name in due:
             self._set_state(self._records[name], Health.RECOVERING, "being repaired")
-        self._repairs.append((due, self._executor.submit(self._repairer.repair, due)))
+        self._repairs.append((due, self._executor.submit(self._repair, due)))
+
+    def _repair(self, due: dict[str, Repair]) -> Outcome:
+        self._checks.run_before_repair(due)
+        return self._repairer.repair(due, self._checks.sick())
 
     def _respawn_dashboard(self, record: NodeRecord, now: float, settings: RecoveryConfig) -> None:
         """Run the dashboard again. Without one the node still works, so after the last attempt it is only reported."""

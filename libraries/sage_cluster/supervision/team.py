@@ -13,6 +13,7 @@ from sage_cluster.operation import SUPERVISE, SUPERVISE_AS_SERVICE
 from sage_cluster.supervision.alerts import Alerts
 from sage_cluster.supervision.chores import Chores
 from sage_cluster.supervision.event_command import EventCommand
+from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.metrics import Metrics
 from sage_cluster.supervision.repair import Repairer
@@ -33,9 +34,9 @@ class Team:
         self._earlier_stop = self._coordinator.intent.entries.get(ALL)
         self._is_enabled = True
 
-    def start(self, repairer: Repairer) -> None:
+    def start(self, repairer: Repairer, checks: HealthChecks) -> None:
         self._coordinator.give_way = repairer.interrupt
-        self._chores = Chores(repairer, self._leadership, self._may_do_chores)
+        self._chores = Chores(repairer, self._leadership, checks, self._may_do_chores)
         for part in (self._leadership, self._alerts, self._chores):
             part.start()
 

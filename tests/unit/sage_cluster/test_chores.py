@@ -8,6 +8,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConnectionLostError
 from sage_cluster.supervision.chores import Chores
+from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.repair import Repairer
 
 
@@ -17,7 +18,7 @@ def test_only_a_chore_that_was_not_interrupted_has_failed(tmp_path, is_interrupt
     path.write_text("head: {host: head}\n")
     context = ClusterContext.of(ConfigManager(path))
     repairer = Repairer(context)
-    chores = Chores(repairer, SimpleNamespace(), may_repair=lambda: True)
+    chores = Chores(repairer, SimpleNamespace(), HealthChecks(context), may_repair=lambda: True)
 
     def chore():
         if is_interrupted:

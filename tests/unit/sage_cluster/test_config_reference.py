@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from sage_cluster.config.node_settings import Section
+from sage_cluster.config.node_settings import HealthCheck, Section
 from sage_cluster.config.reference import reference
 from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import Worker, WorkerGroup
@@ -16,7 +16,11 @@ PAGE = Path(__file__).parents[3] / "docs" / "configuration.md"
 def test_every_key_has_a_row_with_a_meaning() -> None:
     rows = re.findall(r"^\| `(\w+)` \| (.*) \| (.*) \| (.+) \|$", reference(), re.MULTILINE)
     sections = [value for _, value in Config() if isinstance(value, Section)]
-    keys = {key for section in (*sections, Worker(host="a"), WorkerGroup()) for key in type(section).model_fields}
+    keys = {
+        key
+        for section in (*sections, Worker(host="a"), WorkerGroup(), HealthCheck())
+        for key in type(section).model_fields
+    }
     assert {row[0] for row in rows} == keys | {
         "format_version",
         "workers_ssh_hosts",

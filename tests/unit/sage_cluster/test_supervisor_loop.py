@@ -86,7 +86,7 @@ class Repairer:
     def __init__(self, context: ClusterContext) -> None:
         self.context = context
 
-    def repair(self, due: dict[str, Any]) -> Outcome:
+    def repair(self, due: dict[str, Any], _sick=()) -> Outcome:
         raise KeyError("nobody thought of this")
 
     def interrupt(self) -> None:
@@ -100,7 +100,7 @@ class LongRepairer(Repairer):
         self.context = context
         self.interrupted = threading.Event()
 
-    def repair(self, due: dict[str, Any]) -> Outcome:
+    def repair(self, due: dict[str, Any], _sick=()) -> Outcome:
         self.interrupted.clear()
         with self.context.operations.exclusive(Operation(Kind.REPAIR, f"repair {', '.join(due)}")):
             self.interrupted.wait(60)

@@ -13,6 +13,7 @@ from sage_lab.faults.on_node.environment_faults import (
     TakenPort,
     WrongRayVersion,
 )
+from sage_lab.faults.on_node.gpu_faults import LostGpu
 from sage_lab.files import TEMP_DIRECTORY
 from sage_lab.lab import Lab
 
@@ -73,5 +74,12 @@ KINDS = (
         "Makes a ray executable report another version. Affects only clusters configured to use it.",
         OnNode(WrongRayVersion, lasts=True),
         (_PROGRAM, Option("version", "2.0.0", "the version to report")),
+    ),
+    Kind(
+        "gpu lost",
+        Family.ENVIRONMENT,
+        "Makes a stand-in for nvidia-smi report a lost GPU. No real GPU is touched.",
+        OnNode(LostGpu, lasts=True),
+        (Option("path", "/usr/local/bin/nvidia-smi", "where the stand-in is written"),),
     ),
 )
