@@ -111,8 +111,7 @@ Two Faults Hit Workers Chosen By Label
 
 *** Keywords ***
 Submit The Data Job
-    [Documentation]    Several files, an argument and a requirements file. With Ray's default keepalive, a task that
-    ...    a power cut has hit is run again only after five minutes.
+    [Documentation]    Several files, an argument and a requirements file.
     [Arguments]    ${options}=${EMPTY}
     Submit Job
     ...    python etl.py --rows 2400 ${options}
@@ -120,7 +119,6 @@ Submit The Data Job
     ...    requirements=requirements.txt
     ...    expect=2400 rows, 2400 distinct
     ...    results=squares.csv
-    ...    environment=RAY_grpc_client_keepalive_time_ms=60000
 
 Submit The Training Job
     [Documentation]    An epoch that was trained twice would have two checkpoints.

@@ -1,0 +1,117 @@
+*** Settings ***
+Documentation     Work moves off lost and sick workers: fast failover, retries of declared jobs, and health checks.
+
+Resource          ../resources/team/steps.resource
+
+Suite Setup       Bring The Lab Up
+Suite Teardown    Leave The Lab
+Test Setup        Start A Cluster With Alerts
+Test Teardown     End The Team's Story
+Test Timeout      6 minutes
+
+Test Tags         failover    orchestration    destructive
+
+
+*** Variables ***
+${SICK}    /home/sage/sick
+
+
+*** Test Cases ***
+A Task Is Retried Soon After A Power Cut
+    [Documentation]    With Ray's default keepalive, this takes five minutes.
+    Given A Job Has A Task On    worker-1    task_retries=3
+    When Cut The Power    worker-1
+    And Restore The Power    worker-1
+    Then Work Should Be    0    SUCCEEDED    within=90 s
+    And Events Should Have Been    work
+
+A Job That Lost A Worker Is Retried When The Worker Is Back
+    Given A Job Has A Task On    worker-1    job_retries=1
+    When Simulate Failure    worker-1
+    Then Work Should Be    0    SUCCEEDED
+    And Runs Of Job Should Be    etl    head    2
+    And Command Should End With    0    status    last error
+    And Events Should Have Been    work    job_failed
+    And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
+
+A Job Without Retries Stays Failed And Is Reported
+    Given A Job Has A Task On    worker-1
+    When Simulate Failure    worker-1
+    Then Events Should Have Been    work    job_failed    job_given_up
+    And Worker Should Be Back Without Help    worker-1    within=60 s
+    And Command Should End With    1    status    FAILED
+    And Runs Of Job Should Be    etl    head    1
+
+The Retry Limit Holds Across Supervisors And Head Repairs
+    Given Declare The Job    sleep 8; echo out of range; exit 3    2
+    And The Colleague Runs    --wait 60 start
+    And Runs Of Job Should Be    etl    head    2
+    When Kill The Supervisor
+    Then Events Should Have Been    work    job_failed    job_failed    job_failed    job_given_up
+    When Inject Fault    gcs killed    the head
+    Then Wait Until Keyword Succeeds    2 min    1 s    The Colleague Runs    journal    work restored
+    And Command Should End With    1    status    FAILED    out of range
+    And Runs Of Job Should Be    etl    head    3
+
+A Sick Worker Takes No Work Until Its Check Passes
+    Given Workers Have A Health Check
+    When Run On Node    worker-1    echo disk errors > ${SICK}
+    Then Supervisor Should Record    worker-1    drained    within=60 s
+    And Supervisor Should Record    worker-1    quarantined    disk errors
+    And Command Should End With    1    status    quarantined    disk errors
+    And Command Should End With    1    start --dry-run    disk errors
+    When Inject Fault    gcs killed    the head
+    Then Supervisor Should Record    worker-2    repaired    within=90 s
+    And Node Should Stay Without Ray    worker-1    3 s
+    When Run On Node    worker-1    rm ${SICK}
+    Then Events Should Have Been    worker-1    quarantined    repaired    recovered
+    And A Task Should Run On Nodes    worker-1
+
+A Check That Fails On Most Nodes Drains None
+    ${raylet}=    The Raylet Of    worker-2
+    When Configure    worker.health_check    {command: no-such-program, interval: 1}
+    Then Events Should Have Been    worker-2    unhealthy
+    When Simulate Failure    worker-1
+    Then Supervisor Should Record    worker-1    repaired    within=60 s
+    And Raylet Should Be The One Before    worker-2    ${raylet}
+
+A Worker That Loses Its GPU Is Drained
+    Given Configure    worker.num_gpus    1
+    And Configure    worker.health_check    {interval: 1}
+    When Inject Fault    gpu lost    worker-2
+    Then Supervisor Should Record    worker-2    drained    within=60 s
+    And Command Should End With    1    --wait 60 worker start worker-2    GPU is lost
+    When Heal Every Fault
+    Then Worker Should Be Back Without Help    worker-2    within=60 s
+
+
+*** Keywords ***
+Start A Cluster With Alerts
+    [Documentation]    Events go to a file, and no file of an earlier test is left on a node.
+    Create File    ${EVENT FILE}
+    FOR    ${node}    IN    @{NODES}
+        Run On Node    ${node}    rm -f ${SICK} /home/sage/task.started /home/sage/etl.runs
+    END
+    Configure    recovery.on_event    cat >> '${EVENT FILE}'
+    Configure    recovery.metrics_port    9265
+    Configure    cluster.keepalive    10
+    The Team's Cluster Runs
+    Note The Moment
+
+Workers Have A Health Check
+    [Documentation]    The check fails while a file exists, and prints its content.
+    Configure    worker.health_check    {command: "! cat ${SICK}", interval: 1}
+
+Declare The Job
+    [Documentation]    Starts the job ``etl``, which notes each of its runs on the head.
+    [Arguments]    ${command}    ${retries}
+    VAR    ${entrypoint}=    echo ${{ uuid.uuid4() }} >> ~/etl.runs; ${command}
+    Configure    work.jobs.etl
+    ...    {entrypoint: "${entrypoint}", retries: ${retries}, runtime_env: {working_dir: "${CURDIR}/../resources/jobs"}}
+    Command Should End With    0    reconcile
+
+A Job Has A Task On
+    [Documentation]    Declares a job with one task of 10 s, and waits until that runs on the worker.
+    [Arguments]    ${worker}    ${task_retries}=0    ${job_retries}=0
+    Declare The Job    python one_task.py ${worker} 10 ${task_retries}    ${job_retries}
+    Wait Until Keyword Succeeds    1 min    0.2 s    Run On Node    ${worker}    test -e /home/sage/task.started
