@@ -54,7 +54,14 @@ class JobClient:
             jobs = [
                 j for j in self.jobs() if (j.get("metadata") or {}).get("sage_job", "/-").rpartition("-")[0] == name
             ]
-        if not jobs or not jobs[-1].get("submission_id"):
+        if jobs and not jobs[-1].get("submission_id"):
+            driver = jobs[-1].get("driver_info") or {}
+            raise NodeError(
+                f"job {name} is a driver that was not submitted, so Ray can neither stop it nor show its output",
+                where="head",
+                fix=printable(f"to end it, kill process {driver.get('pid')} on {driver.get('node_ip_address')}"),
+            )
+        if not jobs:
             raise NodeError(f"there is no submitted job '{name}'", where="head", fix="see 'sage-cluster job list'")
         return str(jobs[-1]["submission_id"])
 

@@ -36,6 +36,7 @@ from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
 from sage_cluster.on_node.record import DEFINITION, exchange
 from sage_cluster.on_node.start import plan_start, start, start_head
+from sage_cluster.on_node.start_advice import limit_advice
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
 from sage_cluster.ssh.pool import SshPool
@@ -360,7 +361,8 @@ class RayNodes:
         raise NodeError(
             f"'{command.__name__}' ended with status {done.returncode} and no answer: {output}",
             where=node.name,
-            fix=f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
+            fix=limit_advice(output)
+            or f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
             f"(ssh {node.target.host} true); set python_path or ray_command in the configuration",
         )
 

@@ -14,6 +14,7 @@ from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.launcher import Launcher
 from sage_cluster.on_node.main import answer
 from sage_cluster.on_node.node_lock import unless_stopped
+from sage_cluster.on_node.resources import raise_file_limit
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.start import environ_of_ray, start_node
 
@@ -30,6 +31,7 @@ def held_start(spec: StartSpec) -> Started:
 
     Raises NotReleasedError too.
     """
+    raise_file_limit()
     launcher = None
     with suppress(CannotError):  # the start itself reports it
         if not session_processes(spec["temp_dir"]):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import re
+import resource
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cgroups
@@ -15,9 +17,17 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec
 
 MIN_STORE_BYTES = 75 * 1024 * 1024
+OPEN_FILES = 65536
 DEVICES = "/dev"
 NOTABLE_SHARE = 0.9
 """A limit above this share of the machine's memory is not worth a warning."""
+
+
+def raise_file_limit() -> None:
+    """Raise the soft limit on open files for this process's children; a raylet aborts when it runs out of them."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(OSError, ValueError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
 
 
 def check_resources(spec: StartSpec, environment: RayEnvironment) -> None:

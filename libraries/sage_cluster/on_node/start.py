@@ -50,7 +50,7 @@ from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner,
 from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_strings, variable
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
-from sage_cluster.on_node.resources import resource_warnings
+from sage_cluster.on_node.resources import raise_file_limit, resource_warnings
 from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, session_logs
 from sage_cluster.on_node.sessions import COOKIE, FINGERPRINT, HEAD, Process, linked_sessions, named, session_processes
 from sage_cluster.on_node.start_advice import REFUSAL, advice_for
@@ -137,6 +137,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     token = receive_token() if spec["token_authentication"] else ""
     if spec["role"] == "worker":
         member_mark.mark(spec)
+    raise_file_limit()
     found = preflight.look(spec, token, launcher.process.pid if launcher else 0)
     adopt_sessions(temp_dir, found.running)
     if found.raylet:

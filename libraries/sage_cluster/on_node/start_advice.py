@@ -11,7 +11,7 @@ REFUSAL = re.compile(r"^(Error|ValueError|AssertionError): |unexpected config pa
 TIMEOUT = re.compile(r"gave up after \d+ s$|not ready in time|timed out", re.MULTILINE | re.IGNORECASE)
 EXHAUSTED = {
     "No space left on device|Disk quota exceeded": "a disk is full: make room, or put temp_dir on another disk",
-    "Too many open files": "raise the limit on open files: add 'ulimit -n 65536' to setup_commands",
+    "Too many open files": "raise the limit on open files (ulimit -n; nofile in limits.conf) to 65536",
     "Resource temporarily unavailable|can't start new thread": "raise the limit on processes (ulimit -u, TasksMax)",
     "failed to map segment": "install Ray on a file system that is not mounted noexec, and check 'ulimit -v'",
 }
@@ -24,12 +24,16 @@ def advice_for(output: str, oom_kills: int) -> str:
             f"the OOM killer ended a process during the start, with {cgroups.memory()[0] / 1e6:.0f} MB allowed here: "
             "free or add memory, lower num_cpus, or set head.dashboard to false"
         )
-    for pattern, advice in EXHAUSTED.items():
-        if re.search(pattern, output):
-            return advice
+    if advice := limit_advice(output):
+        return advice
     if REFUSAL.search(output):
         return "Ray refused a setting: correct this node's ray_args, env or resources as its message says"
     return _timeout_advice() if TIMEOUT.search(output) else ""
+
+
+def limit_advice(output: str) -> str:
+    """The remedy for an exhausted resource that a program's output names; empty without one."""
+    return next((advice for pattern, advice in EXHAUSTED.items() if re.search(pattern, output)), "")
 
 
 def _timeout_advice() -> str:

@@ -402,3 +402,8 @@ def test_all_nodes_get_the_token_by_standard_input_alone(tmp_path: Path) -> None
     assert len(pool.calls) == 2
     assert read(path) not in str(pool.calls)
     assert str(path) not in str(pool.calls)
+
+
+def test_a_node_that_cannot_fork_is_advised_about_its_limit():
+    with pytest.raises(NodeError, match="ulimit -u"):
+        nodes_over(LocalPool("", 125, "fork: Resource temporarily unavailable")).probe(NODE)

@@ -167,3 +167,12 @@ def test_a_dry_run_names_a_read_only_file_system(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY))
     with pytest.raises(StartError, match=r"read-only file system.*change temp_dir"):
         preflight.check_directory_to_be(f"{tmp_path}/ray")
+
+
+@pytest.mark.parametrize(("soft", "hard", "raised"), [(1024, 524288, 65536), (1024, 4096, 4096), (99999, 99999, 99999)])
+def test_the_limit_on_open_files_is_raised_but_never_lowered(monkeypatch, soft, hard, raised):
+    limits = []
+    monkeypatch.setattr(resources.resource, "getrlimit", lambda _: (soft, hard))
+    monkeypatch.setattr(resources.resource, "setrlimit", lambda _, limit: limits.append(limit))
+    resources.raise_file_limit()
+    assert limits == [(raised, hard)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 import zipfile
 from contextlib import nullcontext
 from pathlib import Path
@@ -11,7 +12,9 @@ import pytest
 import yaml
 
 from sage_cluster.cli import job_client
+from sage_cluster.cli.job_client import JobClient
 from sage_cluster.cli.submit import submit
+from sage_cluster.errors import NodeError
 from tests.support.cluster_command import call, unreachable_cluster
 from tests.support.projects import lay_out
 
@@ -92,3 +95,10 @@ def test_wrong_usage_submits_nothing(client, given):
 def test_a_command_in_one_argument_runs_in_a_shell(client):
     call("submit", "--", "a && b > c")
     assert client.arguments == "-- sh -c a && b > c"
+
+
+def test_a_driver_that_was_not_submitted_is_named_with_its_process(monkeypatch):
+    job = {"submission_id": None, "driver_info": {"pid": "77", "node_ip_address": "192.0.2.1"}}
+    monkeypatch.setattr(JobClient, "_request", lambda *_: json.dumps(job))
+    with pytest.raises(NodeError, match="kill process 77 on 192"):
+        JobClient(0, 1, "").find("01000000")
