@@ -24,7 +24,8 @@ Two Lines Make A Cluster Of Bare Nodes
     [Tags]    smoke
     Given Command Should End With    1    start    cluster.python_version
     When The Versions Are    3.13    2.61
-    And The Cluster Is Started
+    Then Every Node Should Be    stopped
+    When The Cluster Is Started
     Then The Operation Should Succeed
     And Nodes Should Run    3.13    2.61    @{NODES}
     And A Task Should Run On Nodes    @{NODES}
@@ -72,7 +73,8 @@ An Upgrade That Is Cut Short Stops Nothing And Can Be Repeated
     And Nodes Should Run    3.13    2.61    @{NODES}
 
 SAGE Is Deployed And Runs A Pipeline
-    Given Configure    deploy.requirements    ["isage>=0.3.2,<0.4"]
+    [Documentation]    The second requirement is older than the version that came with Ray.
+    Given Configure    deploy.requirements    ["isage>=0.3.2,<0.4", "requests==2.32.3"]
     When The Cluster Runs With    3.11    2.61
     ${answers}=    Run Job    sage_on_every_node.py
     Then Job Should Answer On Nodes    ${answers}    [1, 4, 9, 16, 25]    @{NODES}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -242,7 +243,16 @@ class DeploymentManager:
         if wheel and wheel.path.is_dir():  # a plain directory, which pip cannot read
             entries, wheel = (*entries, *wheel.requires), None
         requirements = read_requirements(entries)
-        return self._wheels().needed_by(wheel, platform, requirements) if wheel or requirements.specifiers else []
+        if not (wheel or requirements.specifiers):
+            return []
+        try:
+            return self._wheels().needed_by(wheel, platform, requirements)
+        except DeploymentError:
+            if not self._context.config.load().environment_name:
+                raise
+        # The user chose only Ray's version for a managed environment, so any version that Ray allows will do.
+        with_ray = replace(requirements, specifiers=(*requirements.specifiers, "ray[default]"))
+        return self._wheels().needed_by(wheel, replace(platform, installed=(("ray", platform.ray),)), with_ray)
 
     def _wheels(self) -> WheelCache:
         settings = self._context.config.load().deploy

@@ -24,6 +24,7 @@ NOTHING: tuple[object, ...] = (None, [], {})
 """Empty values: in a file they mean the same. 0 and false are not empty."""
 INVALID = "an invalid value"
 BY_RAY = (
+    *("cluster.keepalive", "cluster.python_version", "cluster.ray_version"),
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
     *("cluster.auth_token_path", "recovery.keep_workers"),
 )
@@ -287,7 +288,7 @@ def _before(manager: ConfigManager, key: str) -> object:
 def _print_change(key: str, before: object, now: object) -> None:
     """Old and new value, and when the new one takes effect."""
     by_ray = f"{key}.".startswith(tuple(f"{one}." for one in BY_RAY))
-    when = "when Ray starts again" if by_ray else "from now on"
+    when = "when Ray starts again" if by_ray and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and now) or key.partition(".")[0] == "work":
         when = "from the next 'sage-cluster start' on"
     may_be_secret = re.search(

@@ -60,6 +60,7 @@ recovery:
 
 deploy:
   # project: ~/my-project     # what "sage-cluster deploy" sends: a project's directory, or a wheel
+  # requirements: ["ray[serve]", requirements.txt]
   # wheels: ~/wheels          # a directory with all wheels that it needs; no package index is used then
   # exclude: ["*.bin"]        # not deployed, like git-ignored files, secrets, caches and data
   keep: 3                     # releases that each node keeps, for rollback

@@ -17,6 +17,7 @@ from typing import Protocol, TypeVar
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.answers import (
     InputTakenError,
+    NoPythonError,
     WatchStream,
     answer_of,
     find_answer,
@@ -351,7 +352,7 @@ class RayNodes:
         if answer is not None:
             return answer_of(command, answer, node.name)
         if NO_PYTHON in done.stderr:
-            raise NodeError(
+            raise NoPythonError(
                 printable(done.stderr.strip()[-2000:]),
                 where=node.name,
                 fix="'sage-cluster start' installs one if cluster.python_version and cluster.ray_version are set; "

@@ -26,6 +26,10 @@ Spec = TypeVar("Spec")
 Answer = TypeVar("Answer")
 
 
+class NoPythonError(NodeError):
+    """The node answers over SSH, but has none of the configured Pythons."""
+
+
 class InputTakenError(NodeError):
     """A login script has read the input of a command, which therefore did nothing."""
 

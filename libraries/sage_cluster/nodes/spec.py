@@ -35,6 +35,7 @@ class RayNode:
     spec: NodeSpec
     auth_token_path: str | None = None
     auth_fallback: bool = False
+    is_managed: bool = False
 
 
 def head_node(config: Config) -> RayNode:
@@ -135,7 +136,9 @@ def _node(
         _use_environment(spec, config.environment_name)
     node = "" if name == place[0] else name
     target = Target(*place, user=settings.user, key_path=settings.key_path, node=node)
-    return RayNode(name, role, target, spec, config.cluster.auth_token_path, config.cluster.auth_fallback)
+    return RayNode(
+        name, role, target, spec, config.cluster.auth_token_path, config.cluster.auth_fallback, config.is_managed
+    )
 
 
 def _add_health_check(spec: NodeSpec, check: HealthCheck) -> None:

@@ -10,6 +10,7 @@ from sage_cluster.config.schema import Config
 from sage_cluster.errors import SageError
 from sage_cluster.model import NodeState, NodeStatus
 from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.nodes.answers import NoPythonError
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.conditions import FILES_MISSING
 from sage_cluster.on_node.protocol import Probe, RayRow
@@ -63,6 +64,8 @@ def node_status(node: RayNode, probe: Probe | SageError, rows: RayRows) -> NodeS
     status = partial(NodeStatus, node.name, node.target.host, node.target.port, node.role)
     if isinstance(probe, SageError):
         row = rows.alive_by_name.get(node.name)
+        if isinstance(probe, NoPythonError) and node.is_managed and not row:
+            return status(state=NodeState.STOPPED)  # its first start installs Python
         return status(
             state=NodeState.CUT_OFF if row else NodeState.UNREACHABLE,
             ray_state=row["state"] if row else "",
