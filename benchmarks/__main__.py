@@ -14,6 +14,7 @@ from rich.console import Console
 from benchmarks import (
     bare_nodes,
     deployment,
+    failover,
     fanout,
     lab_commands,
     ray_up,
@@ -191,6 +192,14 @@ def ray_up_command(lab: str, workers: int, repeat: int) -> None:
 def bare_nodes_command(lab: str, workers: int, repeat: int) -> None:
     """Install Python and Ray and start a cluster, by the manager and by hand."""
     _print(bare_nodes.measure_bare_nodes(lab, workers, repeat))
+
+
+@main.command("failover")
+@lab_option
+@repeat_option
+def failover_command(lab: str, repeat: int) -> None:
+    """Cut workers' power under running tasks, with a new file's keepalive and with Ray's."""
+    _print(failover.measure_failover(lab, repeat))
 
 
 @main.command("scale")
