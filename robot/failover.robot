@@ -106,7 +106,8 @@ Declare The Job
     [Documentation]    Starts the job ``etl``, which notes each of its runs on the head.
     [Arguments]    ${command}    ${retries}
     VAR    ${entrypoint}=    echo ${{ uuid.uuid4() }} >> ~/etl.runs; ${command}
-    Configure    work.jobs.etl
+    Configure
+    ...    work.jobs.etl
     ...    {entrypoint: "${entrypoint}", retries: ${retries}, runtime_env: {working_dir: "${CURDIR}/../resources/jobs"}}
     Command Should End With    0    reconcile
 
