@@ -30,7 +30,7 @@ A Job That Lost A Worker Is Retried When The Worker Is Back
     When Simulate Failure    worker-1
     Then Work Should Be    0    SUCCEEDED
     And Runs Of Job Should Be    etl    head    2
-    And Command Should End With    0    status    last error
+    And Command Should End With    0    status    last error: ray.exceptions
     And Events Should Have Been    work    job_failed
     And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
 
@@ -65,7 +65,7 @@ A Sick Worker Takes No Work Until Its Check Passes
     And Node Should Stay Without Ray    worker-1    3 s
     When Run On Node    worker-1    rm ${SICK}
     Then Events Should Have Been    worker-1    quarantined    repaired    recovered
-    And A Task Should Run On Nodes    worker-1
+    And A Task Should Run On Nodes    @{NODES}
 
 A Check That Fails On Most Nodes Drains None
     ${raylet}=    The Raylet Of    worker-2

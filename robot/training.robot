@@ -52,4 +52,4 @@ Submit The Classifier
     [Documentation]    Runs the training without faults; later runs must write the same digest of the weights.
     [Arguments]    ${options}=${EMPTY}    &{settings}
     Submit Job    python train.py $SHARED_DIR ${options}    working_dir=classifier    requirements=requirements.txt
-    ...    expect=accuracy 1.0 after 12 checkpoints    results=weights.txt    &{settings}
+    ...    expect=accuracy 1.0 after 12 checkpoints    results=$SHARED_DIR/weights.txt    &{settings}

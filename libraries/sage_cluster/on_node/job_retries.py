@@ -5,12 +5,15 @@ A retry names the failed run that it replaces, so a repeated request, or one of 
 
 from __future__ import annotations
 
+import os
+import re
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
 from sage_cluster.on_node.job_runs import identity_of, read_failures, submit, success_key, write_failures
 from sage_cluster.on_node.record import finished_jobs
-from sage_cluster.on_node.rest_api import RestApi, reason_in, run_number
+from sage_cluster.on_node.rest_api import MESSAGE_CHARACTERS, RestApi, reason_in, run_number
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.work import FILE, locked_work
 
@@ -18,6 +21,10 @@ if TYPE_CHECKING:
     from typing import Any
 
     from sage_cluster.on_node.protocol import FailedJob, FailedJobs, JobsSpec
+    from sage_cluster.on_node.sessions import Process
+
+LOG_BYTES = 200_000
+EXCEPTION = re.compile(r"^[\w.]+(?:Error|Exception): .+", re.MULTILINE)
 
 
 def check_jobs(spec: JobsSpec) -> FailedJobs:
@@ -36,7 +43,7 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
             run = latest.get(identity := identity_of(name, job))
             if not run or run["status"] != "FAILED" or success_key(name, job) in finished:
                 continue
-            failure = _record_failure(spec, name, identity, run)
+            failure = _record_failure(spec, name, identity, run, _error_of(run, raylet))
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _driver_runs(spec, run):
                 runs[identity] = submit(spec, ray, name, job, run_number(run))
             else:
@@ -47,7 +54,7 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
     return {"failed": failed}
 
 
-def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any]) -> FailedJob:
+def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any], error: str) -> FailedJob:
     failures, limit, submission = read_failures(spec), spec["limits"].get(name, 0), run["submission_id"]
     last = failures.get(identity, {})
     is_new = last.get("run") != submission
@@ -56,7 +63,7 @@ def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any
         "name": name,
         "run": submission,
         "attempt": attempt,
-        "error": reason_in(run.get("message")),
+        "error": error,
         "is_final": attempt > limit,
         "is_reported": submission in spec["reported"] or (not is_new and last["is_reported"]),
     }
@@ -65,6 +72,20 @@ def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any
         others = {key: other for key, other in failures.items() if other["name"] != name}
         write_failures(spec, {**others, identity: entry})
     return failure
+
+
+def _error_of(run: dict[str, Any], raylet: Process) -> str:
+    """Ray's message, after the driver's last exception if it lacks that: a lost node's error ends with a long log."""
+    reason, path = (
+        reason_in(run.get("message")),
+        f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log",
+    )
+    with suppress(OSError), open(path, "rb") as log:
+        log.seek(max(0, os.path.getsize(path) - LOG_BYTES))
+        exceptions = EXCEPTION.findall(log.read(LOG_BYTES).decode(errors="replace"))
+        if exceptions and exceptions[-1] not in reason:
+            return f"{exceptions[-1][:MESSAGE_CHARACTERS]}\n...{reason}"
+    return reason
 
 
 def _driver_runs(spec: JobsSpec, run: dict[str, Any]) -> bool:

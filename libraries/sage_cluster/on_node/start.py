@@ -67,6 +67,8 @@ LOG_LINES = 15
 STACK_FRAME = re.compile(r"\(\+0x[0-9a-f]+\) \[0x|\(__libc_start_main\+0x")
 FATAL = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 """A line of the highest severity in the log of a raylet or a GCS: why it aborted."""
+DASHBOARD_FAILURE = re.compile(r"Failed to start the dashboard.*|Module \w+ failed to start.*")
+"""Ray follows these lines with the dashboard's log, which pushes them out of the last lines."""
 LOOK_SECONDS = 0.5
 EARLY_LOOKS = 2400
 """In the time for a start, until the raylet is there: it waits for a file that is written when it has been seen."""
@@ -345,6 +347,7 @@ def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: 
     causes, tails = _causes(temp_dir), _log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
+    causes += "".join(f"\n{line}" for line in DASHBOARD_FAILURE.findall(text)[:2])
     if REFUSAL.search(text + causes):  # a confirmed refusal is reported without a traceback, and is not retried
         check_arguments(spec, found.environment, command, is_running=False)
     raise RayStartFailedError(f"'ray start' {problem}{causes}\n{_last_lines(text)}{tails}", oom_kills)

@@ -8,7 +8,9 @@ import re
 from sage_cluster.on_node import cgroups
 
 REFUSAL = re.compile(r"^(Error|ValueError|AssertionError): |unexpected config parameter", re.MULTILINE)
-TIMEOUT = re.compile(r"gave up after \d+ s$|not ready in time|timed out", re.MULTILINE | re.IGNORECASE)
+TIMEOUT = re.compile(
+    r"gave up after \d+ s$|not ready in time|timed out|start the dashboard *$", re.MULTILINE | re.IGNORECASE
+)
 EXHAUSTED = {
     "No space left on device|Disk quota exceeded": "a disk is full: make room, or put temp_dir on another disk",
     "Too many open files": "raise the limit on open files (ulimit -n; nofile in limits.conf) to 65536",

@@ -210,9 +210,9 @@ def _rows(spec: NodeSpec, ray: RestApi | None, declared: dict[str, Any], runs: l
         state = "SUCCEEDED" if success_key(name, job) in finished else run.get("status", "NOT_STARTED")
         row = _row("job", name, state, run.get("message"))
         if failure := failures.get(identity_of(name, job)):
-            if state == "NOT_STARTED" and failure["is_exhausted"]:  # on an earlier head
-                row = _row("job", name, "FAILED", failure["error"])
             was_retried = state == "SUCCEEDED" or run.get("submission_id", failure["run"]) != failure["run"]
+            if not was_retried and (run or failure["is_exhausted"]):  # without a run, it failed on an earlier head
+                row["state"], row["message"] = "FAILED", failure["error"]
             row["attempts"], row["last_error"] = failure["attempt"] + was_retried, failure["error"]
         elif state != "NOT_STARTED":
             row["attempts"] = 1

@@ -60,7 +60,9 @@ def ray(tmp_path, monkeypatch):
     with HTTPServer(("127.0.0.1", 0), Head) as server:
         server.jobs, server.applications, server.status, server.listings = [], {}, 200, 0
         server.options = {}
-        server.raylet = SimpleNamespace(role="raylet", node_id="first", address="127.0.0.1", argv=[])
+        server.raylet = SimpleNamespace(
+            role="raylet", node_id="first", address="127.0.0.1", argv=[], options={"--log-dir": str(tmp_path)}
+        )
         monkeypatch.setattr(work, "session_processes", lambda _: [server.raylet])
         monkeypatch.setattr(job_retries, "session_processes", lambda _: [server.raylet])
         (tmp_path / "config.yaml").write_text(
@@ -331,3 +333,10 @@ def test_a_stopped_job_is_not_retried(ray):
     ray.jobs[0]["status"] = "STOPPED"
     assert check(ray, retry=[ray.jobs[0]["submission_id"]]) == []
     assert states(ray) == ["STOPPED"]
+
+
+def test_the_error_begins_with_an_exception_that_rays_message_has_cut_off(ray, tmp_path):
+    ray.apply(etl="run")
+    (tmp_path / f"job-driver-{fail(ray)}.log").write_text("ray.exceptions.NodeDiedError: it died\n" + "  dump\n" * 99)
+    assert check(ray)[0]["error"].startswith("ray.exceptions.NodeDiedError: it died")
+    assert "NodeDiedError" in work.work_rows(ray.spec, ray.raylet)[0]["message"]

@@ -383,3 +383,10 @@ def test_a_plan_refuses_an_object_store_below_rays_minimum(tmp_path, temp_dir):
     assert plan_start({**spec, "object_store_memory": 75 * 2**20})["command"]
     with pytest.raises(StartError, match="object_store_memory is 50000000 bytes"):
         plan_start({**spec, "object_store_memory": 50_000_000})
+
+
+def test_a_dashboard_that_timed_out_is_not_hidden_by_its_log(tmp_path, temp_dir, monkeypatch):
+    monkeypatch.setattr("os.getloadavg", lambda: (9999, 0, 0))
+    with pytest.raises(RayStartFailedError, match="Failed to start the dashboard") as caught:
+        start(head_spec(temp_dir, fake_ray(tmp_path, "echo 'Failed to start the dashboard '; seq 30; exit 1")))
+    assert "busy" in caught.value.advice
