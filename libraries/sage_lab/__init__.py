@@ -10,6 +10,6 @@ _FORMER_NAMES = {"Ability": "sage_lab:Capability", "NotPossibleError": "sage_lab
 def __getattr__(name: str) -> object:
     if name not in _FORMER_NAMES:
         return _load(name)
-    from sage_cli.deprecation import moved  # noqa: PLC0415 - for these alone
+    from sage_cli.deprecation import moved  # noqa: PLC0415 - only deprecated names need it
 
     return moved(f"{__name__}.{name}", _FORMER_NAMES[name])

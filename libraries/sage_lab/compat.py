@@ -1,4 +1,4 @@
-"""What the first release offered and today's code does differently. Each use warns, and names the replacement."""
+"""Deprecated API of the first release. Each use warns and names the replacement."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from sage_cli.deprecation import rename, warn
 from sage_lab.errors import LabError
 
 _BESIDES = 5
-"""The position that ``besides`` had in Kind, where ``needs`` is today."""
+"""The former position of Kind's ``besides`` argument, now taken by ``needs``."""
 
 
 def lab_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
-    """A Lab was ``made_of`` a choice, or of a topology alone."""
+    """Convert Lab's former arguments: ``made_of`` is now ``choice``, and could be a bare topology."""
     rename(kwargs, made_of="choice")
     args += [kwargs.pop(name) for name in ("name", "directory", "choice")[len(args) :] if name in kwargs]
     if args and isinstance(args[-1], resolve_name("sage_lab:Topology")):
@@ -23,7 +23,7 @@ def lab_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
 
 
 def kind_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
-    """A Kind had a ``kind`` instead of a name, and no ``needs``."""
+    """Convert Kind's former arguments: ``kind`` is now ``name``, and ``needs`` did not exist."""
     rename(kwargs, kind="name")
     if len(args) > _BESIDES and callable(args[_BESIDES]):
         warn("passing besides to Kind by position", "keyword arguments", depth=2)
@@ -31,7 +31,7 @@ def kind_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
 
 
 class FormerLab:
-    """Methods of Lab that are now those of its nodes, or have other names."""
+    """Deprecated methods of Lab, which were renamed or moved to its nodes."""
 
     def power_off(self, node: str) -> None:
         """Deprecated: ``lab.node(name).power_off()``."""
@@ -82,7 +82,7 @@ class FormerLab:
 
     @property
     def hypervisor(self: Any) -> Hypervisor:
-        """Deprecated: the methods of the lab and of its nodes. Raises LabError unless they are virtual machines."""
+        """Deprecated: use the methods of the lab and its nodes. Raises LabError unless the provider is Vagrant."""
         warn("Lab.hypervisor", "Lab.save, Lab.rollback and the methods of Lab.node(name)")
         if self.provider != "vagrant":
             raise LabError("the nodes have no hypervisor", where=f"lab {self.name}", fix="use --provider vagrant")
@@ -94,7 +94,7 @@ class FormerLab:
 
 
 class Hypervisor:
-    """What ``Lab.hypervisor`` offered."""
+    """The object that the deprecated ``Lab.hypervisor`` returns."""
 
     def __init__(self, lab: Any) -> None:  # noqa: ANN401 - a Lab
         self._lab = lab
@@ -116,7 +116,7 @@ class Hypervisor:
 
 
 class FormerNodeHealth:
-    """A method that NodeHealth had."""
+    """Deprecated members of NodeHealth."""
 
     def as_dict(self: Any) -> dict[str, object]:
         """Deprecated: ``dataclasses.asdict``."""
@@ -125,7 +125,7 @@ class FormerNodeHealth:
 
 
 class FormerInventory:
-    """A method that Inventory had."""
+    """Deprecated members of Inventory."""
 
     def machine(self: Any, name: str) -> Any:  # noqa: ANN401 - a ListedMachine
         """Deprecated: look it up in ``machines``."""
@@ -134,7 +134,7 @@ class FormerInventory:
 
 
 class FormerFault:
-    """Former names of Fault."""
+    """Deprecated members of Fault."""
 
     def strike(self: Any) -> None:
         """Deprecated: ``inject``."""
@@ -149,7 +149,7 @@ class FormerFault:
 
 
 class FormerKind:
-    """A field that Kind had."""
+    """Deprecated members of Kind."""
 
     @property
     def kind(self: Any) -> Any:  # noqa: ANN401 - a FaultKind
@@ -159,14 +159,14 @@ class FormerKind:
 
 
 class FormerResidue:
-    """Residue was a class with the one field ``nodes``."""
+    """Deprecated interface of Residue, which used to have a single field, ``nodes``."""
 
-    def __init__(self: Any, nodes: Any = (), **by_name: object) -> None:  # noqa: ANN401 - whatever a dict is made of
+    def __init__(self: Any, nodes: Any = (), **by_name: object) -> None:  # noqa: ANN401 - anything that dict() accepts
         self.update(nodes, **by_name)
 
     @property
     def nodes(self: Any) -> dict[str, dict[str, Any]]:
-        """Deprecated: the residue itself has each node's state by its name."""
+        """Deprecated: the residue is now itself a dict of states by node name."""
         warn("Residue.nodes", "the residue itself, a dict")
         return {
             name: {"state": seen.state, "plugged": seen.plugged}

@@ -1,4 +1,4 @@
-"""Every error of the lab: what happened, where, and what to do next."""
+"""The lab's errors. Each says what happened, where, and what to do next."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class CommandTimeoutError(LabError, TimeoutError):
 
     @staticmethod
     def on(node: str, argv: Sequence[str], timeout: float, *, unsure: str = "") -> CommandTimeoutError:
-        """The error of a command on a node; ``unsure`` is added where its end was not confirmed."""
+        """Build the error for a command on a node. ``unsure`` is a note to add if the kill was not confirmed."""
         return CommandTimeoutError(
             f"did not end within {timeout:g} s and was killed{unsure}: {' '.join(argv)}",
             where=node,

@@ -12,12 +12,12 @@ from sage_lab.errors import LabError
 
 
 def keep(error: BaseException, directory: Path, logs: Iterable[Path]) -> None:
-    """Copy the readable logs of the lab in ``directory`` below ``results/``, and let the error name the copies."""
+    """Copy the readable logs of the lab in ``directory`` to ``results/``, and point the error to the copies."""
     kept = Path(os.environ.get("SAGE_RESULTS") or "results").absolute() / "failed-up" / directory.name
-    shutil.rmtree(kept, ignore_errors=True)  # those of an earlier failure would be taken for this one's
+    shutil.rmtree(kept, ignore_errors=True)  # logs of an earlier failure would be misleading
     for log in logs:
         copy = kept / (log.relative_to(directory) if log.is_relative_to(directory) else Path(log.parent.name, log.name))
-        with contextlib.suppress(OSError):  # it must not hide the error itself
+        with contextlib.suppress(OSError):  # a failed copy must not hide the original error
             content = log.read_bytes()
             copy.parent.mkdir(parents=True, exist_ok=True)
             copy.write_bytes(content)
@@ -25,7 +25,7 @@ def keep(error: BaseException, directory: Path, logs: Iterable[Path]) -> None:
                 error.what, error.where, error.fix = (
                     text.replace(str(log), str(copy)) for text in (error.what, error.where, error.fix)
                 )
-    if not os.path.isdir(kept):  # noqa: PTH112 - Path's raises without permission
+    if not os.path.isdir(kept):  # noqa: PTH112 - Path.is_dir can raise PermissionError
         return
     if isinstance(error, LabError):
         error.fix = "; ".join(filter(None, (error.fix, f"the logs are kept in {kept}")))

@@ -1,4 +1,4 @@
-"""The files that a lab gives its users: names, host keys, the OpenSSH and the SAGE configuration."""
+"""Writes a lab's files for its users: hosts, host keys, and the OpenSSH and SAGE configurations."""
 
 from __future__ import annotations
 
@@ -20,16 +20,15 @@ SSH_PORT = 22
 HOST_KEY = "ssh_host_ed25519_key"
 TEMP_DIRECTORY = "/tmp/ray"  # noqa: S108 - on the nodes
 SHARED_DIRECTORY = "/mnt/shared"
-"""On container nodes: one directory that all of them read and write, and that outlives any of them."""
+"""A directory that all container nodes can read and write, and that outlives any one node."""
 CONNECT_TIMEOUT = 10
-"""Seconds that OpenSSH waits for a node with slowdown 1."""
+"""OpenSSH's connect timeout in seconds, before scaling by the slowdown."""
 SLOW_NODES = "sage_lab.slow_nodes"
-"""Entry points to adapt other timeouts than OpenSSH's; each is called with the SAGE configuration's path
-and the slowdown."""
+"""The entry point group for scaling other timeouts. Each is called with the SAGE config's path and the slowdown."""
 
 
 def controller_addresses(control: str, cluster: str) -> dict[str, str]:
-    """This machine's addresses by name, on these two networks (the first three numbers of each)."""
+    """The controller's addresses by host name. Each network is given as its first three octets."""
     return {"controller": f"{cluster}.{CONTROLLER}", "controller-control": f"{control}.{CONTROLLER}"}
 
 
@@ -37,7 +36,7 @@ CONTROLLER_ADDRESSES = controller_addresses(CONTROL_NETWORK, CLUSTER_NETWORK)
 
 
 def make_key(path: Path, comment: str) -> str:
-    """Make an ed25519 key pair, the private half for its owner only; returns the public half."""
+    """Create an ed25519 key pair whose private key only the owner can read, and return the public key."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     commands.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", str(path)])
     return path.with_name(f"{path.name}.pub").read_text(encoding="utf-8").strip()
@@ -52,10 +51,10 @@ def write_all(
     environment_home: str = sys.prefix,
     dashboard: bool = True,
 ) -> None:
-    """Write the files below into the lab's directory; ``host_keys`` are the nodes' public keys, in order.
+    """Write all user files into the lab's directory. ``host_keys`` are the nodes' public keys, in order.
 
-    ``controller`` has this machine's addresses by their names, ``environment_home`` is where the nodes have Ray.
-    Without ``dashboard`` Ray starts only the essential processes.
+    ``controller`` maps this machine's names to addresses, and ``environment_home`` is the nodes' Python environment
+    with Ray. Without ``dashboard``, Ray starts only its essential processes.
     """
     public = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
     key, known = directory / "keys" / USER, directory / "known_hosts"
@@ -78,7 +77,7 @@ def hosts(nodes: Sequence[LabNode], controller: Mapping[str, str] = CONTROLLER_A
 
 
 def hosts_of_controller(nodes: Sequence[LabNode], controller: Mapping[str, str]) -> str:
-    """The hosts file of a controller that entered the lab, with its own machine's name."""
+    """The hosts file for a controller inside the lab's network; it also lists this machine's host name."""
     return hosts(nodes, controller) + f"{controller['controller']} {socket.gethostname()}\n"
 
 
@@ -157,7 +156,7 @@ def sage_config(
 def be_patient(config: Path, ssh: Path, slowdown: float) -> None:
     """Multiply the timeouts of OpenSSH and of the SAGE configuration by the slowdown."""
     scale_ssh_timeout(ssh, slowdown)
-    from importlib.metadata import entry_points  # noqa: PLC0415 - for this alone
+    from importlib.metadata import entry_points  # noqa: PLC0415 - only needed here
 
     for waiting in entry_points(group=SLOW_NODES):
         waiting.load()(config, slowdown)
@@ -184,7 +183,7 @@ def static_sage_config(inventory: Inventory) -> str:
     others = [one for one in inventory.machines if one.role == "worker"]
     keys = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
     node = {key: value for key in keys if (value := getattr(inventory, key)) is not None}
-    # Those outside of the cluster may join it, by the same program: take theirs when there is no worker.
+    # Spares can join as workers, so use a spare's Ray and Python paths if there is no worker.
     program = (others or [one for one in inventory.machines if one.role == "spare"] or [head])[0]
     return _yaml(
         {
@@ -193,7 +192,7 @@ def static_sage_config(inventory: Inventory) -> str:
                 "ssh_port": head.port,
                 "ray_command": head.ray,
                 "python_path": head.python,
-                # Whoever reaches the dashboard can run code, and this network is not sealed: the lab uses SSH.
+                # Anyone who reaches the dashboard can run code, and this network is open, so the lab tunnels over SSH.
                 "dashboard_host": LOOPBACK,
                 **node,
             },
@@ -210,7 +209,7 @@ def static_sage_config(inventory: Inventory) -> str:
 
 
 def _yaml(config: Mapping[str, object]) -> str:
-    import yaml  # noqa: PLC0415 - for this alone
+    import yaml  # noqa: PLC0415 - only needed here
 
     class Plain(yaml.SafeDumper):
         def ignore_aliases(self, data: object) -> bool:  # noqa: ARG002 - the name is PyYAML's

@@ -1,4 +1,4 @@
-"""Machines that exist already, from an inventory file."""
+"""The inventory of existing machines for the static provider."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _LARGEST_PORT = 65535
 
 @dataclass(frozen=True)
 class ListedMachine:
-    """One machine. ``host`` is its name or address for the cluster, ``control_address`` one for the lab alone."""
+    """An inventory entry. The cluster reaches the machine at ``host``; only the lab uses ``control_address``."""
 
     name: str
     role: Role
@@ -38,9 +38,9 @@ class ListedMachine:
 
 @dataclass(frozen=True)
 class Inventory(FormerInventory):
-    """The machines, the head first and the spares last, and Ray's settings for all of them.
+    """The machines, ordered head, workers, spares, and the Ray settings that they share.
 
-    Paths of this machine (``key``, ``known_hosts``) are absolute, those of the machines as they were written.
+    Local paths (``key``, ``known_hosts``) are made absolute. Paths on the machines are kept as written.
     """
 
     path: str
@@ -54,7 +54,7 @@ class Inventory(FormerInventory):
     @classmethod
     def load(cls, path: str | Path) -> Inventory:
         """Read an inventory file; raises InventoryError that names the file, the line and the key."""
-        from sage_lab.inventory_file import read  # noqa: PLC0415 - for this alone
+        from sage_lab.inventory_file import read  # noqa: PLC0415 - only needed here
 
         top = read(Path(path))
         top.only((*[field.name for field in fields(cls) if field.name != "path"], *_FOR_ALL))
@@ -73,7 +73,7 @@ class Inventory(FormerInventory):
 
     @classmethod
     def from_mapping(cls, content: Mapping[str, Any]) -> Inventory:
-        """The inventory that ``as_dict`` gave."""
+        """Rebuild an inventory from the result of ``as_dict``."""
         return cls(**{**content, "machines": tuple(ListedMachine(**one) for one in content["machines"])})
 
     def as_dict(self) -> dict[str, Any]:
@@ -81,12 +81,12 @@ class Inventory(FormerInventory):
         return {**asdict(self), "machines": [asdict(one) for one in self.machines]}
 
     def topology(self) -> Topology:
-        """How many machines there are of each role; the sizes are not those of the machines."""
+        """A topology with the inventory's workers and spares. Its sizes are defaults, not the machines' real ones."""
         workers = sum(one.role == "worker" for one in self.machines)
         return Topology(workers=workers, spares=tuple(one.name for one in self.machines if one.role == "spare"))
 
     def need(self, wanted: Topology) -> None:
-        """Raise InventoryError unless there are at least as many workers, and the spares of these names."""
+        """Raise InventoryError unless the inventory has enough workers and all the wanted spares."""
         have = self.topology()
         missing = [spare for spare in wanted.spares if spare not in have.spares]
         if have.workers < wanted.workers or missing:
@@ -129,7 +129,7 @@ def _machine(entry: Entry, top: Entry) -> ListedMachine:
 
 
 def _check(machines: list[ListedMachine], top: Entry) -> None:
-    """Checks across all machines."""
+    """Validate the rules that involve several machines."""
     heads = [one.name for one in machines if one.role == "head"]
     if len(heads) != 1:
         raise top.wrong("machines", f"{len(heads)} machines have the role head", "give it to exactly one")

@@ -1,4 +1,4 @@
-"""The entries of an inventory file, which remember their lines: an error names the file, the line and the key."""
+"""Reads an inventory file and keeps line numbers, so that errors can name the file, line and key."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _ANSIBLE_INI = re.compile(rb"^\[[\w.-]+(:vars|:children)?\]\s*([#;].*)?$|^[^#\n]
 
 
 def read(path: Path) -> Entry:
-    """The file's keys and values; raises InventoryError."""
+    """Read the file's top-level mapping. Raises InventoryError."""
     try:
         root, data = read_yaml(path)
     except OSError as error:
@@ -55,7 +55,7 @@ def _ansible_error(path: Path) -> InventoryError:
 
 
 class Entry:
-    """One mapping of the file."""
+    """A YAML mapping in the inventory file."""
 
     def __init__(self, path: Path, node: yaml.MappingNode) -> None:
         self._path = path
@@ -64,17 +64,17 @@ class Entry:
         self._keys = {str(key.value): key for key, _ in node.value}
 
     def has(self, key: str) -> bool:
-        """Whether the key is written here."""
+        """Whether this mapping has the key."""
         return key in self._nodes
 
     def only(self, known: Sequence[str]) -> None:
-        """Raise InventoryError for a key that is none of these."""
+        """Raise InventoryError for any key that is not in ``known``."""
         for name, key in self._keys.items():
             if name not in known:
                 raise self._error(key, name, "is not a known key", f"known keys: {', '.join(known)}")
 
     def text(self, key: str, default: str | None = None) -> str:
-        """The text of a key; raises InventoryError when there is none and no default."""
+        """The key's string value. Raises InventoryError if it is invalid, or missing without a default."""
         value = as_text(self._value(key))
         if value is None and default is not None:
             return default
@@ -83,7 +83,7 @@ class Entry:
         return value
 
     def number(self, key: str, default: int | None) -> int | None:
-        """A whole number above 0, or the default when the key is not written. Raises InventoryError for another."""
+        """The key's positive integer, or the default if it is missing. Raises InventoryError for other values."""
         value = as_number(self._value(key))
         if value is None:
             return default
@@ -92,7 +92,7 @@ class Entry:
         return value
 
     def size(self, key: str) -> int | None:
-        """The bytes of a size above 0, or None when the key is not written. Raises InventoryError for another."""
+        """The key's positive size in bytes, or None if it is missing. Raises InventoryError for other values."""
         value = self._value(key)
         if value is None:
             return None
@@ -102,7 +102,7 @@ class Entry:
         raise self.wrong(key, f"is {value!r}", f"give {sizes.EXPECTED}")
 
     def choice(self, key: str, choices: tuple[Choice, ...], default: Choice) -> Choice:
-        """One of the choices. Raises InventoryError for another text."""
+        """The key's value. Raises InventoryError unless it is one of ``choices``."""
         value = self.text(key, default)
         for choice in choices:
             if value == choice:
@@ -110,7 +110,7 @@ class Entry:
         raise self.wrong(key, f"is {value!r}", f"use {', '.join(choices)}")
 
     def local_path(self, key: str, default: str | None = None) -> str:
-        """A path of this machine, absolute: below the file's directory unless it begins with / or ~."""
+        """The key's value as an absolute local path. Relative paths start at the file's directory."""
         return str(self._path.resolve().parent / Path(self.text(key, default)).expanduser())
 
     def entries(self, key: str) -> list[Entry]:
@@ -126,10 +126,10 @@ class Entry:
         return [Entry(self._path, item) for item in node.value]
 
     def wrong(self, key: str, what: str, fix: str) -> InventoryError:
-        """The error for a key, with the line of its value, or of this mapping when it is not written."""
+        """Build an error for a key, at the line of its value or, if the key is missing, of this mapping."""
         return self._error(self._nodes.get(key), key, what, fix)
 
-    def _value(self, key: str) -> Any:  # noqa: ANN401 - what YAML makes of it
+    def _value(self, key: str) -> Any:  # noqa: ANN401 - any YAML value
         node = self._nodes.get(key)
         if node is None:
             return None

@@ -1,4 +1,4 @@
-"""A lab: bring up, describe, work with its nodes, take down, sweep."""
+"""The Lab class: brings a lab up, gives access to its nodes, and takes it down."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ log = logging.getLogger(__name__)
 
 @former_arguments(compat.lab_arguments, optional="choice")
 class Lab(compat.FormerLab):
-    """A complete lab. Made by ``up`` or ``attach``; every method may be used from any thread."""
+    """A running lab, obtained from ``up`` or ``attach``. All methods are thread-safe."""
 
     def __init__(self, name: str, directory: Path, choice: Choice) -> None:
         self.name = name
@@ -73,14 +73,14 @@ class Lab(compat.FormerLab):
         inventory: str | Path | None = None,
         replace: bool = True,
     ) -> Lab:
-        """Build the lab, or reuse it when it is there, the same, and healthy; anything else is swept first.
+        """Build the lab, or reuse an identical, healthy one. Any other lab of this name is swept first.
 
-        Without ``replace`` a lab that is up is never swept: LabExistsError says how it differs. Machines of a plain
-        ``vagrant up`` are never swept: they are the lab as they are.
+        With ``replace=False``, a lab that is up is kept, and LabExistsError says how it differs. Machines created by a
+        plain ``vagrant up`` are never swept: they are used as they are.
 
-        ``provider`` is the kind of machine, ``vm`` the fastest full ones that work here; ``static`` takes those of
-        the ``inventory``, which has to have at least the workers and spares of the topology. ``report`` gets each step
-        with its time. Raises LabError; what was made until then is removed.
+        ``provider`` is the kind of machine. ``vm`` picks the fastest full machines that work here. ``static`` uses the
+        ``inventory``, which needs at least the topology's workers and spares. ``report`` receives each step and its
+        duration. On failure, removes everything created so far and raises LabError.
         """
         directory = directory_of(default_name(provider) if name is None else name)
         refuse_newer(directory)
@@ -101,9 +101,9 @@ class Lab(compat.FormerLab):
 
     @classmethod
     def attach(cls, name: str | None = None) -> Lab:
-        """The lab that is up, or the machines of ``vagrant up`` in this directory.
+        """Attach to a lab that is up, or to the machines of ``vagrant up`` in this directory.
 
-        Raises LabNotUpError when there is none, or only a part of one.
+        Raises LabNotUpError if the lab is missing or incomplete.
         """
         directory = directory_of(name)
         refuse_newer(directory)
@@ -155,11 +155,11 @@ class Lab(compat.FormerLab):
 
     @property
     def is_adopted(self) -> bool:
-        """Whether the machines are those of a plain ``vagrant up``, which stay when the lab is taken down."""
+        """Whether a plain ``vagrant up`` created the machines. If so, taking the lab down keeps them."""
         return self._choice.adopted is not None
 
     def summary(self) -> str:
-        """The provider, the acceleration, and the kernel and the Ray of the head, which is asked. Raises LabError."""
+        """One line with the provider, the acceleration, and the head's kernel and Ray versions. Raises LabError."""
         kernel, ray = self._versions
         return f"{self.provider}, {self._provider.acceleration}, Linux {kernel or 'unknown'}, Ray {ray or 'unknown'}"
 
@@ -171,7 +171,7 @@ class Lab(compat.FormerLab):
     @cached_property
     def _versions(self) -> tuple[str, str]:
         head = self.nodes[0]
-        # The configuration has the nodes' Ray where it is not the one beside the lab's own Python.
+        # If the topology selects a Ray release, the cluster uses that environment instead of the lab's Python.
         python = f"{self.offer_ray(self.topology.ray)}/bin/python" if self.topology.ray else head.python
         kernel, _, ray = head.run([python, "-c", _VERSIONS], user="sage").stdout.strip().partition(" ")
         return kernel, ray
@@ -186,7 +186,7 @@ class Lab(compat.FormerLab):
             raise LabNotUpError(", ".join(problems), where=f"lab {self.name}", fix=self._provider.how_to_start())
 
     def how_to_add(self, nodes: Sequence[str]) -> str:
-        """The command that gives the lab these nodes too: workers such as ``worker-3``, or spares."""
+        """The command that adds these nodes to the lab: workers such as ``worker-3``, or spares."""
         workers = {node: int(node.removeprefix("worker-")) for node in nodes if node.startswith("worker-")}
         spares = (*self.topology.spares, *(node for node in nodes if node not in workers))
         larger = replace(self.topology, workers=max([self.topology.workers, *workers.values()]), spares=spares)
@@ -194,7 +194,7 @@ class Lab(compat.FormerLab):
 
     @property
     def nodes(self) -> tuple[Machine, ...]:
-        """The head, the workers, the spares. Where machines are given their addresses, they have them when up."""
+        """The head, workers and spares, in that order. Dynamic addresses are known only once the lab is up."""
         return self._provider.machines
 
     def node(self, name: str) -> Machine:
@@ -209,18 +209,18 @@ class Lab(compat.FormerLab):
         )
 
     def enter(self) -> None:
-        """Join the lab's network and resolve its names, from the calling thread on; may be repeated.
+        """Move the calling thread into the lab's network, where node names resolve. Safe to repeat.
 
-        Threads and processes that it starts later join too. The lab's own work is not affected. `entered`
-        and `inside` are the forms that end.
+        Threads and processes that it starts later inherit the network. The lab's own operations are not affected. To
+        enter temporarily, use `entered` or `inside`.
         """
         self._provider.enter()
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
-        """As `enter`, until the block ends; then the calling thread is back in its own network.
+        """Enter the lab's network for the duration of the block.
 
-        Raises LabError for a rootless lab with a network of its own, from which there is no way back.
+        Raises LabError for a rootless lab with its own network, which a thread cannot leave again.
         """
         if not self._provider.can_leave() and not self._is_entered():
             raise LabError(
@@ -234,9 +234,10 @@ class Lab(compat.FormerLab):
             yield
 
     def inside(self, work: Callable[[], Result], *, resolve_names: bool = False) -> Result:
-        """Do the work (sockets, not files) in the lab's network, in a thread of its own, and return its result.
+        """Call ``work`` in a separate thread inside the lab's network, and return its result.
 
-        With ``resolve_names`` the nodes' names resolve too, as after `enter`. The calling thread stays where it is.
+        This affects sockets, not files. With ``resolve_names``, node names resolve too, as after `enter`. The calling
+        thread keeps its network.
         """
         if not resolve_names:
             return self._provider.inside(work)
@@ -252,9 +253,9 @@ class Lab(compat.FormerLab):
         return slowdown.of(self.directory)
 
     def starved_seconds(self) -> float:
-        """For how long, since it was built, the lab has waited for CPUs that other programs of this machine used.
+        """The total seconds that the lab has waited for CPUs used by other programs on this machine.
 
-        It is 0 where that is not measured: for a lab without a control group, or a kernel without pressure statistics.
+        Returns 0 if the lab has no control group or the kernel has no pressure statistics.
         """
         return self._provider.starved_seconds()
 
@@ -266,11 +267,11 @@ class Lab(compat.FormerLab):
     def run(
         self, node: str, argv: Sequence[str], *, user: str = "root", timeout: float = 30.0, stdin: str | None = None
     ) -> Completed:
-        """``Machine.run`` on the node of that name; raises UnknownNodeError too."""
+        """Call ``Machine.run`` on the named node. Also raises UnknownNodeError."""
         return self.node(node).run(argv, user=user, timeout=timeout, stdin=stdin)
 
     def offer_ray(self, release: str) -> str:
-        """Let the nodes have a release of Ray, such as 2.49.2, besides their own, fetched once.
+        """Make an additional Ray release, such as 2.49.2, available on the nodes. It is downloaded once.
 
         Returns the directory of its environment, the same on every node. Raises UnsupportedError, LabError.
         """
@@ -284,11 +285,11 @@ class Lab(compat.FormerLab):
         self._provider.save(snapshot)
 
     def rollback(self, snapshot: str) -> None:
-        """Restore a snapshot of all nodes; their clocks are set to today. Raises LabError for an unknown name."""
+        """Restore all nodes from a snapshot and correct their clocks. Raises LabError for an unknown snapshot."""
         self._provider.rollback(snapshot)
 
     def status(self) -> list[NodeHealth]:
-        """How each node is now, in the order of ``nodes``."""
+        """The current health of each node, in the order of ``nodes``."""
         with ThreadPoolExecutor(max_workers=len(self.nodes)) as pool:
             return list(pool.map(lambda node: node.health(), self.nodes))
 
@@ -328,7 +329,7 @@ class Lab(compat.FormerLab):
         try:
             self._provider.build(report)
             self._measure_slowdown(report)
-            replace_json(self.directory / DESCRIPTION, self._description())  # last: with it, the lab is complete
+            replace_json(self.directory / DESCRIPTION, self._description())  # written last: marks the lab complete
         except BaseException as error:
             failure_logs.keep(error, self.directory, self._provider.logs())
             with _noting(error):
@@ -336,7 +337,7 @@ class Lab(compat.FormerLab):
             raise
 
     def _refresh(self, report: Report) -> None:
-        """Find adopted machines again after another ``vagrant up``; a cluster on them keeps its configuration."""
+        """Rediscover adopted machines after another ``vagrant up``, keeping the cluster's configuration."""
         configuration = self.config_path.read_bytes()
         try:
             self._provider.build(report)
@@ -358,7 +359,7 @@ class Lab(compat.FormerLab):
             files.be_patient(self.config_path, self.ssh_config_path, slower)
 
     def _is_there(self) -> bool:
-        """Whether a lab like this is up, and all of its nodes are as they were built."""
+        """Whether an identical lab is up, with healthy nodes and no active faults."""
         if read_description(self.directory) != self._description() or self._has_faults():
             return False
         try:
@@ -386,7 +387,7 @@ class Lab(compat.FormerLab):
         there, wanted = read_description(self.directory) or {}, self._description()
         if there == wanted:
             return "one of its nodes is down or has a fault"
-        # With the defaults of keys that an earlier release did not write.
+        # Parsing fills in defaults for keys that an earlier release did not write.
         choices = (Choice.from_mapping(there, where=str(self.directory / DESCRIPTION)), self._choice)
         was, should = ({"provider": one.provider, **one.topology.as_dict()} for one in choices)
         other = [f"its {key} is {was.get(key)}, not {value}" for key, value in should.items() if was.get(key) != value]
@@ -405,7 +406,7 @@ class Lab(compat.FormerLab):
 
 @contextlib.contextmanager
 def _noting(error: BaseException) -> Iterator[None]:
-    """Keep the first error the one that is raised, with the failure to clean up as a note."""
+    """Attach a cleanup failure to ``error`` as a note, so that it does not hide the original error."""
     try:
         yield
     except LabError as second:

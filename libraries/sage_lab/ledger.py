@@ -1,8 +1,8 @@
-"""What a lab made, on disk before it is made, so that a sweep can undo it after any end.
+"""Records each resource of a lab before it is created, so that a sweep can remove it even after a crash.
 
-The ledger is a file of JSON lines, ``{"kind": ..., "target": ...}``, each synced before the thing itself is
-made. Undoing goes backwards. A thing that was never made counts as undone; one that cannot be removed is an
-error that names it, and the ledger stays. The module that makes a kind of thing also registers how it is undone.
+The ledger is a file of JSON lines, ``{"kind": ..., "target": ...}``, each synced before its resource is created.
+Entries are undone in reverse order. A resource that was never created counts as undone. One that cannot be removed is
+reported as an error, and the ledger is kept. The module that creates a kind of resource also registers its undo.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ class Left(str):
 
 
 Undo = Callable[[str], bool | Left]
-"""Remove the target; True when there was something to remove; raises OSError or LabError when it stays.
+"""Removes the target and returns whether it existed. Raises OSError or LabError on failure.
 
-Every undo may be repeated and may find nothing.
+An undo must be safe to repeat, and must accept a missing target.
 """
 Owns = Callable[[Path, str], bool]
 """Whether the lab of this directory can own the target, judged by the names alone."""
@@ -41,7 +41,7 @@ AnUndo = TypeVar("AnUndo", bound=Undo)
 
 
 class Undoer(NamedTuple):
-    """How a kind of thing is undone, and which of that kind a lab can own."""
+    """The undo function and the ownership check for one kind of resource."""
 
     undo: Undo
     owns: Owns
@@ -62,7 +62,7 @@ def undoes(kind: str, owns: Owns) -> Callable[[AnUndo], AnUndo]:
 
 @dataclass(frozen=True)
 class Entry:
-    """One thing of the lab: its kind, and the path or name by which its undo finds it."""
+    """One resource of the lab: its kind, and the path or name that its undo function receives."""
 
     kind: str
     target: str
@@ -81,7 +81,7 @@ class Ledger:
         self._lock = threading.Lock()
 
     def record(self, kind: str, target: str | Path) -> None:
-        """Write the intent to disk; make the thing only after this has returned. Raises LedgerError and OSError."""
+        """Record a resource on disk. Call this before creating the resource. Raises LedgerError or OSError."""
         line = json.dumps({"kind": kind, "target": str(target), **STAMP}) + "\n"
         with self._lock, self._open(os.O_RDWR | os.O_CREAT) as descriptor:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
@@ -99,10 +99,10 @@ class Ledger:
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def entries(self) -> list[Entry]:
-        """All entries in the order they were written; none when there is no ledger.
+        """All entries in the order they were written; none if there is no ledger.
 
-        The last line may be truncated when the writer died: then its thing was not made, and it is
-        skipped. Any other unreadable line raises LedgerError, and so does another user's ledger.
+        A truncated last line is skipped: its writer died before creating the resource. Any other unreadable line raises
+        LedgerError, and so does another user's ledger.
         """
         try:
             with self._open(os.O_RDONLY) as descriptor:
@@ -113,13 +113,13 @@ class Ledger:
         return [self._parse(number, line) for number, line in enumerate(lines, start=1)]
 
     def undo(self, undoers: Mapping[str, Undoer] | None = None) -> list[str]:
-        """Undo all entries, the last first; returns what was there and is gone now, and what was ``Left``.
+        """Undo all entries in reverse order. Returns the removed resources and any ``Left`` descriptions.
 
-        Goes on after a failure and raises one SweepError that names everything that stayed. The directory of the
-        ledger stays with them, so that a sweep can be tried again.
+        Continues after a failure, then raises one SweepError that lists everything that remains. In that case the
+        ledger's directory is kept, so that the sweep can be retried.
         """
         if undoers is None:
-            import_module("sage_lab.undoers")  # only now: a lab that is merely used needs none of these modules
+            import_module("sage_lab.undoers")  # imported late: only a sweep needs these modules
             undoers = UNDOERS
         removed: list[str] = []
         stayed: list[str] = []
@@ -152,7 +152,7 @@ class Ledger:
 
     @contextlib.contextmanager
     def _open(self, flags: int) -> Iterator[int]:
-        """The ledger's descriptor; raises LedgerError unless it is a file of the caller's own, or FileNotFoundError."""
+        """Open the ledger. Raises FileNotFoundError, or LedgerError unless it is the caller's own regular file."""
         try:
             descriptor = os.open(self.path, flags | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC, 0o600)
             try:

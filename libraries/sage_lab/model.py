@@ -10,11 +10,11 @@ from sage_lab.topology import Topology
 
 Role = Literal["head", "worker", "spare"]
 Become = Literal["sudo", "login", "none"]
-"""How the lab gets to be root on a machine: by sudo, by logging in as root with the same key, or not at all."""
+"""How the lab becomes root on a machine: with sudo, by logging in as root with the same key, or not at all."""
 State = Literal["running", "paused", "stopped", "unknown"]
-"""``unknown``: it does not answer, and its state cannot be seen from outside."""
+"""A node's state. ``unknown`` means that it does not answer and cannot be inspected from outside."""
 Lifetime = Literal["boot", "lab", "own"]
-"""How long machines last: until this machine restarts, until their lab is taken down, or independently of the lab."""
+"""How long machines last: until the host reboots, until their lab is taken down, or independently of the lab."""
 
 CONTROL_NETWORK = "198.18.0"
 CLUSTER_NETWORK = "198.18.1"
@@ -27,9 +27,9 @@ SPARE = "new-worker"
 
 @dataclass(frozen=True)
 class LabNode:
-    """One machine of the lab and its two addresses: the lab's own link and the cluster's.
+    """A machine of the lab, with its addresses on the control link and the cluster link.
 
-    ``port`` is where its SSH server listens. A machine with one link only has the same address twice.
+    ``port`` is its SSH port. On a machine with a single link, both addresses are the same.
     """
 
     name: str
@@ -40,13 +40,13 @@ class LabNode:
 
     @property
     def number(self) -> int:
-        """The last part of both addresses."""
+        """The last octet of the node's cluster address."""
         return int(self.cluster_address.rpartition(".")[2])
 
 
 @dataclass(frozen=True)
 class Completed:
-    """A command that ended. ``returncode`` is negative when a signal ended it."""
+    """The result of a command. ``returncode`` is negative if a signal killed it."""
 
     argv: tuple[str, ...]
     returncode: int
@@ -56,7 +56,7 @@ class Completed:
 
 @dataclass(frozen=True)
 class NodeHealth(FormerNodeHealth):
-    """How a node is, seen over the control link and from this machine. Sizes are in bytes."""
+    """A node's health, as seen from the host and over the control link. Sizes are in bytes."""
 
     name: str
     role: Role
@@ -81,7 +81,7 @@ class NodeHealth(FormerNodeHealth):
         memory: tuple[int, int] = (0, 0),
         disk: tuple[int, int] = (0, 0),
     ) -> NodeHealth:
-        """The health of a node; of memory and disk, what is used and how much there is."""
+        """Build a node's health record. ``memory`` and ``disk`` are (used, total)."""
         addresses = (node.control_address, node.cluster_address)
         return cls(node.name, node.role, *addresses, state, ssh, plugged, *memory, *disk)
 

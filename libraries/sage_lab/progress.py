@@ -1,4 +1,4 @@
-"""Reports of progress."""
+"""Progress reporting."""
 
 from __future__ import annotations
 

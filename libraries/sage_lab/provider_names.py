@@ -1,4 +1,4 @@
-"""The providers by name, apart from their code: `sage-lab --help` loads none of them."""
+"""Provider names, kept apart from the providers so that `sage-lab --help` imports none of them."""
 
 CONTAINER, UML, VAGRANT, STATIC = "container", "uml", "vagrant", "static"
 FULL_MACHINES = "vm"
@@ -10,4 +10,4 @@ PROVIDERS = {
     "compose": "sage_lab.providers.compose.provider:ComposeProvider",
     STATIC: "sage_lab.providers.static.provider:StaticProvider",
 }
-"""The class of each provider, by name: a lab loads only its own."""
+"""The import path of each provider's class, so that a lab imports only its own."""

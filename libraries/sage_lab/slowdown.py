@@ -1,4 +1,4 @@
-"""How slow the nodes of a lab are: all timeouts are multiplied by it."""
+"""Measures a lab's slowdown: the factor by which all its timeouts are multiplied."""
 
 from __future__ import annotations
 

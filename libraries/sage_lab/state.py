@@ -25,22 +25,22 @@ from sage_lab.vagrant_project import VagrantProject
 HOME = Path("/var/lib/sage-lab")
 DESCRIPTION = "lab.json"
 REMOVALS = 20
-"""How often a lab's directory is emptied at most: a cluster's managers write there until they see that it is gone."""
+"""Attempts to remove a lab's directory. A cluster's managers keep writing to it until they notice that it is gone."""
 _FORMER_LIFETIMES = {"container": "boot", "static": "own"}
-"""By provider, for the first release, which did not write a lab's lifetime."""
+"""The lifetime by provider, for labs of the first release, which did not record it."""
 _NAME = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?")
 
 
 def home() -> Path:
-    """Where labs keep their state: $SAGE_LAB_HOME, or /var/lib/sage-lab, or ~/.local/state/sage-lab of a user."""
+    """The state directory: $SAGE_LAB_HOME, else /var/lib/sage-lab for root and ~/.local/state/sage-lab for others."""
     own = HOME if user_namespace.is_root() else Path("~/.local/state/sage-lab").expanduser()
     return Path(os.environ.get("SAGE_LAB_HOME") or own).resolve()
 
 
 def default_name(provider: str | None = None) -> str:
-    """The lab's name when none is given: $SAGE_LAB, else that of Vagrant's machines here, else this environment's.
+    """The default lab name: $SAGE_LAB, this directory's Vagrant lab, or one derived from the Python environment.
 
-    Vagrant's machines do not count when ``provider``, else $SAGE_LAB_PROVIDER, asks for another kind.
+    The Vagrant lab is skipped if ``provider``, which defaults to $SAGE_LAB_PROVIDER, selects another kind.
     """
     if named := os.environ.get("SAGE_LAB"):
         return named
@@ -51,7 +51,7 @@ def default_name(provider: str | None = None) -> str:
 
 
 def vagrant_project_of(name: str) -> VagrantProject | None:
-    """The project whose ``vagrant up`` made the machines of this lab, while they exist."""
+    """The project whose ``vagrant up`` created this lab's machines; None if there are no such machines."""
     if adopted := (read_description(home() / name) or {}).get("adopted"):
         project = VagrantProject(Path(adopted))
         if "head" in project.machines():
@@ -61,10 +61,10 @@ def vagrant_project_of(name: str) -> VagrantProject | None:
 
 
 def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
-    """Undo all that the lab's ledger owns, whatever state the lab is in.
+    """Undo everything in the lab's ledger, whatever state the lab is in.
 
-    Returns what was removed; raises SweepError that names what stayed. With ``unfinished`` a complete lab stays:
-    somebody may have built it since it was found unfinished.
+    Returns the removed resources; raises SweepError that lists those that remain. With ``unfinished``, a complete lab
+    is kept, because someone may have finished it since the caller checked.
     """
     directory = directory_of(name)
     if not directory.exists() and not directory.with_suffix(".lock").exists():
@@ -79,9 +79,9 @@ def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
     with locked(directory):
         if unfinished and is_complete(directory.name):
             return []
-        # Machines that existed before are undone from where they are reached, all others in this machine's namespaces.
+        # Clean up existing machines from the current network, which reaches them; others from the host's namespaces.
         own = (read_description(directory) or {}).get("lifetime") == "own"
-        if not own and len(Ledger(directory).entries()) > 1:  # there is more than the directory
+        if not own and len(Ledger(directory).entries()) > 1:  # the first entry is just the directory
             user_namespace.become_root(home(), on_host)
         return undo_all(directory) if own else on_host(lambda: undo_all(directory))
 
@@ -94,7 +94,7 @@ def names() -> list[str]:
 
 
 def leftovers() -> list[str]:
-    """The names of labs half-made, half-removed or ended by a reboot, on which no process works."""
+    """The names of abandoned labs: half-built, half-removed or ended by a reboot, and not locked by any process."""
     locks = {path.stem for path in home().glob("*.lock")}
     return [
         name
@@ -117,7 +117,7 @@ def is_complete(name: str) -> bool:
 
 
 def directory_of(name: str | None) -> Path:
-    """The directory of a lab, there or not; raises LabNameError."""
+    """The directory of a lab, which need not exist. Raises LabNameError."""
     wanted = default_name() if name is None else name
     if not _NAME.fullmatch(wanted):
         raise LabNameError(
@@ -130,7 +130,7 @@ def directory_of(name: str | None) -> Path:
 
 @contextlib.contextmanager
 def locked(directory: Path) -> Iterator[None]:
-    """Be the only one that builds or removes the lab; raises LabBusyError."""
+    """Hold the exclusive lock for building or removing the lab. Raises LabBusyError."""
     try:
         with lock.hold(directory.with_suffix(".lock")):
             yield
@@ -140,9 +140,9 @@ def locked(directory: Path) -> Iterator[None]:
 
 
 def undo_all(directory: Path) -> list[str]:
-    """Sweep the lab, by the holder of its lock and in the machine's own namespaces."""
+    """Sweep the lab. The caller must hold its lock and be in the host's namespaces."""
     removed = Ledger(directory).undo()
-    # Without a ledger entry: its builder was killed before the ledger had its first line.
+    # The directory has no ledger entry if its builder was killed before writing the first line.
     if directory.exists():
         remove_directory(str(directory))
     return removed

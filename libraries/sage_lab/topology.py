@@ -25,12 +25,12 @@ RESERVED = re.compile(r"head|controller|control|cluster|base|localhost|worker-\d
 
 @dataclass(frozen=True)
 class Topology:
-    """One head, ``workers`` workers, and the named ``spares``; the sizes are in bytes and hold for each node.
+    """One head, ``workers`` workers, and the named ``spares``. Sizes are in bytes, per node.
 
-    ``memory`` is what the processes of a node may use, ``disk`` what may be written below its root, ``shared_memory``
-    the size of /dev/shm, ``processes`` the number of processes and threads. ``cpu_shares`` is the part of all nodes
-    together on busy CPUs, 1024 being that of one process of this machine; idle CPUs are not limited. ``ray`` is the
-    release of Ray on the nodes, if it differs from this environment's.
+    ``memory`` limits a node's processes, ``disk`` its writable space, ``shared_memory`` its /dev/shm, and ``processes``
+    its number of processes and threads. ``cpu_shares`` is the CPU weight of all nodes together, where 1024 equals one
+    host process; it matters only when the CPUs are busy. ``ray`` is the nodes' Ray release, if it differs from this
+    environment's.
     """
 
     workers: int = 2
@@ -44,16 +44,16 @@ class Topology:
 
     @classmethod
     def of(cls, workers: int = 2, spares: Iterable[str] = ()) -> Topology:
-        """A topology of the usual sizes; raises TopologyError."""
+        """A topology with the default sizes. Raises TopologyError."""
         return cls.from_mapping({"workers": workers, "spares": list(spares)}, where="topology")
 
     @classmethod
     def load(cls, path: str | Path) -> Topology:
-        """Read a topology by its path, or by its name in ``resources/topologies``: the project's, else ours.
+        """Load a topology by path, or by name from the project's or the bundled ``resources/topologies``.
 
         Raises TopologyError that names the file, the key and the value.
         """
-        from sage_lab.yaml_file import read_yaml  # noqa: PLC0415 - for this alone
+        from sage_lab.yaml_file import read_yaml  # noqa: PLC0415 - only needed here
 
         if not os.path.lexists(path):
             try:

@@ -1,4 +1,4 @@
-"""Imports every module that registers how a kind of thing in the ledger is undone; see `Ledger.undo`."""
+"""Imports every module that registers an undo function for the ledger; see `Ledger.undo`."""
 
 from sage_lab.faults import lease, undo
 from sage_lab.machine import cgroups, mounts

@@ -28,12 +28,12 @@ class VagrantProject:
             start = Path(os.environ.get("VAGRANT_CWD") or ".").absolute()
         except FileNotFoundError:  # the working directory was removed
             return None
-        root = next((place for place in (start, *start.parents) if os.path.isfile(place / "Vagrantfile")), None)  # noqa: PTH113 - Path's raises without permission
+        root = next((place for place in (start, *start.parents) if os.path.isfile(place / "Vagrantfile")), None)  # noqa: PTH113 - Path.is_file can raise PermissionError
         if root is None:
             return None
         project = cls(root / os.environ.get("VAGRANT_DOTFILE_PATH", ".vagrant"))
         machines = project.machines()
-        # Another Vagrantfile's machines are none of our business.
+        # Ignore the machines of unrelated Vagrantfiles.
         return project if machines and (project.settings_path.exists() or _is_ours(root / "Vagrantfile")) else None
 
     @property
@@ -55,7 +55,7 @@ class VagrantProject:
         return {path.parents[1].name: path.read_text(encoding="utf-8").strip() for path in ids}
 
     def settings(self) -> dict[str, Any]:
-        """What the last ``vagrant up`` chose; empty before the first. Raises LabError when it cannot be read."""
+        """The settings saved by the last ``vagrant up``, if any. Raises LabError if they cannot be read."""
         try:
             settings: dict[str, Any] = json.loads(self.settings_path.read_text(encoding="utf-8"))
             problem = newer_format({KEY: settings[KEY]})

@@ -14,7 +14,7 @@ from sage_lab.errors import YamlFileError
 
 
 def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
-    """The graph, which knows its lines, and the data of a file whose top level is a mapping.
+    """Read a YAML mapping. Returns its node graph, which has line numbers, and its data.
 
     Raises YamlFileError with file and line; OSError where the file cannot be read.
     """

@@ -1,4 +1,4 @@
-"""`python -m sage_lab.cli`: the command without its script."""
+"""Entry point for `python -m sage_lab.cli`."""
 
 from sage_lab.cli.main import main
 

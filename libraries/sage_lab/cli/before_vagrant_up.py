@@ -1,4 +1,4 @@
-"""What the Vagrantfile runs before a machine boots: ``python -m sage_lab.cli.before_vagrant_up DOTFILES``."""
+"""The Vagrantfile's hook before a machine boots: ``python -m sage_lab.cli.before_vagrant_up DOTFILES``."""
 
 from __future__ import annotations
 

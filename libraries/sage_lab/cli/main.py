@@ -17,7 +17,7 @@ from sage_lab.cli.plugins import OpenCommandLine
 from sage_lab.cli.up import describe, up
 
 NO_SUCH_PROGRAM, NOT_EXECUTABLE = 127, 126
-"""The exit status of a shell for a command that it cannot run."""
+"""The exit statuses that a shell uses for commands that it cannot run."""
 SECTIONS = {
     "Setup": ("doctor", "completion"),
     "Lifecycle": ("up", "down", "sweep", "save", "rollback"),
@@ -156,9 +156,9 @@ def sweep_command(name: str | None, everything: bool) -> None:
     for lab in leftovers():
         try:
             removed[lab] = sweep(lab, unfinished=True)
-        except LabError as error:  # the others go all the same
+        except LabError as error:  # still sweep the other labs
             failed.append(error)
-    if not failed or (removed and not wants_json()):  # as JSON there is one answer
+    if not failed or (removed and not wants_json()):  # with --json, print only one document
         _print_removed(removed)
     if failed:
         raise SweepError("\n".join(str(error) for error in failed))
@@ -269,7 +269,7 @@ def _print_removed(removed: dict[str, list[str]]) -> None:
 
 
 def _replace_by(argv: list[str]) -> NoReturn:
-    """Replace this process by the command, so that its exit status and signals are its own."""
+    """Replace this process with the command, so that signals and the exit status need no forwarding."""
     import shutil
 
     path = shutil.which(argv[0])

@@ -1,4 +1,4 @@
-"""Options of several commands, and shell completion."""
+"""Options that several commands share, and shell completion."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from sage_lab.errors import LabError
 
 
 def _not_empty(_context: click.Context, _option: click.Parameter, name: str | None) -> str | None:
-    """Refuse `--name "$LAB"` of a script in which LAB is unset: it does not mean the default lab."""
+    """Reject an empty name, so that `--name "$LAB"` with LAB unset does not select the default lab."""
     if name is not None and not name.strip():
         raise click.BadParameter("it is empty; name a lab, or leave --name out")
     return name

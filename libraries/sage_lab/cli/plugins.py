@@ -1,4 +1,4 @@
-"""Commands that SageLibrary adds to ``sage-lab``, by entry points of this distribution."""
+"""Commands that SageLibrary adds to ``sage-lab`` through entry points."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ GROUP = "sage_lab.commands"
 
 
 class OpenCommandLine(CommandLine):
-    """Its own commands and those of the entry points, which are loaded on demand."""
+    """A command group that also loads commands from entry points, on demand."""
 
     failures: ClassVar[tuple[type[Exception], ...]] = (LabError,)
 
@@ -24,7 +24,7 @@ class OpenCommandLine(CommandLine):
         return sorted({*super().list_commands(ctx), *_added()})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """The command of that name, or None. ClickException when it is there but cannot be loaded."""
+        """Return the named command, or None. Raises ClickException if it exists but cannot be loaded."""
         own = super().get_command(ctx, cmd_name)
         if own or not (added := _added().get(cmd_name)):
             return own

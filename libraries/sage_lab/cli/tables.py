@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def print_health(health: Sequence[NodeHealth]) -> None:
-    """One row per node."""
+    """Print a table with one row per node."""
     headings = ("NODE", "STATE", "SSH", "CLUSTER LINK", "CLUSTER", "CONTROL", "MEMORY", "DISK")
     rows = [
         (
@@ -35,7 +35,7 @@ def print_health(health: Sequence[NodeHealth]) -> None:
 
 
 def print_findings(findings: Sequence[Finding], *, fit: bool) -> None:
-    """One line per check, its fix below it, and the verdict."""
+    """Print each check, the fix for each failure, and the verdict."""
     group = ""
     for finding in findings:
         if finding.group != group:

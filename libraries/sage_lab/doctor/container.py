@@ -23,7 +23,7 @@ STATE_SIZE = 200 * MIB
 
 
 def examine(topology: Topology) -> list[Finding]:
-    """What a container lab of this topology needs of this machine; changes nothing on it."""
+    """Check this host's requirements for a container lab of this topology, without changing anything."""
     findings = [_root()]
     findings += [_program(program, package) for program, package in commands.PACKAGES.items()]
     if findings[0].good:
@@ -37,7 +37,7 @@ def examine(topology: Topology) -> list[Finding]:
 
 
 def fit(findings: Sequence[Finding]) -> bool:
-    """Whether the lab can be built that the findings begin with: nothing of its group failed."""
+    """Whether all checks passed for the main kind of lab, which is the group of the first finding."""
     return all(finding.good for finding in findings if finding.group == findings[0].group)
 
 
@@ -59,7 +59,7 @@ def _program(program: str, package: str) -> Finding:
 
 
 def _attempt(check: str, attempt: Callable[[], None], fix: str) -> Finding:
-    """Try it in namespaces of its own."""
+    """Run ``attempt`` in temporary mount and network namespaces, and report whether it worked."""
 
     def leave() -> None:
         kernel.unshare(kernel.CLONE_NEWNS)
@@ -104,7 +104,7 @@ def _controllers() -> Finding:
     for tree in cgroups.trees():
         if (tree / "cgroup.controllers").exists():
             found.update((tree / "cgroup.controllers").read_text(encoding="utf-8").split())
-            # Version 2 has no freezer controller: every group can be frozen.
+            # cgroup v2 has no freezer controller: every group can be frozen.
             found.update({"freezer"} if found & {"memory", "pids"} else ())
         found.update(tree.name.split(",") if tree.name != "unified" else ())
     missing = sorted(wanted - found)
@@ -117,7 +117,7 @@ def _controllers() -> Finding:
 
 
 def memory(topology: Topology, available: int, head: int = HEAD_MEMORY, worker: int = WORKER_MEMORY) -> Finding:
-    """Whether so many bytes are enough for nodes that take so many each."""
+    """Check that the available memory is enough for all nodes. All sizes are in bytes."""
     workers = topology.workers + len(topology.spares)  # a spare may become a worker
     needed = head + workers * worker
     most = max(0, (available - head) // worker)

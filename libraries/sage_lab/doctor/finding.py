@@ -1,4 +1,4 @@
-"""What was found about this machine."""
+"""The result of a host check."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ Group = Literal["container lab", "rootless lab", "VM lab"]
 
 @dataclass(frozen=True)
 class Finding:
-    """One check: what was found, and for a failure the command or change that fixes it."""
+    """The result of one check and, if it failed, the command or change that fixes it."""
 
     group: Group
     check: str

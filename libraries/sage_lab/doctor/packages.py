@@ -22,7 +22,7 @@ _EVERY_LAB = {"ping": "iputils-ping", "nsenter": "util-linux"}
 
 
 def install_commands(groups: Iterable[Group]) -> dict[Group, str]:
-    """For each of these kinds of lab that lacks packages, the one command that installs them, by Debian's names."""
+    """The apt command that installs the missing packages, for each kind of lab that lacks any."""
     sudo = "" if user_namespace.is_root() else "sudo "
     return {
         group: f"{sudo}apt-get update && {sudo}apt-get install --no-install-recommends {' '.join(packages)}"

@@ -1,4 +1,4 @@
-"""Checks whether this machine can run a lab of full machines; a container lab does not need them."""
+"""Checks whether this host can run a lab of full machines. Container labs need none of these checks."""
 
 from __future__ import annotations
 
@@ -29,22 +29,22 @@ from sage_lab.topology import GIB, MIB, Topology
 
 LIBVIRT_SOCKET = Path("/run/libvirt/libvirt-sock")
 HASHICORP = Path("/opt/vagrant")
-"""Where HashiCorp's package installs Vagrant, which does not load a distribution's plugins."""
+"""The directory of HashiCorp's Vagrant package. That Vagrant does not load the distribution's plugins."""
 DISK_PER_NODE = 4 * GIB
-# With Ray 2.60 the kernel of a head with its dashboard takes 0.85 GiB, that of a worker 0.45 GiB, and it gives nothing
-# back; the rest is for small tasks.
+# With Ray 2.60, the guest kernel takes 0.85 GiB on a head with its dashboard and 0.45 GiB on a worker, and never
+# returns memory to the host. The rest is for small tasks.
 HEAD_MEMORY = GIB
 WORKER_MEMORY = 512 * MIB
 ROOT_ONLY = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
-"""What a container lab needs, and a rootless one does not, or has a check of its own for."""
+"""The container lab checks that a rootless lab skips or replaces with its own."""
 BOX_PACKAGES = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap", "mke2fs": "e2fsprogs"}
-"""The programs with which a user builds a box, and their packages."""
+"""The programs needed to build a box without root, and their packages."""
 _JOIN_GROUP = 'sudo usermod --append --groups libvirt "$USER", then log in again'
 _USER_NAMESPACE = ["unshare", "--user", "--map-root-user", "--mount", "mount", "-t", "tmpfs", "tmpfs", "/run"]
 
 
 def examine(topology: Topology) -> list[Finding]:
-    """What a VM lab of this topology needs of this machine; boots a kernel for it, changes nothing."""
+    """Check this host's requirements for a VM lab of this topology. Boots test kernels, but changes nothing."""
     return [vagrant(), libvirt_plugin(), box(), kvm(), *examine_host(topology), user_mode_linux()]
 
 
@@ -55,17 +55,17 @@ def examine_for_kvm(topology: Topology) -> list[Finding]:
 
 
 def examine_host(topology: Topology) -> list[Finding]:
-    """Whether libvirt lets this user in, and disk and memory suffice for new machines of this topology."""
+    """Check access to libvirt, and that there is enough disk space and memory for this topology."""
     return [libvirtd(), _disk(topology.workers), memory(topology, psutil.virtual_memory().available)]
 
 
 def examine_for_user(topology: Topology) -> list[Finding]:
-    """`examine_rootless`, and what `vagrant up` needs besides; boots kernels for it, changes nothing."""
+    """Run `examine_rootless` and the extra checks for `vagrant up`. Boots test kernels, but changes nothing."""
     return [*examine_rootless(topology), *_of_vagrant(), _disk(topology.workers)]
 
 
 def examine_rootless(topology: Topology) -> list[Finding]:
-    """What an ordinary user's lab of this topology needs of this machine; boots a kernel for it, changes nothing."""
+    """Check this host's requirements for a rootless lab of this topology. Boots a test kernel, but changes nothing."""
     refused = tun_refused()
     findings = [
         user_namespaces(),
@@ -93,7 +93,7 @@ def _of_vagrant() -> list[Finding]:
 
 
 def user_namespaces() -> Finding:
-    """Whether this user may mount in a user namespace, as the box's build and every lab of an ordinary user do."""
+    """Check that this user may mount in a user namespace, which box builds and rootless labs need."""
     tried = commands.try_run(_USER_NAMESPACE)
     found = tried.stderr.strip() or "tried, works"
     return _vm("user namespaces", tried.returncode == 0, found, user_namespace.how_to_allow())
@@ -110,7 +110,7 @@ def libvirt_plugin() -> Finding:
 
 
 def missing_vagrant_packages() -> set[str]:
-    """Those of Vagrant and its plugin that are not installed, where the distribution has them."""
+    """The packages of Vagrant and its libvirt plugin that the distribution offers and that are not installed."""
     if HASHICORP.is_dir() or not _is_packaged("vagrant"):
         return set()
     status = ["dpkg-query", "--show", "--showformat=${Status}\n"]
@@ -130,14 +130,14 @@ def _how_to_get_plugin() -> str:
 
 
 def _is_packaged(package: str) -> bool:
-    """Whether apt can install it; also where apt has no lists yet, and so knows of nothing."""
+    """Whether apt can install the package; assumed true if apt has no package lists yet."""
     has_lists = prints(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
     listed, candidate = prints(["apt-cache", "policy", package], "Candidate:")
     return (listed and "(none)" not in candidate) or (not has_lists and bool(shutil.which("apt-get")))
 
 
 def box() -> Finding:
-    """Whether a box is named, or the project's own can be built."""
+    """Check that SAGE_BOX is set, or that the project's box can be built."""
     if named := os.environ.get("SAGE_BOX"):
         return _vm("box", True, f"SAGE_BOX is {named}", "")
     good, found = prints([str(BUILD), "check"], "all that is needed is there", timeout=60.0)
@@ -146,13 +146,13 @@ def box() -> Finding:
 
 
 def kvm() -> Finding:
-    """Whether KVM really boots a guest: /dev/kvm may be there and not work."""
+    """Check that KVM boots a guest, since /dev/kvm can exist without working."""
     tried = try_kvm()
     return _vm("KVM", tried.good, tried.found, tried.fix)
 
 
 def user_mode_linux() -> Finding:
-    """Whether a kernel boots as a program, and there is a disk for it."""
+    """Check that the User Mode Linux kernel boots and that its disk image exists."""
     good, found = try_kernel()
     disk = box_directory() / DISK
     if good and not disk.exists():
@@ -161,7 +161,7 @@ def user_mode_linux() -> Finding:
 
 
 def _user_mode_linux_or_its_build() -> Finding:
-    """Before the first use: whether its kernel and its disk can be built."""
+    """Check User Mode Linux or, before its first use, that its kernel and disk image can be built."""
     if os.environ.get(OTHER) or is_built():
         return user_mode_linux()
     missing = [package for program, package in BOX_PACKAGES.items() if not shutil.which(program, path=commands.PATH)]
@@ -170,7 +170,7 @@ def _user_mode_linux_or_its_build() -> Finding:
 
 
 def memory(topology: Topology, available: int) -> Finding:
-    """Whether so many bytes are enough for the machines and their Ray."""
+    """Check that ``available`` bytes of memory are enough for full machines that run Ray."""
     return replace(container.memory(topology, available, HEAD_MEMORY, WORKER_MEMORY), group="VM lab")
 
 
@@ -184,7 +184,7 @@ def libvirtd() -> Finding:
     except OSError as error:
         start = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
         return _vm("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start)
-    # Where polkit decides, the socket is open to everybody.
+    # With polkit, everybody can connect to the socket, so test access with a real request.
     good, found = prints(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
     fix = _JOIN_GROUP if shutil.which("virsh", path=commands.PATH) else "apt-get install libvirt-clients"
     return _vm("libvirtd", good, f"{LIBVIRT_SOCKET} answers" if good else found, fix)

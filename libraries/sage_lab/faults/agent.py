@@ -1,7 +1,7 @@
-"""The node-side agent: runs a function of ``sage_lab.faults.on_node`` on a node, over ``Lab.run``.
+"""The node-side agent: runs a function of ``sage_lab.faults.on_node`` on a node through ``Lab.run``.
 
-The source of its module, and of those that it imports, goes to the node's Python on standard input, so nothing is
-installed there, and the answer comes back as one line of JSON.
+The source of the function's module and its imports is piped to the node's Python, so nothing is installed there. The
+result comes back as one line of JSON.
 """
 
 from __future__ import annotations
@@ -39,11 +39,10 @@ print({answer!r} + sys.modules[{main!r}].run(getattr(sys.modules[module], work),
 
 
 def call(lab: Lab, node: str, work: Callable[[Order], Answer], order: Order, *, needs: str = "") -> Answer:
-    """Call a function on the node as root, and return its answer; ``needs`` is a module that the order names.
+    """Call ``work(order)`` on the node as root, and return the result. ``needs`` is an extra module to send.
 
-    The work is a function of ``on_node`` with plain values in and out; those with names of their own are in `protocol`.
-
-    Raises NodeRefusedError with the node's message, or what ``Lab.run`` raises.
+    ``work`` is a function of ``on_node`` that takes and returns JSON values; `protocol` defines their named types.
+    Raises NodeRefusedError with the node's message, or any error of ``Lab.run``.
     """
     argv = [lab.node(node).python, "-I", "-S", "-", f"{work.__module__}.{work.__name__}", json.dumps(order)]
     done = lab.run(node, argv, stdin=program(work.__module__, needs))
@@ -63,7 +62,7 @@ def call(lab: Lab, node: str, work: Callable[[Order], Answer], order: Order, *, 
 
 @cache
 def program(*modules: str) -> str:
-    """The program for a node that holds these modules, and the modules of the package that they import."""
+    """Bundle these modules and their ``on_node`` imports into one program to run on a node."""
     sources: dict[str, str] = {}
     for module in filter(None, (main.__name__, *modules)):
         _add(module, sources)
@@ -73,7 +72,7 @@ def program(*modules: str) -> str:
 
 
 def _add(module: str, sources: dict[str, str]) -> None:
-    """Add a module's source after those of the modules that it imports."""
+    """Add a module to ``sources``, after its dependencies."""
     if module in sources:
         return
     source = inspect.getsource(import_module(module))
@@ -84,12 +83,12 @@ def _add(module: str, sources: dict[str, str]) -> None:
 
 
 def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
-    """Pid and program of each process of the cluster's user on a node, without SSH's own. Raises what `call` does."""
+    """The pid and name of each process of the cluster's user on a node, except SSH's. Raises the errors of `call`."""
     return [(pid, name) for pid, name in call(lab, node, observe.cluster_processes, {})["processes"]]
 
 
 def _needs_of_kernel(what: str) -> Callable[[Lab], str]:
-    """A check whether the nodes' kernel has it, such as ``netem``, tried once on the first node that runs."""
+    """Return a check for a kernel feature such as ``netem``. It tests one running node, once per lab."""
     tried: dict[str, str] = {}
 
     def check(lab: Lab) -> str:

@@ -1,4 +1,4 @@
-"""All faults: one row each, from the files of their families."""
+"""The catalogue of all faults, collected from the family modules."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ _ALL: tuple[Kind, ...] = tuple(kind for family in _FAMILIES for kind in family.K
 
 
 class _Catalogued(EnumType):
-    if TYPE_CHECKING:  # the members are made from the families
+    if TYPE_CHECKING:  # the members are generated at run time
 
         def __getattr__(cls, name: str) -> FaultKind: ...
 
 
 class FaultKind(StrEnum, metaclass=_Catalogued):
-    """Every fault by its plain name; the members have the same names in capitals."""
+    """The names of all faults, such as ``RAYLET_KILLED = "raylet killed"``."""
 
     _ignore_ = "member kind"
     member = vars()
@@ -30,14 +30,14 @@ class FaultKind(StrEnum, metaclass=_Catalogued):
 
 
 def catalogue() -> tuple[Kind, ...]:
-    """All faults, family by family."""
+    """All kinds of fault, ordered by family."""
     return _ALL
 
 
 def kind_of(name: str) -> Kind:
-    """The fault of that name; small or large letters, and ``_`` or ``-`` between words, are the same.
+    """Find a fault by name, ignoring case and treating ``_`` and ``-`` as spaces.
 
-    Raises UnknownFaultError that names the nearest ones.
+    Raises UnknownFaultError, which suggests similar names.
     """
     plain = _plain(name)
     for kind in _ALL:

@@ -1,4 +1,4 @@
-"""The events of all faults, one line of JSON each in ``faults.jsonl`` of the lab's directory."""
+"""The fault event log: ``faults.jsonl`` in the lab's directory, with one JSON line per event."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ FILE = "faults.jsonl"
 
 
 def write(directory: Path, event: Event, fault: str, kind: str, targets: tuple[str, ...], **more: object) -> float:
-    """Append one event and return its time in seconds of this machine's monotonic clock.
+    """Append an event, and return its time on this machine's monotonic clock.
 
-    ``more`` may hold ``seconds`` (how long it took), ``reason``, and ``injected_at`` (for each node, by the same
-    clock; the nodes of a container lab share it), which readers of the first release know as ``acted``.
+    ``more`` may hold ``seconds`` (the duration), ``reason`` and ``injected_at`` (a time per node, on the same clock,
+    which container nodes share). ``acted`` is the first release's name for ``injected_at``.
     """
     now = time.monotonic()
     line = {
@@ -32,7 +32,7 @@ def write(directory: Path, event: Event, fault: str, kind: str, targets: tuple[s
         **more,
         **STAMP,
     }
-    # One write to a file opened for appending: lines of several writers do not mix.
+    # A single write in append mode keeps the lines of concurrent writers from interleaving.
     descriptor = os.open(directory / FILE, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         os.write(descriptor, (json.dumps(line) + "\n").encode())

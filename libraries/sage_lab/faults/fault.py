@@ -1,4 +1,4 @@
-"""The life of a fault, from its plan to the last trace of it."""
+"""The lifecycle of a fault: prepare, inject, verify and heal."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ from sage_lab.lab import Lab
 Result = TypeVar("Result")
 EFFECT_DEADLINE = 15.0
 FILL_BYTES_PER_SECOND = 100_000_000
-"""For a plan with ``bytes`` of memory to fill: a virtual machine is slow to touch a page for the first time."""
+"""Extends the timeout of faults that fill memory: a virtual machine is slow to touch a page for the first time."""
 _POLL = 0.05
 
 
 class FaultState(StrEnum):
-    """Where in its life a fault is."""
+    """The stages of a fault's lifecycle."""
 
     PREPARED = "prepared"
-    """Planned, in the ledger, its lease running; nothing was done to a node."""
+    """Planned and recorded in the ledger; no node has been changed yet."""
     INJECTED = "injected"
-    """It may be on the nodes; this process has not verified its effect."""
+    """The fault may be on the nodes, but this process has not verified its effect."""
     EFFECTIVE = "effective"
-    """Its effect was seen from outside."""
+    """The effect has been verified."""
     HEALED = "healed"
-    """Undone, seen to be over, and forgotten."""
+    """The fault is undone, the recovery verified, and the record removed."""
 
 
 class Fault(FormerFault):
@@ -64,7 +64,7 @@ class Fault(FormerFault):
         self.record = what
         self._state = state
         self.injected_at: dict[str, float] = {}
-        """The time of injection by node, by the monotonic clock, if this process injected it."""
+        """The monotonic time of injection for each node; empty unless this process injected the fault."""
 
     @classmethod
     def set_up(
@@ -101,7 +101,7 @@ class Fault(FormerFault):
 
     @property
     def kind(self) -> FaultKind:
-        """Which fault of the catalogue it is."""
+        """The fault's name in the catalogue."""
         return self.record.kind
 
     @property
@@ -114,7 +114,7 @@ class Fault(FormerFault):
 
     @property
     def active(self) -> bool:
-        """Whether it is not healed yet."""
+        """Whether the fault is not healed yet."""
         return self.state is not FaultState.HEALED
 
     def __enter__(self) -> Self:
@@ -129,9 +129,10 @@ class Fault(FormerFault):
             error.add_note(f"healing failed too: {second}")
 
     def inject(self) -> None:
-        """Inject it into all targets and wait until the effect is seen.
+        """Inject the fault into all targets, and wait until its effect is verified.
 
-        Raises FaultNotEffectiveError after it healed itself, or FaultError unless the fault is prepared.
+        If there is no effect, heals the fault and raises FaultNotEffectiveError. Raises FaultError unless the state is
+        PREPARED.
         """
         if self.state is not FaultState.PREPARED:
             raise FaultError(
@@ -165,10 +166,10 @@ class Fault(FormerFault):
         self._event("effective", seconds=time.monotonic() - began, injected_at=self.injected_at, acted=self.injected_at)
 
     def heal(self, timeout: float = 30.0) -> float:
-        """Undo the fault, wait until that is seen, and return how many seconds it took; 0 when healed already.
+        """Undo the fault, wait for recovery, and return the seconds taken, or 0 if it was already healed.
 
-        A target that is gone counts as healed. Raises FaultNotHealedError after ``timeout`` seconds, longer by the
-        lab's slowdown, with what was seen last; the fault stays active then.
+        A target that is gone counts as healed. After ``timeout`` seconds, scaled by the lab's slowdown, raises
+        FaultNotHealedError with the last observation and leaves the fault active.
         """
         if not self.active:
             return 0.0
@@ -183,7 +184,7 @@ class Fault(FormerFault):
         return seconds
 
     def undo(self) -> None:
-        """Undo the fault on its targets, and do not look whether it is over. Undoing it again does no harm."""
+        """Undo the fault on its targets without verifying recovery. Safe to repeat."""
         each(self.targets, self._undo)
 
     @property
@@ -197,7 +198,7 @@ class Fault(FormerFault):
                     return ""
                 return self._means.recovered(self.lab, node, self.id, self.record.plans[node])
             except NodeStateError:
-                # What is undone from outside needs nothing of a node that is off; what is on its disk stays there.
+                # A fault undone from outside is healed even if the node is off. A fault on the node's disk is not.
                 if self._means.on_node or self.lab.node(node).health().state != "stopped":
                     raise
                 return ""
@@ -205,14 +206,14 @@ class Fault(FormerFault):
         wait(attempt, deadline, lambda seen: self._not_healed(node, seen))
 
     def _undo(self, node: str) -> bool:
-        """Undo it on a node; False where the node is off and the fault gone with it."""
+        """Undo the fault on a node. Returns False if powering the node off has already removed it."""
         if self._is_gone(node):
             return False
         self._means.heal(self.lab, node, self.id, self.record.plans[node])
         return True
 
     def _is_gone(self, node: str) -> bool:
-        """Whether the node is off and the fault gone with it."""
+        """Whether the node is off and the fault does not survive a power cut."""
         if self._means.lasts:
             return False
         try:
@@ -240,14 +241,14 @@ class Fault(FormerFault):
 
 
 def each(nodes: tuple[str, ...], work: Callable[[str], Result]) -> list[Result]:
-    """Do the work for all nodes at once, all of them whatever happens; raises the first error."""
+    """Call ``work`` for all nodes in parallel. Waits for every call before raising the first error."""
     with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
         futures = [pool.submit(work, node) for node in nodes]
     return [future.result() for future in futures]
 
 
 def wait(look: Callable[[], str], deadline: Deadline, otherwise: Callable[[str], FaultError]) -> None:
-    """Poll until ``look`` returns nothing; an error counts as something seen."""
+    """Poll until the probe reports no problem. A LabError or OSError counts as a problem."""
 
     def seen() -> str:
         try:

@@ -1,4 +1,4 @@
-"""Faults by a packet filter: on the node, or, where its kernel has none, at the lab's end of its cable."""
+"""Packet filter faults. They filter on the node or, if its kernel cannot, at its port of the lab's bridge."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from sage_lab.lab import Lab
 from sage_lab.machine import commands
 
 Rules = Callable[[Lab, tuple[str, ...], Options], Filter]
-"""The filter, from the lab, the targets and the options."""
+"""Builds the filter from the lab, the targets and the options."""
 Queue = Callable[[Options], str]
-"""A queueing discipline, from the options, as tc has it."""
+"""Builds tc's arguments for a queueing discipline from the options."""
 SeenBy = Callable[[Lab, tuple[str, ...], Options], Plan]
-"""What the probes need to know beyond the options."""
+"""Returns the extra plan entries that the probes need."""
 
 
 @dataclass(frozen=True)
 class Filtering(OnNode):
-    """By a table of the fault's own on each target, by a queueing discipline, or by both."""
+    """Injects a fault with a dedicated nftables table on each target, a queueing discipline, or both."""
 
     effect: type[Effect] = Filtered
     rules: Rules = lambda _lab, _targets, _options: Filter()
@@ -42,7 +42,7 @@ class Filtering(OnNode):
 
 
 def at_port(means: Filtering, rules: Rules) -> ByLab:
-    """The same fault at the lab's end of the node's cable, out of the node's reach."""
+    """Return an injector that applies the same fault outside the node, at its bridge port."""
 
     def table(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         name = f"{table_name(fault)}_{lab.node(node).number}"
@@ -51,7 +51,7 @@ def at_port(means: Filtering, rules: Rules) -> ByLab:
 
     return ByLab(
         begin=lambda lab, _, plan: _nft(lab, plan["rules"]),
-        # A missing table is made first, so that deleting it succeeds.
+        # Declare the table first, so that the deletion succeeds even if it was missing.
         end=lambda lab, _, plan: _nft(lab, f"table bridge {plan['table']}\ndelete table bridge {plan['table']}\n"),
         effective_probe=means.effective_probe,
         recovered_probe=means.recovered_probe,

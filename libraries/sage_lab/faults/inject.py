@@ -1,4 +1,4 @@
-"""Injecting a fault, and the active faults of all processes, from the ledger."""
+"""Injects faults, and finds and heals the active faults of any process through the ledger."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from sage_lab.faults.options import complete
 from sage_lab.lab import Lab
 
 LEASE = 300.0
-"""Seconds after which a fault heals itself, unless it was to last longer."""
+"""Seconds after which a fault heals itself, unless its duration is longer."""
 
 
 def inject(
     lab: Lab, kind: str, *targets: str, duration: float | None = None, lease: float = LEASE, **options: object
 ) -> Fault:
-    """Inject a fault into the targets at once, and return it when its effect is seen from outside.
+    """Inject a fault into all targets in parallel, and return it once its effect is verified.
 
-    It heals itself after the longer of ``duration`` and ``lease`` (seconds), even if this process is killed;
-    nothing else is done with ``duration``. Raises FaultNotEffectiveError, which means that a test is inconclusive;
-    FaultUnsupportedError, FaultOptionError, UnknownFaultError, UnknownNodeError before anything is done.
+    The fault heals itself after ``max(duration, lease)`` seconds, even if this process is killed; ``duration`` has no
+    other effect. FaultNotEffectiveError means that the test is inconclusive. FaultUnsupportedError, FaultOptionError,
+    UnknownFaultError and UnknownNodeError are raised before anything is changed.
     """
     entry = kind_of(kind)
     wanted = tuple(dict.fromkeys(lab.node(target).name for target in targets))
@@ -39,7 +39,7 @@ def inject(
 
 
 def active(lab: Lab) -> list[Fault]:
-    """Every fault of any process that is not healed, the oldest first."""
+    """All active faults, whichever process injected them, oldest first."""
     return [Fault(lab, what) for what in record.read_all(lab.directory)]
 
 
@@ -54,16 +54,16 @@ def find(lab: Lab, fault: str) -> Fault:
 
 
 def heal_all(lab: Lab, timeout: float = 30.0, *, only: Collection[str] = ()) -> list[Fault]:
-    """Heal every active fault, or only those of these ids, the newest first, and return them.
+    """Heal all active faults, or those whose ids are in ``only``, newest first, and return them.
 
-    A failure does not stop the others from being healed; raises FaultNotHealedError that names all of them.
+    Continues after a failure, then raises one FaultNotHealedError that lists all failures.
     """
     healed: list[Fault] = []
     failed: list[LabError] = []
     faults = [one for one in active(lab)[::-1] if not only or one.id in only]
-    if len(faults) > 1:  # of two on one node, one cannot be seen to be over while the other lasts
+    if len(faults) > 1:  # undo all first: one fault can fail the recovery check of another on the same node
         for fault in faults:
-            with suppress(LabError, OSError):  # healing it tries again, and says why
+            with suppress(LabError, OSError):  # heal() below retries and reports the error
                 fault.undo()
     for fault in faults:
         try:

@@ -1,4 +1,4 @@
-"""The data of a fault: its row in the catalogue, its options, and the means to inject and heal it."""
+"""The types that define a fault: its catalogue entry, its options and its injector."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
 Plan = dict[str, Any]
-"""What an injection will do to one node, as plain values: on disk before it is done, and enough to undo it."""
+"""The JSON data needed to inject and undo a fault on one node. It is saved before the injection."""
 Options = Mapping[str, Any]
 
 
 class Family(StrEnum):
-    """What a fault breaks."""
+    """The part of the system that a fault breaks."""
 
     PROCESS = "process"
     NODE = "node"
@@ -42,12 +42,12 @@ class Option:
     most: float | None = None
     choices: tuple[str, ...] = ()
     of_cluster: Literal["", "gcs port", "temp dir"] = ""
-    """What a suite takes from its cluster's configuration instead of the default."""
+    """The cluster setting that suites use instead of the default."""
 
 
 @dataclass(frozen=True)
 class AtRandom:
-    """For faults that a cluster survives without an operator: where random tests inject them, and for how long."""
+    """The target role and duration range for random tests. Only for faults that need no operator to recover."""
 
     role: Literal["head", "worker"] = "worker"
     seconds: tuple[float, float] = (0.0, 0.0)
@@ -57,11 +57,11 @@ BRIEFLY = AtRandom(seconds=(2.0, 5.0))
 
 
 class Means(Protocol):
-    """How a fault is made and undone on one node. Every method raises LabError when it cannot."""
+    """Injects, verifies and heals a fault on one node. Every method raises LabError on failure."""
 
     @property
     def on_node(self) -> bool:
-        """Whether the fault lives on the node (its lease too), or outside of it."""
+        """Whether the fault and its lease run on the node rather than outside it."""
 
     @property
     def lasts(self) -> bool:
@@ -71,52 +71,52 @@ class Means(Protocol):
         """Plan the injection without changing anything. ``fault`` is the fault's id."""
 
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
-        """Do it, and return when, in seconds of this machine's monotonic clock.
+        """Inject the fault, and return the time of injection on this machine's monotonic clock.
 
-        If the fault lives on the node, first arm the timer there that heals it after ``lease`` seconds.
+        For a fault on the node, first arm a timer there that heals it after ``lease`` seconds.
         """
 
     def heal(self, lab: Lab, node: str, fault: str, plan: Plan) -> None:
-        """Undo it, if it was injected."""
+        """Undo the fault, if it was injected."""
 
     def effective(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
-        """Empty when the effect is seen from outside, else what is seen instead."""
+        """Return why the fault is not in effect, or an empty string if it is."""
 
     def recovered(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
-        """Empty when the effect is over, else what is seen instead."""
+        """Return why the node has not recovered, or an empty string if it has."""
 
 
 def anywhere(_: Lab) -> str:
-    """Every lab has it."""
+    """The default for ``Kind.besides``: no further requirement."""
     return ""
 
 
 @former_arguments(kind_arguments)
 @dataclass(frozen=True)
 class Kind(FormerKind):
-    """One row of the catalogue: all that is known of one kind of fault."""
+    """A catalogue entry: the definition of one kind of fault."""
 
     name: str
-    """Its plain name."""
+    """The name that users write, such as ``raylet killed``."""
     family: Family
     does: str
     means: Means
     options: tuple[Option, ...] = ()
     needs: Capability | None = None
-    """What the machines have to be capable of, beyond running commands of root."""
+    """The capability that the machines need, besides running commands as root."""
     besides: Callable[[Lab], str] = anywhere
-    """Empty when the lab meets other needs, such as a kernel module; else the reason."""
+    """Checks further requirements, such as a kernel module. Returns the problem, or an empty string."""
     at_port: Means | None = None
-    """How it is made, without any of that, where the lab filters the packets of its nodes."""
+    """The injector for labs that filter at the bridge port; ``besides`` does not apply to it."""
 
     at_random: AtRandom | None = None
 
     def means_in(self, lab: Lab) -> Means:
-        """How it is made in that lab."""
+        """The injector to use in this lab."""
         return self.at_port if self.at_port and lab.nodes[0].filtered_at else self.means
 
     def supported(self, lab: Lab) -> str:
-        """Empty when the lab supports the fault, else the reason why not."""
+        """Return why the lab does not support the fault, or an empty string if it does."""
         reason = lab.unsupported_reason(self.needs) if self.needs else ""
         return reason or ("" if self.means_in(lab) is self.at_port else self.besides(lab))
 

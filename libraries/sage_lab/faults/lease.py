@@ -1,6 +1,6 @@
-"""The lease of a fault that lives outside of its node: a process of this machine that heals it when time is up.
+"""Leases of faults injected from outside a node: a local watcher process heals the fault when the lease expires.
 
-It ends early when the fault is healed or the lab swept, by its pid.
+Healing the fault or sweeping the lab kills the watcher by its pid.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def start_lease(directory: Path, fault: str, seconds: float) -> None:
 
 
 def end_lease(directory: Path, fault: str) -> None:
-    """End the watcher of a fault; the watcher itself, when it healed, ends by itself."""
+    """Kill the fault's watcher, unless the caller is that watcher, which exits by itself."""
     for entry in Ledger(directory).entries():
         mine = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
         if mine and int(entry.target.split()[0]) != os.getpid():
@@ -41,7 +41,7 @@ def end_lease(directory: Path, fault: str) -> None:
 
 @undoes(LEDGER_KIND, owns=lambda _, target: re.fullmatch(r"\d{1,9} \d{1,18} \w+", target) is not None)
 def end_fault_watcher(target: str) -> bool:
-    """End the process that would heal a fault, identified by ``<pid> <start time> <fault>``."""
+    """Kill the watcher identified by ``<pid> <start time> <fault>``."""
     pid, start = map(int, target.split()[:2])
     found = processes.send(pid, start, signal.SIGKILL)
     wait_while(lambda: processes.state(pid, start), Deadline(_END_DEADLINE))
@@ -51,7 +51,7 @@ def end_fault_watcher(target: str) -> bool:
 def _start(directory: Path, fault: str, seconds: float) -> None:
     argv = [sys.executable, "-m", "sage_lab.faults.lease_process", directory.name, fault, str(seconds)]
     with (directory / record.DIRECTORY / LOG).open("ab") as log:
-        # Forked off, so that no parent has to wait for it.
+        # setsid forks, so this process need not reap the watcher.
         starter = subprocess.Popen(
             commands.with_default_signals([commands.find("setsid"), "--fork", *argv]),
             stdin=subprocess.PIPE,

@@ -1,6 +1,6 @@
-"""The process of a lease: ``python -m sage_lab.faults.lease_process LAB FAULT SECONDS``.
+"""The watcher process of a lease: ``python -m sage_lab.faults.lease_process LAB FAULT SECONDS``.
 
-It prints its pid, waits until that is in the ledger, and then for the time.
+It prints its pid, waits until the pid is in the ledger, and then sleeps until the lease expires.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ def main(lab: str, fault: str, seconds: float) -> None:
     sys.stdout.flush()
     if sys.stdin.readline() != GO:
         return
-    time.sleep(until.left())  # a timer; what it waits for is the time itself
+    time.sleep(until.left())  # a timer: there is no condition to poll
     attached = Lab.attach(lab)
     if record.is_active(attached.directory, fault):
         find(attached, fault).heal()

@@ -1,4 +1,4 @@
-"""The two means to inject a fault: on the node, by its agent, or from outside, by the lab."""
+"""The two fault injectors: `OnNode` uses the node's agent, and `ByLab` acts from outside."""
 
 from __future__ import annotations
 
@@ -14,16 +14,17 @@ from sage_lab.faults.on_node.protocol import EffectOrder
 from sage_lab.lab import Lab
 
 Probe = Callable[[Lab, str, Plan], str]
-"""Looks at a node from outside; empty when it is as expected, else what is seen instead."""
+"""Checks a node from outside. Returns an empty string if it is as expected, otherwise what was observed."""
 Before = Callable[[Lab, str, str, tuple[str, ...], Options], Plan]
-"""Adds to the plan what has to be known before the injection, from the arguments of `Means.prepare`."""
+"""Returns plan entries to collect before the injection. Takes the arguments of `Means.prepare`."""
 
 
 @dataclass(frozen=True)
 class OnNode:
-    """By an effect of ``on_node``, of which only the name goes there. ``fixed`` is what its plan always holds.
+    """Injects a fault by running an ``on_node`` effect on the node. ``fixed`` holds constant plan entries.
 
-    The agent itself checks the effect in a new process, and the two probes check it from outside.
+    The request refers to the effect by name. The agent verifies it in a new process, and the two probes verify it from
+    outside.
     """
 
     effect: type[Effect]
@@ -31,7 +32,7 @@ class OnNode:
     effective_probe: Probe = lambda _lab, _node, _plan: ""
     recovered_probe: Probe = lambda _lab, _node, _plan: ""
     lasts: bool = False
-    """Whether the fault outlives a power cut of the node: it is on the disk."""
+    """Whether the fault is on disk, and so survives a power cut."""
     on_node: bool = True
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
@@ -41,7 +42,7 @@ class OnNode:
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
         called_at = time.monotonic()
         began = self._call(lab, node, main.inject, fault, plan, lease)["injected_at"]
-        # Containers share this machine's clock; for a machine with its own clock the time of the call has to do.
+        # Containers share this machine's clock. For a node with its own clock, fall back to the time of the call.
         return began if called_at <= began <= time.monotonic() else called_at
 
     def heal(self, lab: Lab, node: str, fault: str, plan: Plan) -> None:
@@ -63,14 +64,14 @@ class OnNode:
         return call(lab, node, work, order, needs=module)
 
     def _more(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        """What this machine adds to the plan."""
+        """Extra plan entries computed on the controller; subclasses override this."""
         del lab, node, fault, targets, options
         return {}
 
 
 @dataclass(frozen=True)
 class ByLab:
-    """By something that the lab does to the node from outside; its lease is a process of this machine."""
+    """Injects a fault from outside the node. The lease is a process on the controller."""
 
     begin: Callable[[Lab, str, Plan], None]
     end: Callable[[Lab, str, Plan], None]

@@ -1,4 +1,4 @@
-"""The text of a fault's own nftables table: what the cluster link of a node drops or rejects."""
+"""Builds the nftables tables that drop or reject packets on a node's cluster link."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def table_name(fault: str) -> str:
 
 
 class Filter(NamedTuple):
-    """What meets packets on their way into a node and out of it, over the cluster link and nothing else.
+    """Input and output nftables rules for the cluster link.
 
     Each rule is the rest of a line, such as ``drop`` or ``ip saddr 198.18.1.11 drop``.
     """
@@ -25,12 +25,12 @@ class Filter(NamedTuple):
     out: Sequence[str] = ()
 
     def on_node(self, table: str) -> str:
-        """A table of that name for the node itself."""
+        """Render the rules as a table to load on the node."""
         chains = [("into", "input", "iifname", self.into), ("out", "output", "oifname", self.out)]
         return _table("inet", table, chains, LINK)
 
     def at_port(self, table: str, port: str) -> str:
-        """A table of that name for the bridge that the node's cable ends in, at that port."""
+        """Render the rules as a table to load on the lab's bridge, for the node's port."""
         chains = [("into", "postrouting", "oifname", self.into), ("out", "prerouting", "iifname", self.out)]
         return _table("bridge", table, chains, port)
 
@@ -47,13 +47,13 @@ def _table(family: str, name: str, chains: Iterable[tuple[str, str, str, Sequenc
 
 
 ISOLATED = Filter(["drop"], ["drop"])
-"""Nothing comes in or goes out."""
+"""Drops all packets in both directions."""
 NOTHING_IN = Filter(into=["drop"])
 NOTHING_OUT = Filter(out=["drop"])
 
 
 def cut_from(addresses: Sequence[str]) -> Filter:
-    """Nothing comes from these addresses or goes to them."""
+    """A filter that drops packets to and from these addresses."""
     listed = ", ".join(addresses)
     return Filter([f"ip saddr {{ {listed} }} drop"], [f"ip daddr {{ {listed} }} drop"])
 
@@ -64,9 +64,9 @@ def port_cut(port: int) -> Filter:
 
 
 def rejecting() -> Filter:
-    """All traffic is refused at once."""
+    """A filter that rejects all traffic immediately."""
     refuse = ["meta l4proto tcp reject with tcp reset", "reject"]
-    # The refusals of what came in have to leave.
+    # Let the rejections of incoming packets leave the node.
     answers = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]
     return Filter(refuse, [*answers, *refuse])
 
@@ -79,5 +79,5 @@ def lossy(percent: float) -> Filter:
 
 
 def limited(kilobytes: int) -> list[str]:
-    """What comes beyond this many kilobytes in a second is dropped."""
+    """Rules that drop traffic above ``kilobytes`` per second."""
     return [f"limit rate over {kilobytes} kbytes/second burst 16 kbytes drop"]

@@ -1,4 +1,4 @@
-"""Options of a fault: filled in, checked, and read from text."""
+"""Parses and validates fault options, and fills in their defaults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What passes the cluster link of a node, seen from the other end: the controller or another node."""
+"""Measures the traffic that gets through a node's cluster link, from the controller or another node."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ _PORTS = range(20000, 32000)
 _PORT = threading.Lock()
 """A given port can be used by only one exchange at a time."""
 _FOR_START = 0.6
-"""Seconds by which the node's end may begin later than this one: both ends have to overlap."""
+"""Extra seconds for the peer to run, so that both ends overlap even if the node starts late."""
 
 
 @dataclass(frozen=True)
 class Reach:
-    """What came through ``into`` the node and ``out`` of it, as ``exchange`` counts, with ``sent`` of the sender."""
+    """The counts of ``exchange`` for packets ``into`` and ``out`` of the node. ``sent`` is the sender's count."""
 
     into: dict[str, int]
     out: dict[str, int]
 
     @property
     def passes(self) -> tuple[bool, bool]:
-        """Whether anything came in, and out."""
+        """Whether any packet got through, as (incoming, outgoing)."""
         return self.into["received"] > 0, self.out["received"] > 0
 
     def __str__(self) -> str:
@@ -43,10 +43,10 @@ class Reach:
 def reach(
     lab: Lab, node: str, witness: str, *, port: int = 0, seconds: float = _SECONDS, size: int = 64, burst: int = 1
 ) -> Reach:
-    """Exchange datagrams between the node and the witness (a node, or the controller) for some seconds.
+    """Exchange datagrams between the node and ``witness``, which is another node or the controller.
 
-    With a ``port``, both ends use it; else a random one. ``size`` is in bytes, ``burst``
-    per 10 ms. Raises FaultError when this machine's end cannot send.
+    Both ends use ``port``, or random ports if it is 0. Each sends ``burst`` datagrams of ``size`` bytes every 10 ms.
+    Raises FaultError if the controller cannot send.
     """
     there = (lab.node(node).cluster_address, port or random.choice(_PORTS))  # noqa: S311 - no secret
     here = (_address(lab, witness), port or random.choice(_PORTS))  # noqa: S311
@@ -73,9 +73,9 @@ def reach(
 
 
 def probe_connection(lab: Lab, node: str) -> dict[str, str]:
-    """The outcome of TCP connections over the cluster link: ``at`` the node's SSH server, and ``from`` the node.
+    """Try TCP connections to and from the node over the cluster link, and return both outcomes.
 
-    From the node, another node's SSH server is tried.
+    The first goes to the node's SSH server, and the second from the node to another node's SSH server.
     """
     other = next(one for one in lab.nodes if one.name != node)
     here = lab.node(node)

@@ -20,7 +20,7 @@ DIRECTORY = "faults"
 
 @dataclass(frozen=True)
 class Record:
-    """All that any process needs to heal a fault. ``lease`` is in seconds."""
+    """The data that any process needs to heal a fault. ``lease`` is in seconds."""
 
     id: str
     kind: FaultKind
@@ -48,7 +48,7 @@ def is_active(directory: Path, fault: str) -> bool:
 
 
 def read_all(directory: Path) -> list[Record]:
-    """Every fault of the ledger that is not healed, the oldest first."""
+    """The records of all active faults, oldest first."""
     found: list[Record] = []
     for entry in Ledger(directory).entries():
         if entry.kind == LEDGER_KIND and (record := _read(Path(entry.target))) is not None:
@@ -57,7 +57,7 @@ def read_all(directory: Path) -> list[Record]:
 
 
 def path_of(directory: Path, fault: str) -> Path:
-    """Where the record of a fault lies while it is active."""
+    """The path of an active fault's record."""
     return directory / DIRECTORY / f"{fault}.json"
 
 

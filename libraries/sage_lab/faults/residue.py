@@ -30,14 +30,14 @@ class Origin(StrEnum):
     TEST = "test"
     """The test itself, or the cluster."""
     LAB = "lab"
-    """The lab: a fault was healed, and not all of it is gone."""
+    """The lab: healing a fault left something behind."""
     UNKNOWN = "unknown"
-    """It cannot be determined."""
+    """The source cannot be determined."""
 
 
 @dataclass(frozen=True)
 class Leak:
-    """One thing on a node that is not as it was."""
+    """One difference between a node's current and earlier state."""
 
     node: str
     text: str
@@ -59,9 +59,9 @@ _BY_THE_LAB = re.compile(r"sage[-_](lab-)?fault| -I -S - ")  # names of faults, 
 
 @dataclass(frozen=True)
 class NodeLook:
-    """The state of a node; only a running one has ``observed``.
+    """A snapshot of one node. ``observed`` is set only if the node is running.
 
-    ``clock`` is its distance to this machine's clock, at least and at most, in seconds.
+    ``clock`` is the minimum and maximum offset of its clock from this machine's, in seconds.
     """
 
     state: State
@@ -83,7 +83,7 @@ def snapshot(lab: Lab) -> Residue:
             observed = call(lab, node.name, observe.observe, {})
         except NodeStateError:
             return NodeLook("stopped", node.plugged)
-        # The clock was read somewhere in between, which may take long on a busy machine.
+        # The node read its clock at some point during the call, which can be slow on a busy machine.
         clock = (observed["clock"] - time.time(), observed["clock"] - began)
         return NodeLook(node.state, node.plugged, observed, clock)
 
@@ -93,7 +93,7 @@ def snapshot(lab: Lab) -> Residue:
 
 
 def compare(before: Residue, after: Residue, *, disk_usage: bool = True) -> list[Leak]:
-    """Each thing that is not as it was; none when there is no residue. ``disk_usage``: whether its growth counts."""
+    """List the leaks between two snapshots. With ``disk_usage``, increased disk usage counts as a leak."""
     leaks: list[Leak] = []
     for name, old in before.items():
         new = after.get(name)
@@ -136,19 +136,19 @@ def _node(before: NodeLook, after: NodeLook, disk_usage: bool) -> list[tuple[str
 
 
 def _origin(thing: str) -> Origin:
-    """By its name, as faults name what they make; the cluster's user can make none of these things."""
+    """Attribute a leftover by its name: faults label theirs, and the cluster's user cannot create these kinds."""
     return Origin.LAB if _BY_THE_LAB.search(thing) else Origin.UNKNOWN
 
 
 def _new_processes(old: dict[str, str], new: dict[str, str]) -> list[str]:
-    """Processes that are new; one that replaced an equal one, as after a reboot, does not count."""
+    """The new processes, except those that replaced one with the same command line, as after a reboot."""
     replaced = Counter(command for identity, command in old.items() if identity not in new)
     appeared = Counter(command for identity, command in new.items() if identity not in old)
     return list((appeared - replaced).elements())
 
 
 def _moved(old: tuple[float, float], new: tuple[float, float]) -> float:
-    """By how many seconds a clock moved at least, from the bounds of its distance to this machine's clock."""
+    """The smallest clock shift, in seconds, that explains the old and new offset ranges."""
     return max(0.0, new[0] - old[1]) or min(0.0, new[1] - old[0])
 
 

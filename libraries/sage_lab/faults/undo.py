@@ -16,10 +16,10 @@ from sage_lab.state import is_complete, read_description
 
 @undoes(record.LEDGER_KIND, owns=lambda lab, target: Path(target) == record.path_of(lab, Path(target).stem))
 def discard_fault(target: str) -> bool | Left:
-    """Forget an active fault; its effect is removed with its node.
+    """Discard an active fault's record; removing the node removes the effect.
 
-    A machine that existed before the lab stays, so there the fault is healed. One that does not answer does not
-    block the removal of the lab: the answer says what was left there.
+    Machines that existed before the lab are kept, so their faults are healed first. An unreachable machine does not
+    block the removal: the result says what was left on it.
     """
     path = Path(target)
     if not path.exists():
@@ -32,12 +32,12 @@ def discard_fault(target: str) -> bool | Left:
 
 
 def _heal(path: Path) -> Left | None:
-    """Heal the fault where its machines answer; raises SweepError when that does not succeed."""
+    """Heal the fault on its reachable targets. Raises SweepError if that fails."""
     try:
         what = next(one for one in record.read_all(path.parent.parent) if one.id == path.stem)
         try:
             lab = Lab.attach(path.parent.parent.name)
-        except MachineError as error:  # its name is gone too
+        except MachineError as error:  # a machine's name no longer resolves
             return Left(f"'{what.kind}' on {', '.join(what.targets)}: {error.where}: {error.what}")
         gone = [node for node in what.targets if not _answers(lab, node)]
         if rest := tuple(node for node in what.targets if node not in gone):

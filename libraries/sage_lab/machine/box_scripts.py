@@ -1,4 +1,4 @@
-"""Runs the scripts that build what full machines boot from."""
+"""Runs the scripts that build the boot images of full machines."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from sage_lab.progress import Report
 
 
 def run(script: Path, *arguments: str, directory: Path, report: Report, fix: str) -> None:
-    """Build into ``directory``, with this process's proxies and package indexes; ``report`` gets the output.
+    """Run a build script into ``directory``, and pass each line of its output to ``report``.
 
-    Raises HostCommandError with the last lines and the ``fix``.
+    The script inherits this process's proxies and package indexes. Raises HostCommandError with the last lines and
+    ``fix``.
     """
     lines: list[str] = []
     with subprocess.Popen(

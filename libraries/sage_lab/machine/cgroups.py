@@ -18,16 +18,16 @@ ROOT = "sage-lab"
 ONE_PROCESS = 1024
 """The kernel's CPU shares of a process of normal priority."""
 CPU_FILES = {"cpu.shares": ONE_PROCESS, "cpu.weight": 100}
-"""Of cgroup v1 and v2, with what one process gets there."""
+"""The CPU weight files of cgroup v1 and v2, each with the weight of one process."""
 MOST_SHARES = 100 * ONE_PROCESS
 _DEADLINE = 10.0
 
 
 def trees(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
-    """Where each control group tree is mounted, as proc_pid_mountinfo(5) has it.
+    """The mount point of each control group tree, from proc_pid_mountinfo(5).
 
-    A tree may be mounted several times, whole or in part, for a chroot or a container runtime: the largest part counts.
-    A rootless lab has none: they belong to this machine's root.
+    A chroot or container runtime may mount a tree again, whole or in part; the mount nearest the tree's root wins. A
+    rootless lab gets no trees, because they belong to the host's root user.
     """
     if user_namespace.HOLDER.is_symlink():
         return []
@@ -41,9 +41,9 @@ def trees(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
 
 
 def claim(name: str, ledger: Ledger) -> None:
-    """Make the group in every tree; the limits are set by the runtime, on the groups below.
+    """Create the lab's group in every tree. The runtime sets the limits later, on its child groups.
 
-    Raises LabNameError when the group is there already: then it is not this lab's, and nothing is recorded.
+    If the group already exists, it belongs to another lab: raises LabNameError and records nothing.
     """
     with lock.machine():
         if any((tree / name).exists() for tree in trees()):
@@ -78,7 +78,7 @@ def remove(name: str) -> bool:
         raise SweepError(f"processes {sorted(processes)} do not end", where=name, fix="see their state in ps")
     for path in _all(groups):
         with contextlib.suppress(FileNotFoundError):
-            once_free(path.rmdir, deadline)  # it stays busy for a moment after its last process is gone
+            once_free(path.rmdir, deadline)  # briefly busy after its last process exits
     with lock.machine():
         _remove_empty_root()
         _share_with_machine()
@@ -86,7 +86,7 @@ def remove(name: str) -> bool:
 
 
 def kill_process_group(process: int, name: str) -> None:
-    """Kill a process of the group and the process group that it leads; it may have ended already."""
+    """Kill the process group led by ``process``, if that process is still in the control group ``name``."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
         member = f"/{name}" in Path(f"/proc/{process}/cgroup").read_text(encoding="utf-8")
         if member and os.getpgid(process) == process:
@@ -94,7 +94,7 @@ def kill_process_group(process: int, name: str) -> None:
 
 
 def limit_processes(name: str, most: int) -> None:
-    """Let the group have at most so many processes and threads; those that are there stay."""
+    """Limit the group's number of processes and threads. Existing ones keep running."""
     for tree in trees():
         limit = tree / name / "pids.max"
         if limit.exists():
@@ -119,7 +119,7 @@ def forbid_swap(name: str) -> None:
 
 
 def share_cpu(name: str, shares: int) -> None:
-    """Set the CPU shares of a lab's group; all labs together share the largest of their shares."""
+    """Set the CPU shares of a lab's group, and update those of the parent of all labs."""
     with lock.machine():
         for tree in trees():
             _set_shares(tree / name, shares)
@@ -127,7 +127,7 @@ def share_cpu(name: str, shares: int) -> None:
 
 
 def _share_with_machine() -> None:
-    """Give the parent of all labs the largest share of one, so that many labs do not crowd out other programs."""
+    """Give all labs together only the shares of the largest lab, so that many labs cannot starve other programs."""
     for tree in trees():
         groups = [path for path in (tree / ROOT).glob("*") if path.is_dir()]
         if groups:
@@ -136,7 +136,7 @@ def _share_with_machine() -> None:
 
 def _shares(group: Path) -> int:
     for file, unit in CPU_FILES.items():
-        with contextlib.suppress(OSError):  # there is another file, or the lab has just been taken down
+        with contextlib.suppress(OSError):  # the other cgroup version's file, or the lab was just removed
             return int((group / file).read_text(encoding="utf-8")) * ONE_PROCESS // unit
     return 0
 
@@ -149,7 +149,7 @@ def _set_shares(group: Path, shares: int) -> None:
 
 
 def group_of(process: int) -> str:
-    """The memory control group of a process; empty without such a process."""
+    """The memory control group of a process; empty if the process does not exist."""
     try:
         lines = Path(f"/proc/{process}/cgroup").read_text(encoding="utf-8").splitlines()
     except (FileNotFoundError, ProcessLookupError):
@@ -175,9 +175,9 @@ def usage(name: str) -> tuple[int, int]:
 
 
 def starved_seconds(name: str) -> float:
-    """For how long all runnable processes of the group have waited for a CPU that others used; 0 without PSI.
+    """The seconds in which all runnable processes of the group waited for a CPU; 0 without pressure statistics.
 
-    Processes of the group that wait for each other do not count.
+    Time that the group's processes spend waiting for each other does not count.
     """
     for tree in trees():
         with contextlib.suppress(OSError):
@@ -188,7 +188,7 @@ def starved_seconds(name: str) -> float:
 
 
 def _all(groups: list[Path]) -> list[Path]:
-    """The groups and those below them, the deepest first."""
+    """The groups and their descendants, deepest first."""
     return [Path(path) for group in groups for path, _, _ in os.walk(group, topdown=False)]
 
 
@@ -215,7 +215,7 @@ def _thaw(groups: list[Path]) -> None:
 
 
 def _remove_empty_root() -> None:
-    """Remove the parent of all labs' groups with the last of them."""
+    """Remove the parent of all labs' groups if it is empty."""
     for tree in trees():
         try:
             (tree / ROOT).rmdir()

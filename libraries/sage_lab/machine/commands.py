@@ -1,7 +1,7 @@
-"""Runs all commands of the lab on this machine.
+"""Runs the lab's commands on this machine.
 
-A command dies with the process that started it and holds that process's lab lock as long as it lives: the next
-holder of a dead builder's lock knows that none of its commands still runs.
+A command dies with its parent, and holds the parent's lab lock while it runs. So whoever gets the lock after a builder
+has died knows that none of the builder's commands is still running.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ MORE_PACKAGES = {
 """The programs that other labs need."""
 
 UMASK = 0o022
-"""For all that the lab makes, as other users of the nodes have to read it."""
+"""The umask for everything that the lab creates, which other users on the nodes must be able to read."""
 
 log = logging.getLogger(__name__)
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -60,7 +60,7 @@ def find(program: str) -> str:
 
 @contextlib.contextmanager
 def usual_umask() -> Iterator[None]:
-    """Let this process, all of its threads, make files with UMASK meanwhile."""
+    """Set the umask to UMASK for the duration of the block. This affects all threads."""
     before = os.umask(UMASK)
     try:
         yield
@@ -69,7 +69,7 @@ def usual_umask() -> Iterator[None]:
 
 
 def with_default_signals(argv: Sequence[str]) -> list[str]:
-    """The command with the default handling of Ctrl-C.
+    """Wrap a command so that it has the default handling of Ctrl-C.
 
     A process that a script or cron started in the background ignores SIGINT and SIGQUIT, and so would all its
     children, see signal(7).
@@ -78,7 +78,7 @@ def with_default_signals(argv: Sequence[str]) -> list[str]:
 
 
 def killed_with_parent(argv: Sequence[str]) -> list[str]:
-    """The command, killed when the thread that starts it ends."""
+    """Wrap a command so that it is killed when the thread that started it exits."""
     return with_default_signals([find("setpriv"), "--pdeathsig", "KILL", *argv])
 
 
@@ -92,13 +92,14 @@ def try_run(
     keeps_lock: bool = True,
     environment: Mapping[str, str] | None = None,
 ) -> Completed:
-    """Run a command to its end and return its output and exit status.
+    """Run a command to completion, and return its output and exit status.
 
-    Its output goes through files, so that background processes that it leaves are not waited for; with
-    ``console`` both outputs go to that file and stay there. ``timeout`` is in seconds; raises
-    CommandTimeoutError, after the command was killed and ``on_timeout`` called. A command on a node does not
-    keep the lock that another thread may hold for its work on the lab itself. Of the environment the command
-    gets a fixed search path and language, and what ``environment`` adds.
+    Output goes through files, so background processes that the command leaves do not block the call. With ``console``,
+    stdout and stderr are both kept in that file. After ``timeout`` seconds, kills the command, calls ``on_timeout`` and
+    raises CommandTimeoutError.
+
+    Commands on a node pass ``keeps_lock=False``, so that they do not inherit a lab lock held by another thread. The
+    command's environment is a fixed PATH and locale, plus ``environment``.
     """
     program = killed_with_parent([find(argv[0]), *argv[1:]])
     began = time.monotonic()

@@ -1,4 +1,4 @@
-"""Processes that outlive the command that starts them. Each has a file with its pid, locked as long as it lives."""
+"""Processes that outlive the command that starts them. Each holds a lock on its pid file while it runs."""
 
 from __future__ import annotations
 
@@ -20,10 +20,9 @@ _START = 'echo $$ >"$0" && exec "$@"'
 
 
 def start(argv: Sequence[str], file: Path, output: Path = Path(os.devnull)) -> None:
-    """Start a process in a session of its own, with its output in a file.
+    """Start a process in its own session, with its pid in ``file`` and its output in ``output``.
 
-    It holds the lock of ``file`` from its first moment on, and so do its children. Raises OSError and
-    MissingProgramError.
+    The process and its children hold the lock on ``file`` from the start. Raises OSError or MissingProgramError.
     """
     with file.open("w") as held, output.open("w+b") as log:
         fcntl.flock(held, fcntl.LOCK_EX)
@@ -42,16 +41,16 @@ def start(argv: Sequence[str], file: Path, output: Path = Path(os.devnull)) -> N
 
 def process_of(file: Path) -> int:
     """The pid of the process that was started with this file; 0 when it has ended."""
-    # Between its start and its first act, the file is locked and empty.
+    # The file is locked but empty until the new process writes its pid.
     wait_while(lambda: lock.is_held(file) and not file.read_text(encoding="utf-8"), Deadline(_DEADLINE))
     return int(file.read_text(encoding="utf-8") or 0) if lock.is_held(file) else 0
 
 
 @undoes("process", owns=lambda lab, target: ".." not in target.split("/") and Path(target).is_relative_to(lab))
 def end(file: str) -> bool:
-    """Kill the process that was started with this file, and wait until its children are gone too.
+    """Kill the process of this pid file, and wait until its children have exited too.
 
-    Those it has to take along itself, as ``unshare --kill-child`` does. Raises SweepError when one stays.
+    The children must die with their parent, as under ``unshare --kill-child``. Raises SweepError if any survives.
     """
     path = Path(file)
     process = process_of(path)

@@ -13,11 +13,11 @@ _LONGEST_CHAIN = 40  # the kernel's own limit
 
 
 def shared_directories() -> list[Path]:
-    """The directories that a node needs to run this environment's programs, at the same paths.
+    """The host directories that nodes need, at the same paths, to run this Python environment.
 
-    These are the environment, those of other releases of Ray, the interpreter they were made from, and every place that
-    the interpreter's symbolic links pass through. /usr, which is part of the system, is not among them. Raises
-    LabError when Ray could not run in them.
+    They are the environment, the cache of other Ray releases, the base interpreter, and each prefix on the
+    interpreter's symlink chain. /usr is omitted because it is part of the system. Raises LabError if Ray could not run
+    from them.
     """
     if any(letter.isspace() for letter in sys.prefix):
         raise LabError(
@@ -42,7 +42,7 @@ def shared_directories() -> list[Path]:
 
 
 def _links(path: Path) -> list[Path]:
-    """The path, and each place that its chain of symbolic links passes through."""
+    """The path, followed by each target in its symlink chain."""
     chain = [path]
     while path.is_symlink() and len(chain) < _LONGEST_CHAIN:
         path = path.parent / path.readlink()

@@ -1,4 +1,4 @@
-"""One builder or remover per lab: a lock file beside the lab's directory, removed on release."""
+"""Lets one process at a time build or remove a lab. The lock file is beside its directory, and removed on release."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _held: dict[Path, int] = {}
 
 
 def held_descriptors() -> tuple[int, ...]:
-    """The descriptors of the locks that this process holds, to be handed on to its commands."""
+    """The descriptors of the locks that this process holds, for its commands to inherit."""
     return tuple(_held.values())
 
 
@@ -27,7 +27,7 @@ def is_held(path: Path) -> bool:
     except FileNotFoundError:
         return False
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)  # so that two who look do not see each other
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)  # shared, so concurrent checks do not collide
     except BlockingIOError:
         return True
     finally:

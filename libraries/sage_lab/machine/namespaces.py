@@ -1,7 +1,7 @@
-"""The namespaces of this process: the machine's own, or a lab's network.
+"""Switches between the host's namespaces and a lab's network.
 
-A namespace belongs to a thread and is inherited by its threads and children. A process that entered a lab does the
-lab's own work (mounts, containers) in a short-lived thread that returns to the machine.
+Namespaces are per thread, and new threads and child processes inherit them. A process that has entered a lab manages
+mounts and containers in a short-lived thread that switches back to the host's namespaces.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from sage_lab.machine import detached, kernel, user_namespace
 Result = TypeVar("Result")
 Parameters = ParamSpec("Parameters")
 NETWORKS = Path("/run/netns")
-"""Where iproute2 keeps named network namespaces; its first namespace makes this a mount point."""
+"""iproute2's directory of named network namespaces. It becomes a mount point when the first one is created."""
 HOSTS = "hosts.controller"
-"""The name of the file that a process in a lab sees as /etc/hosts: by it such a process is known."""
+"""The file mounted on /etc/hosts for processes inside a lab. That mount also identifies such processes."""
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ def need_root(what: str) -> None:
 
 
 def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
-    """Join the network, if any, and see ``hosts`` as /etc/hosts, from the calling thread on; may be repeated.
+    """Move the calling thread into ``network``, if given, and mount ``hosts`` on /etc/hosts. Safe to repeat.
 
     Mounts below ``hidden`` are dropped from this process's view, so that it keeps no lab's disk alive.
     Raises LabError when this machine has no /etc/hosts, or the caller is not root.
@@ -67,10 +67,10 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     for point in reversed(kernel.mount_points()):
-        if hidden in point.parents:  # not itself: the lab's own files lie there
+        if hidden in point.parents:  # keep `hidden` itself mounted: it holds the lab's files
             kernel.umount(point, kernel.MNT_DETACH)
     if _is_in_a_lab("thread-self"):
-        # The last lab's file may be deleted, and nothing can be mounted on a deleted file.
+        # The previous lab's file may have been deleted, and nothing can be mounted on a deleted file.
         kernel.umount(Path("/etc/hosts"), kernel.MNT_DETACH)
     kernel.mount(str(hosts), Path("/etc/hosts"), flags=kernel.MS_BIND)
     _Entered.host = host
@@ -80,7 +80,7 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
 
 @contextlib.contextmanager
 def restored() -> Iterator[None]:
-    """Afterwards the calling thread has the namespaces that it has now. Raises OSError without the right to return."""
+    """Restore the calling thread's namespaces after the block. Raises OSError if that is not permitted."""
     before = _open_namespaces("thread-self")
     try:
         yield
@@ -113,7 +113,7 @@ def in_network(network: Path) -> bool:
 
 
 def on_host(work: Callable[[], Result]) -> Result:
-    """Do the work in the machine's own namespaces and return its result."""
+    """Call ``work`` in the host's namespaces, and return its result."""
     host = _host_of_entered()
     if host is None:
         return work()
@@ -121,7 +121,7 @@ def on_host(work: Callable[[], Result]) -> Result:
     def go_back() -> None:
         kernel.unshare(kernel.CLONE_FS)
         kernel.setns(host.mount, kernel.CLONE_NEWNS)
-        # A rootless lab cannot return to this machine's network; what needs that keeps a thread there.
+        # A rootless lab cannot rejoin the host's network; code that needs it must keep a thread there.
         if user_namespace.is_root():
             kernel.setns(host.network, kernel.CLONE_NEWNET)
 
@@ -139,14 +139,14 @@ def outside(work: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
 
 
 def on_network(network: Path, work: Callable[[], Result]) -> Result:
-    """Do the work (sockets, not files) in a network namespace and return its result."""
+    """Call ``work`` in a network namespace, and return its result. This affects sockets, not files."""
     if in_network(network):
         return work()
     return in_thread(lambda: _join_network(network), work)
 
 
 def in_thread(prepare: Callable[[], None], work: Callable[[], Result]) -> Result:
-    """Do both in a thread of their own, whose namespaces ``prepare`` changes, and return the result of the work."""
+    """In a new thread, call ``prepare`` to switch namespaces, then ``work``. Returns the result of ``work``."""
     results: list[Result] = []
     errors: list[BaseException] = []
 
@@ -189,9 +189,9 @@ def _open_namespaces(process: str) -> HostNamespaces:
 
 
 def _host_of_entered() -> HostNamespaces | None:
-    """The machine's namespaces when this process is in a lab, by its own doing or by inheritance."""
+    """The host's namespaces if this process has entered a lab or was started in one; otherwise None."""
     if _Entered.host is None and _is_in_a_lab("thread-self"):
-        # When the last lab of a user is gone, the next one is made where this process is.
+        # Once a user's last lab is gone, the next one is created in this process's current namespaces.
         try:
             other = _ancestor_outside() if user_namespace.is_root() else "thread-self"
             _Entered.host = _open_namespaces(str(detached.process_of(user_namespace.HOLDER) or other))

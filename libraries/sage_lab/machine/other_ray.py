@@ -1,4 +1,4 @@
-"""Other releases of Ray than this environment's, each in its own cached environment."""
+"""Installs additional Ray releases, each in its own cached environment."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ _TIMEOUT = 900.0
 
 
 def home(release: str) -> str:
-    """Where the environment of a release is, or will be; another one for each version of Python."""
-    from importlib.metadata import version  # noqa: PLC0415 - for this alone
+    """The path of a release's environment, installed or not. Each Python version has its own."""
+    from importlib.metadata import version  # noqa: PLC0415 - only needed here
 
     return sys.prefix if release == version("ray") else f"{CACHE}/ray-{release}-python{platform.python_version()}"
 
 
 def install(release: str) -> None:
-    """Make the environment of a release, unless it is there; pip fetches it. Raises LabError with pip's message."""
+    """Install a release with pip unless it is already cached. Raises LabError with pip's message."""
     directory = Path(home(release))
     if directory == Path(sys.prefix):
         return

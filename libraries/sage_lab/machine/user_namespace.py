@@ -1,7 +1,7 @@
-"""Rootless labs: an ordinary user is root in a user namespace, which all labs of that user share.
+"""Rootless labs: an ordinary user becomes root in a user namespace that all of the user's labs share.
 
-A small process holds it, and a mount namespace, until the last lab is gone; every process that works on a lab joins
-both. What root does for a lab is possible there, but there are no control groups, and no uid except the user's own.
+A small holder process keeps that namespace and a mount namespace alive until the last lab is gone. Every process that
+works on a lab joins both. They allow the lab's privileged operations, but have no control groups and only one uid.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from sage_lab.errors import LabError
 from sage_lab.machine import detached, kernel, lock
 
 HOLDER = Path("/run/sage-lab.holder")
-"""Only in such a mount namespace: a link to the file of the process that holds it."""
+"""A symlink to the holder's pid file. It exists only inside the rootless mount namespace."""
 SSH_SETTINGS = Path("/etc/ssh/ssh_config.d")
-"""Hidden there: ssh accepts no file in it that belongs to nobody, as those of this machine's root do there."""
+"""Hidden in the namespace, where root's files appear to belong to ``nobody`` and ssh would reject them."""
 LIBVIRT = Path("/run/libvirt")
-"""Stays visible there: the sockets by which a lab controls virtual machines."""
+"""Kept visible in the namespace, because labs control virtual machines through these sockets."""
 SETTINGS = {
     "user.max_user_namespaces": ("0", "10000"),
     "kernel.unprivileged_userns_clone": ("0", "1"),
     "kernel.apparmor_restrict_unprivileged_userns": ("1", "0"),
 }
-"""The kernel's settings that refuse user namespaces to users: the value that does, and one that does not."""
+"""The sysctls that can forbid unprivileged user namespaces, as (forbidding value, allowing value)."""
 _SYSCTL_FILE = "/etc/sysctl.d/99-sage-lab.conf"
 _THREADS_END = 1.0
 
@@ -36,10 +36,10 @@ def is_root() -> bool:
 
 
 def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> None:
-    """Let this process join, for good, the namespaces of the user's labs with state in ``home``; root needs none.
+    """Permanently join the namespaces of the user's labs in ``home``, creating them if needed. A no-op for root.
 
-    They are made if necessary, and held from ``on_host``: this process may have entered a lab that is gone. Raises
-    LabError where this machine refuses that, or when the process has threads.
+    The holder is started through ``on_host``, because this process may have entered a lab that no longer exists. Raises
+    LabError if the host forbids user namespaces or the process has threads.
     """
     if is_root():
         return
@@ -47,7 +47,7 @@ def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> No
     with lock.hold(_lock(home)):
         process = detached.process_of(holder)
         if os.geteuid() != 0:
-            os.environ.setdefault("HOME", str(Path.home()))  # of root it would be another one
+            os.environ.setdefault("HOME", str(Path.home()))  # uid 0 would get root's home directory
             _enter((lambda: _join(process)) if process else (lambda: _make(holder)))
         elif process and not os.access(f"/proc/{process}/ns/user", os.R_OK):
             raise LabError(
@@ -55,18 +55,18 @@ def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> No
                 where=f"process {os.getpid()}",
                 fix="run the command again, from a shell outside of the lab",
             )
-        if not process and _has_labs(home):  # else the lab went while this process was on its way to it
+        if not process and _has_labs(home):  # the lab may have been removed in the meantime
             on_host(lambda: detached.start(["sleep", "infinity"], holder))
 
 
 def shows(home: Path, path: Path) -> bool:
-    """Whether the path exists in the namespaces of the user's labs in ``home``, seen from outside of them."""
+    """Check from outside whether the path exists in the namespaces of the user's labs in ``home``."""
     process = detached.process_of(_holder(home))
     return process != 0 and Path(f"/proc/{process}/root{path}").exists()
 
 
 def leave(home: Path) -> None:
-    """Remove the directory of all labs, and what holds the namespaces. Raises OSError while there is a lab."""
+    """Stop the namespace holder and remove ``home``. Raises OSError if a lab still exists."""
     if not is_root():
         with lock.hold(_lock(home)):
             if not _has_labs(home):
@@ -76,7 +76,7 @@ def leave(home: Path) -> None:
 
 
 def how_to_allow() -> str:
-    """The command that allows user namespaces, also after a reboot, if a kernel setting refuses them; else advice."""
+    """The command that permanently allows user namespaces if a sysctl forbids them; otherwise general advice."""
     for name, (refuses, allows) in SETTINGS.items():
         setting = Path("/proc/sys", name.replace(".", "/"))
         if setting.exists() and setting.read_text(encoding="utf-8").strip() == refuses:
@@ -89,7 +89,7 @@ def _holder(home: Path) -> Path:
 
 
 def _lock(home: Path) -> Path:
-    """Not ``*.lock``, which is a lab's."""
+    """The holder's lock file. The name avoids ``*.lock``, which is reserved for lab locks."""
     return home / ".holder-lock"
 
 
@@ -99,7 +99,7 @@ def _has_labs(home: Path) -> bool:
 
 
 def _enter(work: Callable[[], None]) -> None:
-    """Change namespaces. The kernel refuses that to a process with threads; one that just ended may still count."""
+    """Call ``work`` to change namespaces. The kernel requires a single thread, so wait for exiting threads first."""
     if wait_while(lambda: len(list(Path("/proc/self/task").iterdir())) > 1, Deadline(_THREADS_END)):
         raise LabError(
             "a process that has threads cannot enter a user namespace",

@@ -1,5 +1,5 @@
 # ruff: noqa: ARG002 - methods that only raise do not use their arguments
-"""The base classes of all kinds of labs: a provider makes machines, and each machine has its own methods."""
+"""Base classes for all kinds of lab: a `Provider` creates machines, and a `Machine` controls one of them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _BANNER_SECONDS = 2.0
 
 
 class Capability(StrEnum):
-    """What only some kinds of machine can do, or tolerate; a provider without one has a reason."""
+    """A feature that only some providers support. The others list a reason in ``reasons``."""
 
     POWER = "power"
     FREEZE = "freeze"
@@ -43,10 +43,10 @@ class Capability(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class Machine(LabNode, ABC):
-    """A node, reached by a path of its own that no fault of the cluster can cut.
+    """Controls one node over a management channel that cluster faults cannot cut.
 
-    Methods that a provider does not support raise UnsupportedError with the reason. The lab's own work is done in
-    the right namespace also when this process has entered the lab's network. Usable from any thread.
+    Unsupported methods raise UnsupportedError with the reason. Methods run in the right namespace even if this process
+    has entered the lab's network. Thread-safe.
     """
 
     provider: Provider = field(repr=False, compare=False)
@@ -58,13 +58,13 @@ class Machine(LabNode, ABC):
 
     @property
     def filtered_at(self) -> str:
-        """The port of the lab's network at which the node's packets are filtered; empty where the node does it."""
+        """The bridge port at which the lab filters the node's packets; empty if the node can filter them itself."""
         return ""
 
     def run(
         self, argv: Sequence[str], *, user: str = "root", timeout: float = 30.0, stdin: str | None = None
     ) -> Completed:
-        """Run a command as ``root`` or ``sage`` and wait for its end.
+        """Run a command as ``root`` or ``sage``, and wait for it to finish.
 
         ``timeout`` is in seconds, multiplied by the node's slowdown. A failing command does not raise; raises
         CommandTimeoutError (and kills the command on the node), or NodeStateError when the node is off or frozen.
@@ -76,13 +76,13 @@ class Machine(LabNode, ABC):
 
     @abstractmethod
     def health(self) -> NodeHealth:
-        """How the node is now."""
+        """The node's current health."""
 
     def connect(self, port: int, *, host: str = LOOPBACK, timeout: float = 10.0) -> socket.socket:
-        """Connect to a TCP port of the node over the lab's own path; ``timeout`` becomes the socket's, in seconds.
+        """Connect to a TCP port of the node over the management channel. ``timeout`` is the socket's, in seconds.
 
-        Existing machines are reached through SSH, and connect to ``host`` themselves. In a sealed network the server
-        has to listen on the node's control address. Raises OSError when nothing listens, or LabError.
+        On existing machines, an SSH tunnel leads to ``host`` as the machine sees it. In a sealed network, the server
+        must listen on the node's control address. Raises OSError if nothing listens, or LabError.
         """
         return self.provider.inside(lambda: socket.create_connection((self.control_address, port), timeout))
 
@@ -90,37 +90,37 @@ class Machine(LabNode, ABC):
         """Close the connection that `connect` keeps open between calls, if any; the next call opens it again."""
 
     def power_off(self) -> None:
-        """Cut the node's power, if it is on; its disk stays."""
+        """Cut the node's power if it is on. The disk is preserved."""
         raise self.provider.unsupported(Capability.POWER, self.name)
 
     def power_on(self) -> None:
-        """Start the node on its disk; /run, /dev/shm and its network are fresh. Waits for its SSH server.
+        """Boot the node and wait for its SSH server. Does nothing if the node is already on.
 
-        Does nothing when it is on.
+        The disk is preserved; /run, /dev/shm and the network start fresh.
         """
         raise self.provider.unsupported(Capability.POWER, self.name)
 
     def unplug(self) -> None:
-        """Cut the node's cluster link, which stays cut over a power cycle; the control link stays."""
+        """Disconnect the node's cluster link, even across power cycles. The control link is not affected."""
         raise self.provider.unsupported(Capability.UNPLUG, self.name)
 
     def plug(self) -> None:
         raise self.provider.unsupported(Capability.UNPLUG, self.name)
 
     def freeze(self) -> None:
-        """Pause every process of the node. NodeStateError when it is off."""
+        """Pause every process of the node. Raises NodeStateError if it is off."""
         raise self.provider.unsupported(Capability.FREEZE, self.name)
 
     def thaw(self) -> None:
-        """Resume a frozen node. NodeStateError when it is off."""
+        """Resume a frozen node. Raises NodeStateError if it is off."""
         raise self.provider.unsupported(Capability.FREEZE, self.name)
 
     def limit_processes(self, most: int | None) -> None:
-        """Limit the node's processes; by default to the number in its topology."""
+        """Limit the node's number of processes. None restores the topology's limit."""
         raise self.provider.unsupported(Capability.PROCESS_LIMIT, self.name)
 
     def write_protect(self, directory: str, *, protect: bool) -> None:
-        """Make a directory of the node read-only, or undo that; files that are open for writing stay so."""
+        """Make a directory of the node read-only, or undo that. Files that are already open stay writable."""
         raise self.provider.unsupported(Capability.WRITE_PROTECTION, self.name)
 
     def reset(self) -> None:
@@ -128,29 +128,29 @@ class Machine(LabNode, ABC):
         raise self.provider.unsupported(Capability.RESET, self.name)
 
     def console(self) -> str:
-        """All that the node's kernel wrote to its serial console."""
+        """The complete output of the node's serial console."""
         raise self.provider.unsupported(Capability.OWN_KERNEL, self.name)
 
     def slow_disk(self, most: int | None) -> None:
-        """Limit the disk of Ray's files to so many bytes per second, or remove the limit."""
+        """Limit the disk of Ray's temp dir to ``most`` bytes per second. None removes the limit."""
         raise self.provider.unsupported(Capability.OWN_DISK, self.name)
 
 
 class Provider(ABC):
-    """Makes the machines of one lab; its files lie in the lab's directory.
+    """Creates the machines of one lab, and keeps their files in the lab's directory.
 
-    It records what it makes in the lab's ledger first; the sweep of the ledger removes it, so there is no
-    method for that here.
+    A provider records each resource in the ledger before creating it. It has no teardown method, because sweeping the
+    ledger removes everything.
     """
 
     name: ClassVar[str]
-    """How the provider is chosen: ``container``, ``uml``, ``vagrant``, ``compose`` or ``static``."""
+    """The name that selects the provider: ``container``, ``uml``, ``vagrant``, ``compose`` or ``static``."""
     lifetime: ClassVar[Lifetime] = "lab"
     """The lifetime of its machines; those that outlive the lab have to be healed first."""
     reasons: ClassVar[Mapping[Capability, str]]
-    """What its machines cannot do, and why."""
+    """The capabilities that the machines lack, each with the reason."""
     acceleration = "no virtualisation"
-    """What runs the machines, in words for a report."""
+    """The virtualisation technology, as shown in reports."""
     machines: tuple[Machine, ...]
     """The head, the workers, the spares."""
 
@@ -160,7 +160,7 @@ class Provider(ABC):
 
     @abstractmethod
     def describe(self) -> Mapping[str, Any]:
-        """Plain values that differ between labs that are not interchangeable."""
+        """JSON values that must match for an existing lab to be reused."""
 
     @abstractmethod
     def build(self, report: Report) -> None:
@@ -171,18 +171,18 @@ class Provider(ABC):
         """The address by which the nodes see this machine over the cluster link."""
 
     def prepare(self, report: Report) -> None:  # noqa: B027 - most have nothing to prepare
-        """Get what all labs of this kind need, as the caller's own user; raises LabError."""
+        """Build or fetch the prerequisites that all labs of this kind share, as the calling user. Raises LabError."""
 
     def logs(self) -> list[Path]:
-        """The files that tell why machines did not come up; they need not exist."""
+        """The log files to keep if the machines do not come up. Some may not exist."""
         return sorted(self.directory.glob("*.log"))
 
     def warnings(self) -> list[str]:
-        """Risks in the files of a lab that is up, each with its fix. No machine is queried."""
+        """Warnings about risky settings in the lab's files, each with its fix. No machine is queried."""
         return []
 
     def starved_seconds(self) -> float:
-        """For how long the machines have waited for CPUs that other programs used; 0 where that is not measured."""
+        """The seconds that the machines have waited for CPUs used by other programs; 0 if not measured."""
         return 0.0
 
     def scaled(self, seconds: float) -> float:
@@ -194,36 +194,36 @@ class Provider(ABC):
         return self.scaled(_BANNER_SECONDS)
 
     def sharing_one_cpu(self) -> int:
-        """How many machines take turns on this machine's only CPU; 1 where it has more, or they run elsewhere."""
+        """The number of machines on a single-CPU host; 1 if the host has more CPUs or the machines run elsewhere."""
         return len(self.machines) if os.cpu_count() == 1 else 1
 
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
-        """The command after which the lab has this topology, which has these ``nodes`` more than now."""
+        """The command that adds ``nodes`` to the lab, resulting in ``topology``."""
         spares = "".join(f" --spare {spare}" for spare in topology.spares)
         return f"sage-lab up --replace --name {self.lab} --provider {self.name} --workers {topology.workers}{spares}"
 
     def how_to_start(self) -> str:
-        """The command after which all machines run again."""
+        """The command that gets all machines running again."""
         return f"sage-lab down --name {self.lab}, then bring it up again"
 
     def join(self) -> None:
-        """Have what work on the machines takes, from now on: to be root. Raises NotRootError."""
+        """Ensure that this process has the privileges to manage the machines. Raises NotRootError."""
         namespaces.need_root("this kind of lab")
 
     def enter(self) -> None:
-        """Let the calling thread, and what it starts from now on, reach the nodes, by address and by name."""
+        """Make the nodes reachable, by address and name, for the calling thread and anything that it starts later."""
         namespaces.enter(self._network(), self.directory / namespaces.HOSTS, hidden=self.directory.parent)
 
     def can_leave(self) -> bool:
-        """Whether a thread can return after `enter`: only this machine's root may join this machine's network."""
+        """Whether a thread can return after `enter`. Only real root may rejoin the host's network."""
         return self._network() is None or user_namespace.is_root()
 
     def inside(self, work: Callable[[], Result]) -> Result:
-        """Do the work (sockets, not files) where the nodes can be reached, and return its result."""
+        """Call ``work`` in a network that reaches the nodes, and return its result. Affects sockets, not files."""
         return work()
 
     def outside(self, work: Callable[[], Result]) -> Result:
-        """Do the lab's own work outside of the lab's network, also when this process has entered it."""
+        """Call ``work`` outside the lab's network, even if this process has entered it."""
         return work()
 
     def unsupported_reason(self, capability: Capability) -> str:
@@ -231,7 +231,7 @@ class Provider(ABC):
         return self.reasons.get(capability, "")
 
     def unsupported(self, capability: Capability, where: str) -> UnsupportedError:
-        """The error for the use of a capability that the machines lack."""
+        """Build the error for a capability that the machines lack."""
         return UnsupportedError(
             f"{capability} is not possible here: {self.unsupported_reason(capability)}",
             where=where,
@@ -239,21 +239,21 @@ class Provider(ABC):
         )
 
     def offer_ray(self, release: str) -> str:
-        """Let the machines have a release of Ray besides their own; the directory of its environment on each.
+        """Make an additional Ray release available on the machines, and return its environment's path.
 
-        Raises UnsupportedError for machines that cannot, LabError when it cannot be installed.
+        Raises UnsupportedError if the provider cannot do that, or LabError if the installation fails.
         """
         raise self.unsupported(Capability.OTHER_RAY, self.lab)
 
     def save(self, name: str) -> None:
-        """Save all machines, memory and disks, under a name; an earlier snapshot of that name is replaced.
+        """Snapshot the memory and disks of all machines, replacing any snapshot of the same name.
 
-        Raises UnsupportedError for machines that cannot.
+        Raises UnsupportedError if the provider has no snapshots.
         """
         raise self.unsupported(Capability.SNAPSHOT, self.lab)
 
     def rollback(self, name: str) -> None:
-        """Restore a snapshot of all machines; their clocks are set to today. Raises LabError for an unknown name."""
+        """Restore all machines from a snapshot and correct their clocks. Raises LabError for an unknown name."""
         raise self.unsupported(Capability.SNAPSHOT, self.lab)
 
     def _network(self) -> Path | None:

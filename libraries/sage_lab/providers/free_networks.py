@@ -1,4 +1,4 @@
-"""Finds networks for a lab's links that no route, no libvirt and no other lab uses."""
+"""Finds subnets for a lab's links that no route, libvirt network or other lab uses."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from sage_lab.machine import commands
 _POOL = ipaddress.IPv4Network("198.18.0.0/15")
 """Addresses reserved for tests of network devices (RFC 2544), which no real network has."""
 _KEPT = 2
-"""The first two are the container lab's own."""
+"""The first two subnets are reserved for container labs."""
 FILE = "nodes.json"
-"""Where a lab saves its choices, in its directory."""
+"""The file in a lab's directory that records its chosen networks."""
 _HALF = 1
-"""A VPN that takes all traffic has routes of this length, 0.0.0.0/1 and 128.0.0.0/1, in front of the default one."""
+"""The prefix length of a full-tunnel VPN's routes, 0.0.0.0/1 and 128.0.0.0/1, which override the default route."""
 
 
 def choose(count: int, libvirt_networks: str = "", routes: str | None = None, *, labs: Path | None = None) -> list[str]:
-    """The first three numbers of so many free networks of 256 addresses, as in ``198.18.2``.
+    """Choose ``count`` free /24 networks, each given as three octets, such as ``198.18.2``.
 
-    ``libvirt_networks`` is the XML of libvirt's networks, ``routes`` the output of ``ip -json route``. ``labs`` is the
-    directory of all labs: others may have chosen, and not made their networks yet. Hold `lock.machine` until the choice
-    is saved. Raises LabError when there are not so many.
+    ``libvirt_networks`` is the XML of libvirt's networks, and ``routes`` the output of ``ip -json route``. ``labs`` is
+    the directory of all labs, which may have chosen networks without creating them yet. Hold `lock.machine` until the
+    choice is saved. Raises LabError if too few are free.
     """
     listed = commands.run(["ip", "-json", "route", "show", "table", "all"]).stdout if routes is None else routes
     used = [*_of_routes(listed), *_of_libvirt(libvirt_networks), *(_of_labs(labs) if labs else ())]
@@ -58,14 +58,14 @@ def _of_libvirt(xml: str) -> Iterable[ipaddress.IPv4Network]:
 
 def _of_labs(labs: Path) -> Iterable[ipaddress.IPv4Network]:
     for path in labs.glob(f"*/{FILE}"):
-        # It may be written anew just now, when the lab's networks are there, or be gone with its lab.
+        # The file may be mid-rewrite, in which case its networks already exist, or removed with its lab.
         with contextlib.suppress(ValueError, KeyError):
             chosen = recall(path)
             yield from (ipaddress.IPv4Network(f"{chosen[link]}.0/24") for link in ("control", "cluster"))
 
 
 def recall(path: Path) -> dict[str, Any]:
-    """The choices that a lab saved in this file of its directory; empty before it is built."""
+    """Load the choices that a lab saved in this file; empty before the lab is built."""
     try:
         chosen: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
     except FileNotFoundError:

@@ -27,7 +27,7 @@ STATES: Mapping[str, State] = {"running": "running", "paused": "paused"}
 
 
 class User(NamedTuple):
-    """A user of a node: name, number, home."""
+    """A user account on a node; ``number`` is the uid."""
 
     name: str
     number: int
@@ -48,7 +48,7 @@ class Runtime(Protocol):
     """Runs the containers of one lab, each identified by its node's name."""
 
     def look(self, node: str) -> tuple[State, int]:
-        """The state of a container, and the host's pid of its first process; 0 when it is stopped."""
+        """The container's state and the host pid of its init process, which is 0 if it is stopped."""
 
     def execute(self, node: str, user: User, argv: Sequence[str], *, timeout: float, stdin: str | None) -> Completed:
         """Run a command in the container; raises CommandTimeoutError after the command was killed."""
@@ -57,13 +57,13 @@ class Runtime(Protocol):
         """Stop every process of the container."""
 
     def resume(self, node: str) -> None:
-        """Let a paused container go on."""
+        """Resume a paused container."""
 
     def limit_processes(self, node: str, most: int) -> None:
-        """Let the container have at most so many processes."""
+        """Limit the container's number of processes."""
 
     def memory(self, node: str, process: int) -> tuple[int, int]:
-        """The bytes of memory that a running container uses, and its limit; ``process`` is its first."""
+        """A running container's memory usage and limit, in bytes. ``process`` is the pid of its init."""
 
 
 class NamespacedProvider(Provider):
@@ -86,7 +86,7 @@ class NamespacedProvider(Provider):
         self.ledger = Ledger(directory)
         self.layers = Layers(directory, self.ledger)
         self.ray_home = other_ray.home(topology.ray) if topology.ray else sys.prefix
-        """The environment of the nodes' Ray; the lab's own programs on the nodes use that of this process."""
+        """The Python environment of the nodes' Ray. The lab's own node programs use this process's environment."""
 
     def describe(self) -> Mapping[str, Any]:
         return {"environment": [sys.prefix, sys.base_prefix]}
@@ -99,12 +99,12 @@ class NamespacedProvider(Provider):
                 other_ray.install(self.topology.ray)
 
     def offer_ray(self, release: str) -> str:
-        """Fetch it into a directory that the nodes see."""
+        """Install the release into a directory that the nodes share, and return its path."""
         other_ray.install(release)
         return other_ray.home(release)
 
     def make_keys(self) -> tuple[str, list[str]]:
-        """Make all keys; returns the public ones of the cluster's user and of each node's SSH server."""
+        """Create all SSH keys. Returns the public key of the cluster's user, and the nodes' public host keys."""
         keys = self.directory / "keys"
         places = [(keys / node.name / files.HOST_KEY, node.name) for node in self.machines]
         with ThreadPoolExecutor() as pool:
@@ -117,13 +117,13 @@ class NamespacedProvider(Provider):
 
 @dataclass(frozen=True, kw_only=True)
 class NamespacedMachine(Machine):
-    """One container. Each provider implements its power and its cable."""
+    """A node in a container. Subclasses implement power control and unplugging."""
 
     provider: NamespacedProvider = field(repr=False, compare=False)
 
     @property
     def python(self) -> str:
-        """That of this process, which the nodes see at the same path."""
+        """This process's Python, which the nodes see at the same path."""
         return f"{sys.prefix}/bin/python"
 
     @outside
@@ -140,7 +140,7 @@ class NamespacedMachine(Machine):
 
     @outside
     def health(self) -> NodeHealth:
-        """How the node is now: its container, its links, its memory and its disk."""
+        """The current state of the node's container, links, memory and disk."""
         state, process = self.provider.runtime.look(self.name)
         return NodeHealth.of(
             self,
@@ -153,13 +153,13 @@ class NamespacedMachine(Machine):
 
     @outside
     def power_off(self) -> None:
-        """Kill every process of the node at once, without a packet to its peers; its disk stays."""
+        """Kill all of the node's processes without sending a packet to its peers. The disk is preserved."""
         with lock.hold(self.provider.directory.with_suffix(".lock")):
             self._end()
 
     @outside
     def power_on(self) -> None:
-        """Start the node on its disk, with a fresh network, /run and /dev/shm."""
+        """Boot the node from its existing disk, with a fresh network, /run and /dev/shm."""
         with lock.hold(self.provider.directory.with_suffix(".lock")):
             if self._state() != "stopped":
                 return
@@ -184,13 +184,13 @@ class NamespacedMachine(Machine):
 
     @outside
     def write_protect(self, directory: str, *, protect: bool) -> None:
-        """Mount a directory of the node on itself, read-only, or undo that.
+        """Bind-mount a directory of the node read-only over itself, or undo that.
 
-        Done from outside: on its own, a container may mount nothing.
+        This runs from the host, because the container is not allowed to mount.
         """
         process = self._need("running", "mount on it")
         inside = ["nsenter", "--target", str(process), "--mount", "--pid", "--"]
-        # As the kernel names it: without a last slash, and without links.
+        # Normalise the path to match mountinfo: no trailing slash and no symlinks.
         directory = commands.run([*inside, "realpath", "--", directory]).stdout.rstrip("\n")
         mounted = Path(f"/proc/{process}/mountinfo").read_text(encoding="utf-8").splitlines()
         if protect == any(line[4] == directory and "ro" in line[5].split(",") for line in map(str.split, mounted)):
@@ -207,21 +207,21 @@ class NamespacedMachine(Machine):
 
     @abstractmethod
     def _end(self) -> None:
-        """Kill all of the container at once, whatever its state."""
+        """Kill the whole container, whatever its state."""
 
     @abstractmethod
     def _plugged(self, process: int) -> bool:
-        """Whether the cable of the cluster link is plugged in; 0 is the process of a stopped container."""
+        """Whether the cluster link is plugged in. ``process`` is 0 for a stopped container."""
 
     def _disk(self) -> tuple[int, int]:
-        """How much of the node's disk is in use, and how large it is, in bytes."""
+        """The used and total bytes of the node's disk."""
         return self.provider.layers.usage(self.name)
 
     def _state(self) -> State:
         return self.provider.runtime.look(self.name)[0]
 
     def _need(self, wanted: State, what: str) -> int:
-        """The node's first process; raises NodeStateError unless the node is as wanted."""
+        """Return the pid of the node's init. Raises NodeStateError unless the node is in the ``wanted`` state."""
         state, process = self.provider.runtime.look(self.name)
         if state != wanted:
             raise NodeStateError(

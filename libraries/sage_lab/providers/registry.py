@@ -18,11 +18,11 @@ from sage_lab.topology import Topology
 from sage_lab.vagrant_project import VagrantProject
 
 DEFAULT = CONTAINER if user_namespace.is_root() else UML
-"""What a lab is made of when nobody says it: containers need root."""
+"""The default provider, which depends on the user because containers need root."""
 
 
 def default_provider(name: str | None = None) -> str:
-    """The provider when nobody names one: that of Vagrant's machines where they are this lab, else DEFAULT."""
+    """The provider to use if none is given: Vagrant if ``vagrant up`` created this lab, otherwise DEFAULT."""
     return VAGRANT if vagrant_project_of(directory_of(name).name) else DEFAULT
 
 
@@ -33,7 +33,7 @@ def provider_class(name: str) -> type[Provider]:
 
 @dataclass(frozen=True)
 class Choice:
-    """The basis of a lab: a topology and its provider, or the machines of an inventory."""
+    """The specification of a lab: a topology and a provider, or an inventory of existing machines."""
 
     topology: Topology
     provider: str = DEFAULT
@@ -42,14 +42,14 @@ class Choice:
 
     @classmethod
     def adopting(cls, project: VagrantProject) -> Choice:
-        """The machines that ``vagrant up`` made; raises LabNotUpError when they are incomplete."""
+        """Describe the machines that ``vagrant up`` created. Raises LabNotUpError if some are missing."""
         from sage_lab.providers.vagrant.adopted import topology_of  # noqa: PLC0415 - a lab loads only its own provider
 
         return cls(topology_of(project), VAGRANT, adopted=project)
 
     @classmethod
     def of(cls, topology: Topology, provider: str = DEFAULT, inventory: str | Path | None = None) -> Choice:
-        """Check that the parts fit together; raises LabError."""
+        """Build a choice, checking that the topology, provider and inventory are compatible. Raises LabError."""
         if provider not in PROVIDERS:
             raise LabError(f"unknown provider {provider!r}", where="lab", fix=f"providers: {', '.join(PROVIDERS)}")
         if topology.ray and (reason := provider_class(provider).reasons.get(Capability.OTHER_RAY)):
@@ -70,7 +70,7 @@ class Choice:
 
     @classmethod
     def from_mapping(cls, content: Mapping[str, Any], where: str) -> Choice:
-        """The choice that ``as_dict`` gave."""
+        """Rebuild a choice from the result of ``as_dict``."""
         machines = content.get("inventory")
         return cls(
             Topology.from_mapping(content["topology"], where=where),
@@ -89,7 +89,7 @@ class Choice:
         }
 
     def make(self, lab: str, directory: Path) -> Provider:
-        """The provider of this lab, before any machine is made."""
+        """Instantiate the lab's provider, without creating any machine."""
         if self.adopted:
             from sage_lab.providers.vagrant.adopted import AdoptedProvider  # noqa: PLC0415 - as above
 

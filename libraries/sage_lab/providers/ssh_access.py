@@ -1,4 +1,4 @@
-"""Commands and tunnels to a machine over SSH, on one connection that stays open, as its user or as root."""
+"""Runs commands, as a user or as root, and opens tunnels over a persistent SSH connection."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _KILLED = 137
 _STATUS = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 """Passes on the command's status; the shell's own message about a signal is dropped."""
 _SIZES = "cat /proc/meminfo; df --block-size=1 --output=used,size /"
-_MOST_SESSIONS = 8  # OpenSSH allows ten on a connection unless told otherwise
+_MOST_SESSIONS = 8  # OpenSSH's default limit is ten per connection
 
 # Without a handler, Python prints paramiko's traceback of each failed login, which is raised as an error anyway.
 _TRANSPORT_LOG = logging.getLogger("paramiko.transport.lab")
@@ -41,7 +41,7 @@ _TRANSPORT_LOG.addHandler(logging.NullHandler())
 
 @dataclass(frozen=True)
 class Access:
-    """How a machine is reached: the name of the node, where it listens, and who logs in with which key."""
+    """The SSH connection settings of one machine."""
 
     node: str
     address: str
@@ -53,7 +53,7 @@ class Access:
     patience: float = 10.0
     """Seconds that each step of a login may take."""
     started_by: tuple[str, ...] = ()
-    """What each command of root is an argument of, as of ``nice``."""
+    """A prefix, such as ``nice``, for every command that runs as root."""
 
 
 class SshAccess:
@@ -69,11 +69,11 @@ class SshAccess:
     def run(
         self, argv: Sequence[str], *, root: bool = False, timeout: float = 30.0, stdin: str | None = None
     ) -> Completed:
-        """Run a command; a failing one does not raise.
+        """Run a command. A non-zero exit status does not raise.
 
-        ``timeout`` is in seconds; CommandTimeoutError when it is over, and the command's process group was
-        killed there. NodeStateError when the machine does not answer, MachineError when it refuses the login,
-        UnsupportedError when root is not available there.
+        After ``timeout`` seconds, kills the command's process group and raises CommandTimeoutError. Raises
+        NodeStateError if the machine does not answer, MachineError if it refuses the login, and UnsupportedError if
+        root is not available.
         """
         if root and self.access.become == "none":
             raise UnsupportedError(
@@ -97,9 +97,9 @@ class SshAccess:
             try:
                 return transport.open_channel("direct-tcpip", (host, port), (LOOPBACK, 0), timeout=self.access.patience)
             except paramiko.ChannelException as refusal:
-                return refusal  # an answer, so the connection is healthy and has to stay
+                return refusal  # the server answered, so keep the connection
 
-        # paramiko keeps one refusal per connection, so a second one at the same time would look like a broken link.
+        # paramiko stores one refusal per connection, so a concurrent second one would look like a broken link.
         with self._opening_tunnel:
             opened = self._open(self.access.user, open_tunnel)
         if isinstance(opened, paramiko.Channel):
@@ -126,7 +126,7 @@ class SshAccess:
         bounded = ["env", f"PATH={commands.PATH}", "timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *program]
         if root and user != "root":
             bounded = ["sudo", "-n", "-H", "--", *bounded]
-        # SSH reports no status of a command that a signal ended; a shell does.
+        # SSH reports no exit status for a command killed by a signal, but a wrapping shell does.
         return ["sh", "-c", _STATUS, "sh", *bounded]
 
     def _execute(self, user: str, line: str, argv: Sequence[str], timeout: float, stdin: str | None) -> Completed:
@@ -135,7 +135,7 @@ class SshAccess:
         try:
             with ThreadPoolExecutor(max_workers=2) as pool:
                 try:
-                    # By itself paramiko waits for the answer without a deadline.
+                    # paramiko's exec_command has no timeout of its own.
                     pool.submit(channel.exec_command, line).result(max(0.1, deadline.left()))
                     out = pool.submit(channel.makefile("rb").read)
                     err = pool.submit(channel.makefile_stderr("rb").read)
@@ -143,8 +143,8 @@ class SshAccess:
                     outputs = [self._text(one, deadline) for one in (out, err)]
                     status = self._status(channel, deadline)
                 finally:
-                    channel.close()  # ends whatever waits for it
-        # The connection stays, for others may be using it; one that has died is replaced by the next command.
+                    channel.close()  # unblocks the pool's threads
+        # Keep the connection, since other threads may be using it. If it is dead, the next command replaces it.
         except (FutureTimeoutError, TimeoutError) as error:
             raise CommandTimeoutError.on(
                 self.access.node, argv, timeout, unsure="; the machine did not confirm it"
@@ -158,14 +158,14 @@ class SshAccess:
         return Completed(tuple(argv), status, outputs[0], outputs[1])
 
     def sizes(self, *, timeout: float = 10.0) -> dict[str, tuple[int, int]]:
-        """``memory`` and ``disk``: the bytes in use, and how many there are. Raises what ``run`` raises."""
+        """The used and total bytes of ``memory`` and ``disk``. Raises the errors of ``run``."""
         fields = self.run(["sh", "-c", _SIZES], timeout=timeout).stdout.split()
         total, free = (int(fields[fields.index(name) + 1]) * 1024 for name in ("MemTotal:", "MemAvailable:"))
         return {"memory": (total - free, total), "disk": (int(fields[-2]), int(fields[-1]))}
 
     @staticmethod
     def _feed(channel: paramiko.Channel, stdin: str | None, seconds: float) -> None:
-        """Send the input. A command may end without reading it; a dead connection shows in its status."""
+        """Send stdin, ignoring errors: the command need not read it, and the exit status reveals a dead connection."""
         channel.settimeout(seconds)
         with contextlib.suppress(OSError):
             channel.sendall((stdin or "").encode())
@@ -183,7 +183,7 @@ class SshAccess:
         return channel.exit_status
 
     def _open(self, user: str, open_channel: Callable[[paramiko.Transport], Opened]) -> Opened:
-        """Open a channel on the open connection; on a new one when that has died meanwhile."""
+        """Open a channel, reconnecting once if the connection has died."""
         for _ in range(2):
             client = self._client(user)
             transport = client.get_transport()

@@ -26,7 +26,7 @@ def _relay(far: socket.socket, channel: paramiko.Channel) -> None:
     with far:
         incoming.start()
         _copy(far, channel)
-        # A caller that has only finished sending still reads; one that has closed must not wait for a silent server.
+        # Wait for a full close: a half-closed caller still reads, but a closed one must not wait on a silent server.
         hangup = select.poll()
         hangup.register(far, select.POLLHUP)
         hangup.poll()

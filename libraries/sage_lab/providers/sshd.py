@@ -1,4 +1,4 @@
-"""Whether a node's SSH server answers, seen from where the nodes can be reached."""
+"""Checks whether a node's SSH server answers, from inside the lab's network."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from sage_lab.errors import NodeNotReadyError
 from sage_lab.model import LabNode
 
 Inside = Callable[[Callable[[], Any]], Any]
-"""Does work where the nodes can be reached, and returns its result."""
+"""Calls a function in a network that reaches the nodes, and returns its result."""
 PORT = 22
 
 
@@ -34,7 +34,7 @@ def answers(inside: Inside, node: LabNode, *, timeout: float = 2.0) -> bool:
 
 
 def wait(inside: Inside, nodes: Sequence[LabNode], *, deadline: float = 30.0) -> None:
-    """Wait until every node sends its SSH banner; raises NodeNotReadyError with what was seen last."""
+    """Wait until every node sends its SSH banner. Raises NodeNotReadyError with the last connection error."""
     until = Deadline(deadline)
 
     def silence(node: LabNode) -> OSError | None:

@@ -1,4 +1,4 @@
-"""SSH connections to full machines: as root by the lab's login, as the cluster's user by its key."""
+"""SSH connections to full machines, as root and as the cluster's user."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sage_lab.model import LabNode
 from sage_lab.providers.ssh_access import Access, SshAccess
 
 LAB_PORT = 9922
-"""Where the lab's own SSH server listens; suites have servers of their own at usual ports."""
+"""The port of the lab's own SSH server. It avoids the common ports, on which suites start their servers."""
 _COMMAND_SECONDS = 120.0
 _LOGIN = 60.0
 
@@ -19,8 +19,8 @@ _LOGIN = 60.0
 class VmAccess:
     """The connections to all machines of a lab.
 
-    ``login`` has the ``user`` and the ``key`` by which the lab becomes root, ``port`` is where the SSH server listens
-    that lets it in, if that is not the cluster's. ``started_by`` is that of `Access`.
+    ``login`` has the ``user`` and ``key`` for root access. ``port`` is the port of the lab's own SSH server, if there
+    is one. ``started_by`` is passed to `Access`.
     """
 
     def __init__(

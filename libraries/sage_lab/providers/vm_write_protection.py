@@ -1,4 +1,4 @@
-"""A directory that is read-only for a while, on a machine that the lab made."""
+"""Temporarily makes a directory read-only on a full machine."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ done
 
 
 def write_protect(connection: SshAccess, directory: str, *, protect: bool) -> None:
-    """Mount the directory, with all that is mounted below it, read-only over itself; or undo that mount.
+    """Bind-mount the directory and its submounts read-only over itself, or undo that.
 
     Raises LabError with the machine's message.
     """

@@ -35,7 +35,7 @@ def _touch(lab: Lab, node: str, plan: Plan) -> Completed:
 
 
 def _is_slow(lab: Lab, node: str, plan: Plan) -> str:
-    """Direct writes are at most twice as fast as the limit."""
+    """Check that direct writes are at most twice as fast as the limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
     limit = int(plan["kilobytes"]) * 1024
     argv = ["dd", "if=/dev/zero", f"of={path}", "bs=64k", f"count={max(4, limit // 65536)}", "oflag=direct"]
@@ -103,7 +103,7 @@ KINDS = (
             recovered_probe=_is_writable,
             lasts=False,
         ),
-        (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node,
+        (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node
         needs=Capability.WRITE_PROTECTION,
     ),
     Kind(

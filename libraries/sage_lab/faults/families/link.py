@@ -1,4 +1,4 @@
-"""Faults of the quality of the cluster link; the control link is never touched."""
+"""Faults that degrade the cluster link. They never affect the control link."""
 
 from __future__ import annotations
 
@@ -38,10 +38,10 @@ def _loses_out(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _loses(direction: dict[str, int], plan: Plan) -> str:
-    """At least half of the given share of packets has to be missing, and never none."""
+    """Check that packets are lost, at no less than half the requested rate."""
     total = direction["missing"] + direction["received"]
     if not total:
-        return "" if float(plan["percent"]) == 100 else "nothing arrives at all"  # noqa: PLR2004 - all of a hundred
+        return "" if float(plan["percent"]) == 100 else "nothing arrives at all"  # noqa: PLR2004 - 100 percent
     lost = direction["missing"] / total
     enough = lost > 0 and lost >= _HALF * float(plan["percent"]) / 100
     return "" if enough else f"{direction['missing']} of {total} packets are missing"
@@ -65,19 +65,19 @@ def _disorders(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _limits(lab: Lab, node: str, plan: Plan) -> str:
-    """Send far more than the limit; most of it has to stay behind, both ways."""
+    """Send far more than the limit, and check that less than half arrives in each direction."""
     seen = _seen(lab, node, burst=_burst(plan))
     through = max(direction["received"] / max(1, direction["sent"]) for direction in (seen.into, seen.out))
     return "" if through < _HALF else f"{through:.0%} came through"
 
 
 def _burst(plan: Plan) -> int:
-    """Packets per 10 ms that are several times the limit."""
+    """The number of packets to send every 10 ms to exceed the limit several times over."""
     return max(4, _TIMES_THE_LIMIT * int(plan["kilobytes"]) // (100 * _PACKET // 1000))
 
 
 def _connecting(lab: Lab, node: str) -> float:
-    """Seconds to connect over the cluster link, one round trip: the best of some tries."""
+    """The round-trip time of the cluster link in seconds, measured as the fastest of several TCP connects."""
     address = (lab.node(node).cluster_address, lab.node(node).port)
 
     def connect() -> float:
@@ -113,7 +113,7 @@ def _plugged(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _connects(lab: Lab, node: str, _: Plan) -> str:
-    """By TCP from here: a node whose interface is off may have no address to send from."""
+    """Check TCP from the controller to the node, which may have no source address while its interface is down."""
     target = lab.node(node)
     address = (target.cluster_address, target.port)
     try:
@@ -154,7 +154,7 @@ def _by_netem(
     healed: Probe = _is_whole,
     at_random: AtRandom | None = None,
 ) -> Kind:
-    """A fault of outgoing packets, by netem."""
+    """Define a fault that applies netem to outgoing packets."""
     means = Filtering(effective_probe=seen, recovered_probe=healed, queue=queue)
     return Kind(name, Family.LINK, does, means, options, Capability.CLUSTER_LINK, needs_netem, at_random=at_random)
 

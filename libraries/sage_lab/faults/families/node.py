@@ -1,4 +1,4 @@
-"""Faults of a whole node: made from outside of it."""
+"""Faults of a whole node, injected from outside."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ _LET_IT_PANIC = """
 echo 1 > /proc/sys/kernel/sysrq
 (sleep 0.5; echo c > /proc/sysrq-trigger) </dev/null >/dev/null 2>&1 &
 """
-"""Half a second, so that the command has ended before the node does."""
+"""The delay lets the command return before the kernel panics."""
 
 
 def _sends_banner(lab: Lab, node: str) -> None:
-    """Check that its SSH server answers over the control link. Raises OSError."""
+    """Check that the node's SSH server answers over the control link. Raises OSError."""
     target = lab.node(node)
     lab.inside(lambda: banner(target.control_address, _SILENCE * lab.slowdown, target.port))
 
 
 def _runs(lab: Lab, node: str, _: Plan) -> str:
-    """The node works and its SSH server answers, over the control link."""
+    """Check that the node runs commands and answers SSH over the control link."""
     try:
         lab.run(node, ["true"])
         _sends_banner(lab, node)
@@ -35,7 +35,7 @@ def _runs(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _is_dead(lab: Lab, node: str, _: Plan) -> str:
-    """The node does not work, and its SSH server does not answer over the control link."""
+    """Check that the node neither runs commands nor answers SSH over the control link."""
     try:
         lab.run(node, ["true"])
     except NodeStateError:
@@ -52,7 +52,7 @@ def _boot(lab: Lab, node: str, *_: object) -> Plan:
 
 
 def _first_process(lab: Lab, node: str) -> str:
-    """The kernel's boot id and the start of the first process: both change with a boot."""
+    """Identify the current boot by the kernel's boot id and the start time of pid 1."""
     done = lab.run(node, ["cat", "/proc/sys/kernel/random/boot_id", "/proc/1/stat"])
     if done.returncode != 0:
         raise LabError(f"cannot determine when it booted: {done.stderr.strip()}", where=node)
@@ -68,7 +68,7 @@ def _panic(lab: Lab, node: str, _: Plan) -> None:
 
 
 def _panicked(lab: Lab, node: str, plan: Plan) -> str:
-    """The console has the kernel's panic message, and the SSH server does not answer."""
+    """Check that the console shows a kernel panic and that the SSH server does not answer."""
     if _PANIC not in lab.node(node).console()[plan["console"] :]:
         return "the console has no panic message"
     try:
@@ -84,7 +84,7 @@ def _reboot(lab: Lab, node: str, _: Plan) -> None:
 
 
 def _revive(lab: Lab, node: str, plan: Plan) -> None:
-    """Power the node off and on unless it runs."""
+    """Power-cycle the node unless its SSH server answers."""
     try:
         _sends_banner(lab, node)
     except OSError:

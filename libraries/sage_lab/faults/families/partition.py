@@ -19,7 +19,7 @@ def _cut(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _refused(lab: Lab, node: str, plan: Plan) -> str:
-    """Nothing comes through, and connections to the node and from it are refused at once."""
+    """Check that no packets get through, and that connections in both directions are refused immediately."""
     if passes := _cut(lab, node, plan):
         return passes
     answers = probe_connection(lab, node).items()
@@ -32,7 +32,7 @@ def _whole(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _cutting(rules: Rules, passes: tuple[bool, bool] = (False, False), seen: Probe = _cut) -> Filtering:
-    """Afterwards ``passes`` (in, out) is what comes through."""
+    """Build a partition's injector. ``passes`` says which directions (in, out) must still carry packets."""
 
     def seen_by(lab: Lab, targets: tuple[str, ...], options: Options) -> Plan:
         return {"passes": list(passes), "witness": _witness(lab, targets, options)}
@@ -49,7 +49,7 @@ def _rest(lab: Lab, targets: tuple[str, ...]) -> list[str]:
 
 
 def _witness(lab: Lab, targets: tuple[str, ...], options: Options) -> str:
-    """A machine from which the targets are cut off: the controller, unless it belongs to both halves."""
+    """Pick a machine across the partition to probe from: the controller, unless it reaches both halves."""
     return _rest(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 
 
@@ -70,7 +70,7 @@ _SIDE = Option("controller", "rest", "whom the controller reaches, 'rest' or 'bo
 
 
 def _kind(name: str, does: str, means: Filtering, *options: Option, at_random: AtRandom | None = None) -> Kind:
-    # On a bridge only some kernels can refuse.
+    # Only some kernels support reject rules on a bridge.
     by_lab = None if name == "rejecting" else at_port(means, means.rules)
     return Kind(
         name,

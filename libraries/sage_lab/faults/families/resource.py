@@ -1,4 +1,4 @@
-"""Faults of a node's processor, memory and tables."""
+"""Faults that exhaust a node's CPU, memory, process table or file descriptors."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _SILENCE = 0.5
 
 @dataclass(frozen=True)
 class Hogging(OnNode):
-    """The plan says whether all memory that the node's kernel has is the node's, or it shares that kernel."""
+    """Adds ``whole`` to the plan: whether the node has its own kernel, and so owns all the memory that it sees."""
 
     def _more(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         del node, fault, targets, options
@@ -26,7 +26,7 @@ class Hogging(OnNode):
 
 
 def _starts_nothing(lab: Lab, node: str, _: Plan) -> str:
-    """Neither the lab's own path, which does not itself fork on the node, nor SSH can start a process."""
+    """Check that neither a shell nor the SSH server can fork. ``Lab.run`` still works: it does not fork on the node."""
     if lab.run(node, ["sh", "-c", "true & wait"]).returncode == 0:
         return "the node starts processes"
     try:

@@ -1,4 +1,4 @@
-"""Faults of SSH, on both links of the node. The lab's own path to the node does not use SSH."""
+"""SSH faults, which affect both links of a node. ``Lab.run`` does not depend on that SSH server."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ _PATIENCE = 1.0
 _LOGIN = 10.0
 _TRIES = 2
 _TURNED_AWAY = ("Connection closed by", "Connection reset by", "Not allowed at this time", "Exceeded MaxStartups")
-"""The errors of OpenSSH's client when the server is full, in several versions."""
+"""The errors that different OpenSSH clients print when the server has no free login slot."""
 
 
 def _fails_by(expected: type[OSError]) -> Probe:
-    """No banner comes over the control link, and this error is why."""
+    """Return a probe that expects this error when it reads the SSH banner over the control link."""
 
     def look(lab: Lab, node: str, _: Plan) -> str:
         try:
@@ -38,7 +38,7 @@ def _fails_by(expected: type[OSError]) -> Probe:
 
 
 def _login(lab: Lab, node: str, timeout: float = _LOGIN) -> tuple[int, str]:
-    """Try a login of the cluster's user with the lab's key: OpenSSH's exit status and errors."""
+    """Log in as the cluster's user with the lab's key, and return ssh's exit status and stderr."""
     options = ["-o", "BatchMode=yes", "-o", f"ConnectTimeout={math.ceil(timeout)}"]
     argv = ["ssh", "-F", str(lab.ssh_config_path), *options, node, "true"]
     done = lab.inside(lambda: commands.try_run(argv, timeout=timeout))
@@ -59,7 +59,7 @@ def _login_works(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _login_is_slow(lab: Lab, node: str, plan: Plan) -> str:
-    """A login succeeds, and takes as long as it was to be delayed."""
+    """Check that a login succeeds, but only after the requested delay."""
     began = time.monotonic()
     code, output = _login(lab, node, float(plan["seconds"]) + _LOGIN)
     took = time.monotonic() - began
@@ -69,7 +69,7 @@ def _login_is_slow(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _turns_away(lab: Lab, node: str, _: Plan) -> str:
-    """Every login is closed before authentication, though the server listens."""
+    """Check that the server listens, but closes every connection before authentication."""
     for _try in range(_TRIES):
         code, output = _login(lab, node)
         if code == 0 or not any(text in output for text in _TURNED_AWAY):

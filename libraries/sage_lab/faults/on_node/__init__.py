@@ -1,1 +1,1 @@
-"""Code that breaks and heals a node: standard library only, sent there over the lab's own path."""
+"""Code that runs on a node to inject and heal faults. Sent through ``Lab.run``; uses only the standard library."""

@@ -14,7 +14,7 @@ _OTHERWISE = 255
 
 
 def as_user(work: Callable[[], object]) -> int:
-    """Do the work in a child process as the cluster's user; returns 0, or the errno of its OSError."""
+    """Call ``work`` in a child process as the cluster's user. Returns 0, or the errno if it raised OSError."""
     child = os.fork()
     if child == 0:
         code = _OTHERWISE
@@ -33,11 +33,11 @@ def as_user(work: Callable[[], object]) -> int:
 
 
 def give_to_user(path: Path) -> None:
-    """Make the cluster's user the owner of a file, a directory or a link itself."""
+    """Make the cluster's user the owner of the path, without following symlinks."""
     user = pwd.getpwnam(USER)
     os.chown(path, user.pw_uid, user.pw_gid, follow_symlinks=False)
 
 
 def describe(code: int) -> str:
-    """0 or the errno of a trial as text that follows what was tried."""
+    """Describe 0 or an errno as the end of a sentence, such as "failed with EIO"."""
     return "went well" if code == 0 else f"failed with {errno.errorcode.get(code, code)}"

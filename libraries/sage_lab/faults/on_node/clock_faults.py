@@ -1,4 +1,4 @@
-"""Faults of the node's clock. Only a machine with a clock of its own may have them."""
+"""Faults of the node's clock. Only for machines that do not share the host's clock."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ _HALF = 0.5
 
 
 class JumpedClock(Effect):
-    """The clock is ``seconds`` away from where it was; what is measured by it jumps with it."""
+    """Shifts the wall clock by ``seconds``."""
 
     def prepare(self) -> dict[str, Any]:
-        """The distance of the clock to the hardware counter, which holds until the next boot."""
+        """Record the clock's offset from the hardware counter, which is valid until the next boot."""
         return {"right": time.time() - _counter(), "boot": _boot()}
 
     def begin(self) -> None:
         _set(self.plan["right"] + self.plan["seconds"])
 
     def heal(self) -> None:
-        if self.plan["boot"] == _boot():  # else the boot has set it right, and the counter began anew
+        if self.plan["boot"] == _boot():  # a reboot corrects the clock and resets the counter
             _set(self.plan["right"])
 
     def effective(self) -> str:
@@ -44,17 +44,17 @@ class JumpedClock(Effect):
 
 
 class DriftingClock(Effect):
-    """The clock runs by ``percent`` too fast, or too slow when that is negative."""
+    """Makes the clock run fast by ``percent``, or slow if that is negative."""
 
     def prepare(self) -> dict[str, Any]:
-        """How fast it runs, and how far it is from the counter that runs as the hardware does."""
+        """Record the clock's tick length and its offset from the hardware counter."""
         return {"right": time.time() - _counter(), "tick": _adjust(None), "boot": _boot()}
 
     def begin(self) -> None:
         _adjust(round(_TICK * (1 + self.plan["percent"] / 100)))
 
     def heal(self) -> None:
-        if self.plan["boot"] == _boot():  # else it runs right since the boot
+        if self.plan["boot"] == _boot():  # a reboot corrects the clock
             _adjust(self.plan["tick"])
             _set(self.plan["right"])
 
@@ -86,7 +86,7 @@ class _Timex(ctypes.Structure):
 
 
 def _adjust(tick: int | None) -> int:
-    """Set the microseconds that the clock advances a hundred times a second, or only look; how many they are."""
+    """Set the tick length unless ``tick`` is None, and return it. The unit is microseconds, at 100 ticks a second."""
     state = _Timex(modes=0 if tick is None else _ADJ_TICK, tick=tick or 0)
     if ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.byref(state)) < 0:
         raise CannotError(f"the clock's speed cannot be set: {os.strerror(ctypes.get_errno())}")
@@ -94,9 +94,9 @@ def _adjust(tick: int | None) -> int:
 
 
 def _drift() -> float:
-    """How much faster the clock runs than the counter, as a part of one."""
+    """Measure the fraction by which the clock runs faster than the hardware counter."""
     began, counted = time.time(), _counter()
-    time.sleep(_WATCHED)  # what is measured is the time itself
+    time.sleep(_WATCHED)  # the measurement interval
     return (time.time() - began) / (_counter() - counted) - 1
 
 

@@ -1,4 +1,4 @@
-"""One TCP connection to a port, and its outcome. Runs on both ends, node or controller."""
+"""Probes a TCP port. Runs on a node or on the controller."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _AT_ONCE = 0.5
 
 
 def probe(address: str, port: int) -> str:
-    """Connect and close; the outcome, as text that fits after "a connection"."""
+    """Connect and close. Returns the outcome as text that follows "a connection"."""
     began = time.monotonic()
     try:
         socket.create_connection((address, port), timeout=_PATIENCE).close()
@@ -29,5 +29,5 @@ def probe(address: str, port: int) -> str:
 
 
 def answer(order: ProbeOrder) -> dict[str, str]:
-    """The node's own probe and its ``outcome``."""
+    """Run the probe from the node, and return its ``outcome``."""
     return {"outcome": probe(order["address"], order["port"])}

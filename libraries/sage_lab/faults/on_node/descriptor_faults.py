@@ -1,4 +1,4 @@
-"""Faults of the table of open files of a process."""
+"""Faults that exhaust a process's file descriptors."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ _PATIENCE = 0.5
 
 
 class FewDescriptors(Effect):
-    """The processes of ``role`` may open no file or connection more than they have open now."""
+    """Prevents the processes of ``role`` from opening any more files or connections."""
 
     def prepare(self) -> dict[str, Any]:
-        """The processes, their limits, and the ports that answer: there the effect shows."""
+        """Record the processes, their limits, and the responsive ports on which to verify the effect."""
         found = processes.find(self.plan["role"])
         if not found:
             raise CannotError(f"no {self.plan['role']} process of user {processes.USER} runs here")
@@ -35,7 +35,7 @@ class FewDescriptors(Effect):
         return {"processes": victims}
 
     def begin(self) -> None:
-        """Lower the soft limit to the first number that is free."""
+        """Lower the soft limit to the lowest unused descriptor number."""
         for pid, start, _, hard, _ in self.plan["processes"]:
             if processes.state(pid, start):
                 _set_limit(pid, _first_free(pid), hard)
@@ -46,7 +46,7 @@ class FewDescriptors(Effect):
                 _set_limit(pid, soft, hard)
 
     def effective(self) -> str:
-        """The next number is beyond their limit, and so they accept no connection any more."""
+        """Check that the processes have no descriptors left and no longer accept connections."""
         if not self._running():
             return "the processes have ended"
         free = [pid for pid, *_ in self._running() if _limit(pid)[0] > _first_free(pid)]
@@ -68,7 +68,7 @@ class FewDescriptors(Effect):
 
 
 def _answers(port: int) -> bool:
-    """Whether a connection gets a first byte; the kernel also completes connections that no process accepts."""
+    """Whether the port sends a byte. Connecting is not enough: the kernel completes the handshake by itself."""
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=_PATIENCE) as connection:
         return bool(connection.recv(1))
     return False
@@ -83,7 +83,7 @@ def _limit(pid: int) -> tuple[int, int]:
 
 
 def _set_limit(pid: int, soft: int, hard: int) -> None:
-    """As the cluster's user: in a container root itself may not be allowed to."""
+    """Set the open file limit as the cluster's user, because a container's root may lack the permission."""
     code = as_user(lambda: resource.prlimit(pid, resource.RLIMIT_NOFILE, (soft, hard)))
     if code and processes.start_time(pid):
         raise CannotError(f"the limit of process {pid} cannot be changed")

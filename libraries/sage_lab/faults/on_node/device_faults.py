@@ -1,4 +1,4 @@
-"""Faults of a whole disk that is mounted on its own: it fails, or its file system turns read-only after an error."""
+"""Faults of a separately mounted disk: it fails, or its file system turns read-only after an error."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _CODES = {"failed": errno.EIO, "read-only": errno.EROFS}
 
 
 class BrokenDisk(Effect):
-    """The disk mounted at ``directory`` is broken: ``how`` is ``failed`` or ``read-only``."""
+    """Breaks the disk mounted at ``directory``. ``how`` is ``failed`` or ``read-only``."""
 
     def prepare(self) -> dict[str, Any]:
-        """A disk of its own has to be mounted there, with ext4."""
+        """Check that the directory is the mount point of an ext4 disk, and record its device and options."""
         mounted = _mounted(self.plan["directory"])
         if mounted is None:
             raise CannotError(f"{self.plan['directory']} is not a mount point: the node has no disk of its own there")
@@ -32,7 +32,7 @@ class BrokenDisk(Effect):
         return {"device": device, "options": options}
 
     def begin(self) -> None:
-        """Let the file system fail as the kernel does when its disk fails."""
+        """Trigger the kernel's own handling of a disk failure."""
         if self.plan["how"] == "failed":
             handle = os.open(self.plan["directory"], os.O_RDONLY)
             try:
@@ -45,18 +45,18 @@ class BrokenDisk(Effect):
         trigger.write_text(f"sage-fault-{self.fault}", encoding="utf-8")
 
     def heal(self) -> None:
-        """Kill processes with open files there, check the file system and mount it again, unless it works.
+        """If the disk is still broken, kill the processes that use it, run e2fsck and remount it.
 
         Raises CannotError when the file system cannot be repaired.
         """
         if not self.recovered():
             return
         if _mounted(self.plan["directory"]):
-            # Its status is 1 when no process uses it.
+            # fuser exits with 1 if no process uses the disk.
             subprocess.run(["fuser", "-k", "-M", "-m", self.plan["directory"]], capture_output=True, check=False)
             _tool("umount", self.plan["directory"])
         checked = subprocess.run(["e2fsck", "-fy", self.plan["device"]], capture_output=True, text=True, check=False)
-        if checked.returncode > 1:  # 1: errors were there, and are corrected
+        if checked.returncode > 1:  # 1 means that errors were corrected
             raise CannotError(f"e2fsck ended with {checked.returncode}: {checked.stdout.strip()[-500:]}")
         _tool("mount", self.plan["device"], self.plan["directory"], "-o", self.plan["options"])
 
@@ -82,7 +82,7 @@ class BrokenDisk(Effect):
 
 
 def _mounted(directory: str) -> tuple[str, str, str] | None:
-    """The kind of file system, the device and the options of what is mounted last exactly there."""
+    """The file system type, device and options of the topmost mount on the directory, or None."""
     found = None
     for line in Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines():
         fields, _, rest = line.partition(" - ")

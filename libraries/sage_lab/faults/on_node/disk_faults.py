@@ -17,9 +17,9 @@ _SLACK = 64 * 1024
 
 
 class FullDisk(Effect):
-    """The file system of ``directory`` is filled up to ``leave`` bytes.
+    """Fills the file system of ``directory`` until ``leave`` bytes are free.
 
-    When that is the system's, so is the disk that is mounted at ``ray`` for Ray's files, where there is one.
+    If that is the root file system and Ray's files have their own disk, mounted at ``ray``, fills that disk too.
     """
 
     @property
@@ -28,11 +28,11 @@ class FullDisk(Effect):
         return [Path(place, f".sage-fault-{self.fault}") for place in self.plan["places"]]
 
     def prepare(self) -> dict[str, Any]:
-        """Find the disks, once: when the fault is healed, the directory may be gone, or something else mounted."""
+        """Choose the disks now, because the directory or its mount may have changed by the time of healing."""
         directory, ray = Path(self.plan["directory"]), Path(self.plan["ray"])
         if not directory.is_dir():
             raise CannotError(f"{directory} is not a directory")
-        # Not any other file system: where /tmp is one in memory, filling it takes half of the machine's.
+        # Fill no other file system: if /tmp is a tmpfs, filling it takes half of the machine's memory.
         both = ray.is_mount() and _device(directory) == _device(Path("/"))
         return {"places": [str(directory), str(ray)] if both else [str(directory)]}
 
@@ -50,30 +50,30 @@ class FullDisk(Effect):
             path.unlink(missing_ok=True)
 
     def effective(self) -> str:
-        """Hardly more than ``leave`` bytes are free; when none should be, the cluster's user cannot write more."""
+        """Check that about ``leave`` bytes are free and, if that is 0, that the cluster's user cannot write."""
         return next(filter(None, map(self._room, self._files)), "")
 
     def recovered(self) -> str:
         return next((f"{path} is still there" for path in self._files if path.exists()), "")
 
     def _room(self, file: Path) -> str:
-        """What room there is on the disk of the file; empty when it is full."""
+        """Return why the file's disk does not count as full, or an empty string if it does."""
         free = _free(file.parent)
         if free > int(self.plan["leave"]) + _SLACK:
             return f"{free} bytes are free in {file.parent}"
         code = errno.ENOSPC if self.plan["leave"] else _write(file.with_name(f"{file.name}-probe"))
-        # Where that user may not write at all, the free bytes have to do.
+        # If the user has no write permission there, rely on the free space alone.
         return "" if code in {errno.ENOSPC, errno.EACCES} else f"a write of user {USER} {describe(code)}"
 
 
 class UnwritableDirectory(Effect):
-    """The cluster's user may not write into ``directory``; what lies in directories below stays writable."""
+    """Makes ``directory`` unwritable for the cluster's user. Its subdirectories stay writable."""
 
     def prepare(self) -> dict[str, Any]:
         path = Path(self.plan["directory"])
         if path.is_dir():
             mode = path.stat().st_mode & 0o7777
-            if not mode & 0o222:  # by another fault, perhaps: healed after that one, this would leave it so
+            if not mode & 0o222:  # perhaps by another fault; healing this one last would restore the wrong mode
                 raise CannotError(f"{path} is unwritable already")
             return {"mode": mode, "made": False}
         if not path.parent.is_dir():
@@ -96,7 +96,7 @@ class UnwritableDirectory(Effect):
             path.rmdir()
 
     def effective(self) -> str:
-        """The directory is there, and the cluster's user is refused a file in it."""
+        """Check that the directory exists and that the cluster's user cannot create a file in it."""
         path = Path(self.plan["directory"])
         if not path.is_dir():
             return f"{path} is not there"
@@ -123,7 +123,7 @@ def _free(directory: Path) -> int:
 
 
 def _write(probe: Path) -> int:
-    """Write a little more than what may be free, as the cluster's user."""
+    """As the cluster's user, write more than a full disk may have left. Returns 0 or the errno."""
     try:
         return as_user(lambda: probe.write_bytes(bytes(2 * _SLACK)))
     finally:
@@ -131,7 +131,7 @@ def _write(probe: Path) -> int:
 
 
 def _grow(descriptor: int, size: int) -> bool:
-    """Append that many bytes to the file; False when the disk has no room for them."""
+    """Extend the file by ``size`` bytes. Returns False if the disk has no room."""
     try:
         os.posix_fallocate(descriptor, os.fstat(descriptor).st_size, size)
     except OSError as error:

@@ -1,4 +1,4 @@
-"""The base class of faults that live on a node: one object is one fault on this node."""
+"""The base class and helpers for faults that run on a node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class CannotError(Exception):
 
 
 def wait(condition: Callable[[], Any], otherwise: str, deadline: float = WAIT_SECONDS) -> None:
-    """Wait until it is true; raises CannotError with ``otherwise`` after ``deadline`` seconds."""
+    """Wait until the condition is true. Raises CannotError with the text ``otherwise`` after ``deadline`` seconds."""
     until = time.monotonic() + deadline
     while not condition():
         if time.monotonic() >= until:
@@ -25,7 +25,7 @@ def wait(condition: Callable[[], Any], otherwise: str, deadline: float = WAIT_SE
 
 
 def check_not_aside(path: Path) -> None:
-    """Raises CannotError while another fault keeps what was at the path: healed first, it would leave its own there."""
+    """Raise CannotError if another fault has moved the path aside: healing could then restore the wrong file."""
     if others := list(path.parent.glob(f"{path.name}.sage-fault-*")):
         raise CannotError(f"{others[0]} is there already")
 
@@ -45,18 +45,18 @@ class Effect:
         return {}
 
     def begin(self) -> None:
-        """Let the fault take effect."""
+        """Apply the fault."""
 
     def hold(self) -> None:
-        """Run in a process of its own until it is killed."""
+        """Maintain the fault. Runs in a separate process, the holder, until that is killed."""
 
     def heal(self) -> None:
-        """Undo it, unless that is done already."""
+        """Undo the fault. Safe to repeat."""
 
     def effective(self) -> str:
-        """Empty when the effect can be seen, else what is seen instead."""
+        """Return why the fault is not in effect, or an empty string if it is."""
         return ""
 
     def recovered(self) -> str:
-        """Empty when the effect is over, else what is seen instead."""
+        """Return why the node has not recovered, or an empty string if it has."""
         return ""

@@ -20,7 +20,7 @@ LATEST = "session_latest"
 
 
 class TakenPort(Effect):
-    """Another process listens on ``port``."""
+    """Occupies ``port`` with a listening process."""
 
     holds = True
 
@@ -48,7 +48,7 @@ class TakenPort(Effect):
 
 
 class StaleSession(Effect):
-    """``directory`` has the session of a Ray that crashed, as its latest one."""
+    """Plants the files of a crashed Ray session in ``directory``, as the latest session."""
 
     @property
     def _root(self) -> Path:
@@ -73,7 +73,7 @@ class StaleSession(Effect):
             give_to_user(path)
 
     def heal(self) -> None:
-        """Remove exactly that; a session made meanwhile stays the latest."""
+        """Remove only the planted session. A session created since then remains the latest."""
         session, link = self._root / STALE, self._root / LATEST
         if session.exists():
             shutil.rmtree(session)
@@ -95,16 +95,16 @@ class StaleSession(Effect):
     def _point(self, target: str) -> None:
         scratch = self._root / f"{LATEST}.{self.fault}"
         scratch.symlink_to(target)
-        give_to_user(scratch)  # Ray's links are its user's, and a stop leaves those of others alone
+        give_to_user(scratch)  # like Ray's own links; a stop leaves other users' links alone
         scratch.replace(self._root / LATEST)
 
 
 class EmptiedTempDir(Effect):
-    """Everything in ``directory`` is deleted under a running raylet. Only a new start of Ray brings its files back."""
+    """Deletes everything in ``directory`` while the raylet runs. Only restarting Ray recreates the files."""
 
     @property
     def _marker(self) -> Path:
-        """It tells this fault from a stop, which removes sessions too."""
+        """A file that distinguishes this fault from a stop, which also removes sessions."""
         return Path(self.plan["directory"], f".sage-fault-{self.fault}")
 
     def prepare(self) -> dict[str, Any]:
@@ -141,7 +141,7 @@ class EmptiedTempDir(Effect):
 
 
 class MovedAside(Effect):
-    """``path`` is renamed."""
+    """Renames ``path``, so that it appears to be missing."""
 
     @property
     def _aside(self) -> Path:
@@ -158,7 +158,7 @@ class MovedAside(Effect):
         _move(Path(self.plan["path"]), self._aside)
 
     def heal(self) -> None:
-        """Move it back, over anything in its place; what was copied in part only is not it."""
+        """Move the original back, replacing anything at its path. Discard an incomplete copy."""
         if _part(self._aside).exists():
             shutil.rmtree(_part(self._aside))
         if not self._aside.exists():
@@ -179,7 +179,7 @@ class MovedAside(Effect):
 
 
 class WrongRayVersion(MovedAside):
-    """The program at ``path`` is replaced by one that reports the version ``version``."""
+    """Replaces the ray executable at ``path`` with a wrapper that reports ``version``."""
 
     def begin(self) -> None:
         super().begin()
@@ -202,9 +202,9 @@ class WrongRayVersion(MovedAside):
 
 
 def _move(source: Path, target: Path) -> None:
-    """Rename it. A directory of an overlay's lower layer cannot be renamed: it is copied, and removed after that.
+    """Rename ``source``, or copy and delete it if it is a directory in an overlay's lower layer.
 
-    That may take long and be interrupted, so the target is there only when it is complete.
+    Copying can be slow and be interrupted, so ``target`` appears only once the copy is complete.
     """
     try:
         source.rename(target)
@@ -222,5 +222,5 @@ def _move(source: Path, target: Path) -> None:
 
 
 def _part(target: Path) -> Path:
-    """Where it is copied to until it is complete."""
+    """The temporary path of an incomplete copy."""
     return target.with_name(f"{target.name}.part")

@@ -1,4 +1,4 @@
-"""Datagrams between two ends, to see what a link lets through. Runs on both ends, node or controller."""
+"""Exchanges UDP datagrams to measure what a link lets through. Runs at both ends, on nodes or the controller."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ _WAIT = 0.002
 
 
 def exchange(order: ExchangeOrder, finished: Callable[[], bool]) -> dict[str, int]:
-    """Send datagrams from one end to the other, and receive, until ``finished``.
+    """Send datagrams to the peer and receive the peer's, until ``finished`` returns true.
 
-    Returns how many were ``sent``, and of the peer's: ``received`` (each once), ``missing`` between the first
-    and the last seen, ``duplicates``, ``disordered``. Raises OSError when the port is taken.
+    Returns the counts ``sent``, ``received`` (distinct), ``missing`` (between the first and last received),
+    ``duplicates`` and ``disordered``. Raises OSError if the port is taken.
     """
-    local, peer = (tuple(end) for end in (order["local"], order["peer"]))  # lists, when they came as JSON
+    local, peer = (tuple(end) for end in (order["local"], order["peer"]))  # JSON turns tuples into lists
     mark = order["token"].encode().ljust(16)[:16]
     seen: list[int] = []
     sent, due = 0, time.monotonic()
@@ -41,7 +41,7 @@ def exchange(order: ExchangeOrder, finished: Callable[[], bool]) -> dict[str, in
 
 
 def account(seen: Sequence[int]) -> dict[str, int]:
-    """Statistics of a sequence of received numbers."""
+    """Count the received, missing, duplicate and out-of-order sequence numbers."""
     distinct = set(seen)
     span = max(distinct) - min(distinct) + 1 if distinct else 0
     disordered = sum(1 for before, after in zip(seen, seen[1:]) if after < before)
@@ -54,7 +54,7 @@ def account(seen: Sequence[int]) -> dict[str, int]:
 
 
 def answer(order: ExchangeOrder) -> dict[str, int]:
-    """A node's end of an exchange, for ``seconds``."""
+    """Run the node's end of an exchange for ``seconds``."""
     until = time.monotonic() + order["seconds"]
     return exchange(order, lambda: time.monotonic() >= until)
 
@@ -63,7 +63,7 @@ def _send(channel: socket.socket, datagram: bytes, peer: tuple[object, ...]) -> 
     try:
         channel.sendto(datagram, peer)
     except (PermissionError, ConnectionError, BlockingIOError, TimeoutError):
-        return  # refused by the link, which is what is measured
+        return  # expected on a faulty link
     except OSError as error:
         if error.errno not in _UNREACHABLE:
             raise

@@ -1,4 +1,4 @@
-"""The lease of a fault on this node: a timer process that heals it and ends its holder when time is up.
+"""Fault leases on a node: when a lease expires, a timer process kills the fault's holder and heals the fault.
 
 ``/run/sage-lab-faults/<id>.json`` names the timer and the holder by pid and start time while the fault is armed.
 """
@@ -25,10 +25,9 @@ _SCORE = Path("/proc/self/oom_score_adj")
 
 
 def arm(effect: Effect, seconds: float) -> None:
-    """Start the timer, and the holder if the effect needs one; both live on when the caller has ended.
+    """Start the timer and, if the effect needs one, the holder. Both outlive the caller.
 
-    Returns when they are written down, and raises CannotError when they do not start. The seconds run on the monotonic
-    clock.
+    Returns once their pids are recorded; raises CannotError if they do not start. The timer uses the monotonic clock.
     """
     until = time.monotonic() + seconds
     reader, writer = os.pipe()
@@ -43,7 +42,7 @@ def arm(effect: Effect, seconds: float) -> None:
 
 
 def disarm(fault: str) -> None:
-    """End the timer and the holder, if they still run."""
+    """Kill the timer and the holder, if they still run."""
     path = DIRECTORY / f"{fault}.json"
     if not path.exists():
         return
@@ -57,7 +56,7 @@ def disarm(fault: str) -> None:
 
 
 def holder(fault: str) -> tuple[int, int] | None:
-    """The process that holds the fault, by pid and start time, while it lives."""
+    """The pid and start time of the process that maintains the fault, or None if it is not running."""
     path = DIRECTORY / f"{fault}.json"
     if not path.exists():
         return None
@@ -68,7 +67,7 @@ def holder(fault: str) -> tuple[int, int] | None:
 def _watch(effect: Effect, until: float, writer: int) -> None:
     try:
         _spare_from_oom()
-        signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # a holder that ends is not kept as a zombie
+        signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # so that a dead holder leaves no zombie
         held = _start_holder(effect, writer) if effect.holds else None
         _write_down(effect.fault, held)
         os.write(writer, _READY.encode())
@@ -78,7 +77,7 @@ def _watch(effect: Effect, until: float, writer: int) -> None:
     finally:
         os.close(writer)
     while (left := until - time.monotonic()) > 0:
-        time.sleep(left)  # a timer; what it waits for is the time itself
+        time.sleep(left)  # a timer: there is no condition to poll
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     while (DIRECTORY / f"{effect.fault}.json").exists():
         try:
@@ -86,7 +85,7 @@ def _watch(effect: Effect, until: float, writer: int) -> None:
                 _end_holder(*held)
             effect.heal()
             disarm(effect.fault)
-        except (CannotError, OSError, subprocess.SubprocessError):  # busy, or another fault lets no process start
+        except (CannotError, OSError, subprocess.SubprocessError):  # busy, or another fault prevents forking
             time.sleep(_TRY_AGAIN)
 
 
@@ -98,7 +97,7 @@ def _start_holder(effect: Effect, writer: int) -> list[int]:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         _SCORE.write_text("0", encoding="utf-8")
         _exit_after(effect.hold)
-    with contextlib.suppress(PermissionError, ProcessLookupError):  # it was faster, or has ended
+    with contextlib.suppress(PermissionError, ProcessLookupError):  # the child already did it, or has exited
         os.setpgid(pid, pid)
     return [pid, processes.start_time(pid)]
 
@@ -118,13 +117,13 @@ def _write_down(fault: str, held: list[int] | None) -> None:
 
 
 def _spare_from_oom() -> None:
-    """Protect the timer, which has to heal a lack of memory too, from the OOM killer, where that is allowed."""
+    """Exempt the timer from the OOM killer if permitted, since it must also heal memory faults."""
     with contextlib.suppress(PermissionError):
         _SCORE.write_text("-1000", encoding="utf-8")
 
 
 def _detached(work: Callable[[], None]) -> None:
-    """Run the work as a daemon: in its own session, without a parent and without open outputs."""
+    """Run ``work`` as a daemon: in its own session, orphaned, and with its standard streams on /dev/null."""
     os.setsid()
     if os.fork() != 0:
         os._exit(0)

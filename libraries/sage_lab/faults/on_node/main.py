@@ -1,4 +1,4 @@
-"""The entry point on a node: a function and its order in, one answer out, both as JSON."""
+"""The entry point on a node: calls a function with a JSON request and returns a JSON result."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ def run(work: Callable[[Any], object], order: str) -> str:
 
 
 def prepare(order: EffectOrder) -> dict[str, dict[str, Any]]:
-    """``plan``: the options, and what the effect adds to them."""
+    """Return the ``plan``: the options plus the effect's own entries."""
     return {"plan": {**order["plan"], **_effect(order).prepare()}}
 
 
 def inject(order: EffectOrder) -> dict[str, float]:
-    """Arm the lease, then begin; ``injected_at`` is when, in seconds of this node's monotonic clock."""
+    """Arm the lease and apply the effect. Returns ``injected_at``, on this node's monotonic clock."""
     effect = _effect(order)
     lease.arm(effect, order["lease"])
     injected_at = time.monotonic()
@@ -45,17 +45,17 @@ def heal(order: EffectOrder) -> dict[str, str]:
 
 
 def effective(order: EffectOrder) -> dict[str, str]:
-    """``seen``: empty when the effect is there, else what is seen instead."""
+    """Return as ``seen`` why the fault is not in effect; empty if it is."""
     return {"seen": _effect(order).effective()}
 
 
 def recovered(order: EffectOrder) -> dict[str, str]:
-    """``seen``: empty when the effect is over, else what is seen instead."""
+    """Return as ``seen`` why the node has not recovered; empty if it has."""
     return {"seen": _effect(order).recovered()}
 
 
 def _effect(order: EffectOrder) -> Effect:
-    """The effect that the order names by its module and class."""
+    """Instantiate the requested effect class."""
     module, name = order["effect"]
     kind: type[Effect] = getattr(sys.modules[module], name)
     return kind(order["fault"], order["plan"])

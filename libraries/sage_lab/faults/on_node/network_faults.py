@@ -1,4 +1,4 @@
-"""Faults of the cluster link: a packet filter table of the fault's own, and a queueing discipline."""
+"""Faults of the cluster link: nftables rules, queueing disciplines and a downed interface."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ _TRIES = {
 
 
 class Filtered(Effect):
-    """Packets are filtered by ``rules`` (an nftables table named ``table``) and queued by ``queue`` (for tc)."""
+    """Loads ``rules`` as the nftables table ``table``, and adds ``queue`` as a tc queueing discipline."""
 
     def prepare(self) -> dict[str, Any]:
-        """A link has one root queue: a fault that needs it excludes another one."""
+        """Refuse to add a second queueing discipline, since a link has only one root queue."""
         taken = queues(LINK)
         if self.plan.get("queue") and taken:
             raise CannotError(f"{LINK} has a queueing discipline already: {', '.join(taken)}")
@@ -49,10 +49,10 @@ class Filtered(Effect):
 
 
 class LinkDown(Effect):
-    """The node's interface of the cluster link is switched off; its addresses and routes are restored."""
+    """Takes the cluster interface down. Healing brings it up and restores its routes."""
 
     def prepare(self) -> dict[str, Any]:
-        """The routes over it, without the kernel's own."""
+        """Record the interface's routes, except those that the kernel adds by itself."""
         routes = json.loads(_tool(["ip", "-json", "route", "show", "dev", LINK]) or "[]")
         return {"routes": [route for route in routes if route.get("protocol") != "kernel"]}
 
@@ -82,7 +82,7 @@ def tables() -> list[str]:
 
 
 def queues(link: str) -> list[str]:
-    """The kinds of the link's queueing disciplines, without those that the kernel gives every link."""
+    """The link's queueing disciplines, except the kernel's defaults."""
     listed = json.loads(_tool(["tc", "-json", "qdisc", "show", "dev", link]) or "[]")
     return [entry["kind"] for entry in listed if entry["handle"] != "0:"]
 
@@ -94,7 +94,7 @@ def all_queues() -> list[str]:
 
 
 def try_kernel(order: dict[str, str]) -> dict[str, str]:
-    """``refused``: this kernel's error for a harmless test of a key of _TRIES; empty when it works."""
+    """Test a kernel feature of _TRIES harmlessly. Returns the error as ``refused``; empty if the feature works."""
     add, delete = _TRIES[order["what"]]
     try:
         _tool(add)

@@ -39,19 +39,19 @@ PLACES = (
 )
 """Directories where a fault may leave files of its own."""
 GROWING = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")  # noqa: S108 - on the node
-"""Where Ray's sessions lie, the logs that the managers save of them, and the system's own: some 16 MB for each boot."""
+"""Directories that grow normally: Ray's sessions, the managers' saved logs, and system logs (about 16 MB per boot)."""
 _OURS = "sage-fault-"
 _STARTS_JOBS = {"cron", "crond", "atd"}
 _OF_A_SERVICE = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
 
 def observe(_: object) -> Observed:
-    """Collect what `Observed` names.
+    """Collect the fields of `Observed`.
 
-    The disk space of Ray's sessions and of logs counts as free: no fault left it. So does that of deleted files
-    that Ray holds open: objects for which its shared memory has no room.
+    Space used by Ray's sessions and by logs counts as free, since it is not a fault's residue. So does the space of
+    deleted files that Ray holds open for objects that do not fit into shared memory.
     """
-    place = "/var/tmp"  # noqa: S108 - of the node, whose root itself may be read-only
+    place = "/var/tmp"  # noqa: S108 - on the node, where / may be read-only
     disk = os.statvfs(place)
     user = pwd.getpwnam(processes.USER).pw_uid
     own = [pid for pid in processes.everyone() if processes.owner(pid) == user]
@@ -85,7 +85,7 @@ def _stopped() -> list[str]:
 
 
 def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
-    """``processes``: pid and program of each process of the cluster's user, without SSH's own and this one."""
+    """List the pid and name of each process of the cluster's user, except SSH's and the caller."""
     user = pwd.getpwnam(processes.USER).pw_uid
     others = sshd.own_processes() | set(processes.ancestors(os.getpid()))
     found = [
@@ -97,7 +97,7 @@ def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
 
 
 def _foreign() -> dict[str, str]:
-    """Processes by pid and start time that are neither the cluster user's nor the system's own, nor this one."""
+    """Command lines by pid and start time, excluding the cluster's user, the system and this process."""
     user = pwd.getpwnam(processes.USER).pw_uid
     known = sshd.own_processes() | set(processes.ancestors(os.getpid()))
     found = {}
@@ -112,23 +112,23 @@ def _foreign() -> dict[str, str]:
 
 
 def bytes_below(directory: str, disk: str) -> int:
-    """What the files below a directory take, if it is on the same disk as ``disk``; 0 when it is not there."""
+    """The bytes used by the files in a directory tree; 0 if it is missing or not on the same device as ``disk``."""
     if not Path(directory).is_dir() or Path(directory).stat().st_dev != Path(disk).stat().st_dev:
         return 0
     taken = 0
     for place, _, files in os.walk(directory):
         for name in files:
             with contextlib.suppress(FileNotFoundError):  # Ray writes and deletes meanwhile
-                taken += os.lstat(f"{place}/{name}").st_blocks * 512  # st_blocks counts in 512 bytes, stat(2)
+                taken += os.lstat(f"{place}/{name}").st_blocks * 512  # 512-byte blocks, see stat(2)
     return taken
 
 
 def bytes_deleted(pids: Iterable[int], disk: str) -> int:
-    """What deleted files on the same disk as ``disk`` take that these processes hold open."""
+    """The bytes used on the device of ``disk`` by deleted files that these processes hold open."""
     device = Path(disk).stat().st_dev
     taken = {}
     for pid in pids:
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it may end meanwhile
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the process may exit meanwhile
             for descriptor in Path(f"/proc/{pid}/fd").iterdir():
                 with contextlib.suppress(FileNotFoundError):
                     file = descriptor.stat()
@@ -138,10 +138,10 @@ def bytes_deleted(pids: Iterable[int], disk: str) -> int:
 
 
 def is_of_the_system(control_groups: Iterable[str], programs: Iterable[str]) -> bool:
-    """Whether a process belongs to the system itself, as systemd's, udev's or cron's do.
+    """Whether a process is a system process, such as one of systemd, udev or cron.
 
-    ``control_groups`` are the lines of its /proc/PID/cgroup, ``programs`` its own file and those of its ancestors.
-    SSH's service does not count: without PAM, leftovers of sessions run in it.
+    ``control_groups`` are the lines of its /proc/PID/cgroup, and ``programs`` are its own and its ancestors'
+    executables. The SSH service does not count: without PAM, processes left by sessions stay in its control group.
     """
     by_systemd = any(_OF_A_SERVICE.search(line) for line in control_groups)
     return by_systemd or any(program.rpartition("/")[2] in _STARTS_JOBS for program in programs)

@@ -14,7 +14,7 @@ _LOOK_AGAIN = 0.05
 
 
 class Signalled(Effect):
-    """The processes of ``role`` get ``signal``: KILL and TERM end them, STOP stops them until healed."""
+    """Sends ``signal`` to the processes of ``role``. KILL and TERM end them; STOP suspends them until healed."""
 
     def prepare(self) -> dict[str, Any]:
         return {"processes": _some(self.plan["role"])}
@@ -23,7 +23,7 @@ class Signalled(Effect):
         self._send(signal.Signals[f"SIG{self.plan['signal']}"])
 
     def heal(self) -> None:
-        """Let stopped ones go on; restarting ended ones is up to the managers."""
+        """Resume stopped processes. Restarting killed ones is up to the managers."""
         if self.plan["signal"] == "STOP":
             self._send(signal.SIGCONT)
 
@@ -46,7 +46,7 @@ class Signalled(Effect):
 
 
 class CrashLoop(Effect):
-    """Every process of ``role`` is killed as soon as it is seen, until healed."""
+    """Kills every process of ``role`` as soon as it appears, until healed."""
 
     holds = True
 

@@ -23,7 +23,7 @@ def arguments(pid: int) -> list[str]:
 
 
 def state(pid: int, start: int) -> str:
-    """The state of exactly that process, as in ps; empty when it has ended."""
+    """The ps state letter of the process with this pid and start time; empty if it has exited."""
     fields = _fields(pid)
     if not fields or int(fields[19]) != start or fields[0] in {"Z", "X"}:
         return ""
@@ -59,9 +59,9 @@ def owner(pid: int) -> int:
 
 
 def executable(pid: int) -> str:
-    """The file that the process runs, even if replaced since; empty when it has none or is gone.
+    """The path of the process's executable, even if since replaced; empty if it has none or is gone.
 
-    Also empty where not even root may read it, as for the first process of some virtual machines.
+    Also empty if even root may not read the path, as for pid 1 of some virtual machines.
     """
     try:
         return str(Path(f"/proc/{pid}/exe").readlink()).removesuffix(" (deleted)")
@@ -107,8 +107,8 @@ def has_role(role: str, argv: list[str]) -> bool:
 
 
 def send(pid: int, start: int, number: signal.Signals) -> bool:
-    """Signal exactly that process; False when it has ended, even if its pid is reused."""
-    if start_time(pid) != start or Path(f"/proc/{pid}") not in Path("/proc").iterdir():  # it lists no threads
+    """Signal the process with this pid and start time. Returns False if it has exited, even if the pid was reused."""
+    if start_time(pid) != start or Path(f"/proc/{pid}") not in Path("/proc").iterdir():  # excludes thread ids
         return False
     try:
         os.kill(pid, number)

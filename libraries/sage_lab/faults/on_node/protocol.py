@@ -1,4 +1,4 @@
-"""The types of what is sent to a node and back, as JSON, for the lab and type checkers only."""
+"""Types of the JSON messages to and from a node. Only the lab and type checkers import this module."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from typing import Any, TypedDict
 
 
 class EffectOrder(TypedDict):
-    """The module and class of an effect, the id of the fault that it is for, and its plan.
+    """A request for an effect: its module and class, the fault's id, and the plan.
 
-    ``lease`` is in seconds: when it is over, an injected fault heals itself.
+    An injected fault heals itself after ``lease`` seconds.
     """
 
     effect: tuple[str, str]
@@ -18,9 +18,10 @@ class EffectOrder(TypedDict):
 
 
 class ExchangeOrder(TypedDict):
-    """One end of an exchange: its address and port, and its peer's.
+    """The settings for one end of a datagram exchange.
 
-    For so many ``seconds`` it sends ``burst`` datagrams of ``size`` bytes every 10 ms; the ``token`` marks them.
+    For ``seconds``, ``local`` sends ``burst`` datagrams of ``size`` bytes to ``peer`` every 10 ms, marked with
+    ``token``.
     """
 
     local: tuple[str, int]
@@ -32,17 +33,17 @@ class ExchangeOrder(TypedDict):
 
 
 class ProbeOrder(TypedDict):
-    """Where to connect to by TCP."""
+    """The TCP endpoint to probe."""
 
     address: str
     port: int
 
 
 class Observed(TypedDict):
-    """What a fault may leave behind on a node.
+    """The parts of a node's state in which a fault may leave residue.
 
-    ``foreign`` has processes by pid and start time, ``free`` bytes of the disk, ``clock`` seconds since 1970, ``files``
-    the digests of watched files, ``leftovers`` the files of faults.
+    ``foreign`` maps pid and start time to a command line, ``free`` is disk space in bytes, ``clock`` is Unix time,
+    ``files`` has the digests of watched files, and ``leftovers`` lists files created by faults.
     """
 
     tables: list[str]

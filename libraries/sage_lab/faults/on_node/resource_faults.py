@@ -1,4 +1,4 @@
-"""Faults of processor and memory."""
+"""CPU and memory faults."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NO_LIMIT = 1 << 60
 
 
 class CpuHog(Effect):
-    """As many ``processes`` as asked for compute without end."""
+    """Runs ``processes`` busy loops."""
 
     holds = True
 
@@ -42,9 +42,9 @@ class CpuHog(Effect):
 
 
 class MemoryHog(Effect):
-    """So much memory is held that ``percent`` of the node's limit is in use.
+    """Allocates memory until ``percent`` of the node's limit is in use.
 
-    With ``whole`` the limit is all memory of the machine: it is the node's alone.
+    With ``whole``, the node has its own kernel, and the limit is the machine's total memory.
     """
 
     holds = True
@@ -59,14 +59,14 @@ class MemoryHog(Effect):
         held: list[mmap.mmap] = []
         while True:
             missing = self.plan["bytes"] - self._memory()[0]
-            # Where this machine swaps, the memory in use may never be enough: the hog must not fill the swap space.
+            # If the host swaps, usage may never reach the target. Cap the allocation to avoid filling the swap space.
             if missing >= _CHUNK and len(held) * _CHUNK < self.plan["bytes"]:
                 held.append(_take_chunk())
             else:
                 time.sleep(_LOOK_AGAIN)
 
     def effective(self) -> str:
-        """The hog runs and the memory is in use, by the kernel's account; over the limit, the kernel has killed."""
+        """Check that the hog holds the memory or, above 100 percent, that the OOM killer has killed a process."""
         if self.plan["bytes"] > self.plan["limit"]:
             return "" if self._killed() > self.plan["killed"] else "the kernel has killed no process for memory"
         if not lease.holder(self.fault):
@@ -85,14 +85,14 @@ class MemoryHog(Effect):
 
 
 def _take_chunk() -> mmap.mmap:
-    """Memory of which each page is in use. One after another they take User Mode Linux 17 times as long."""
+    """Allocate resident memory. Without MAP_POPULATE, page faults make this 17 times slower on User Mode Linux."""
     chunk = mmap.mmap(-1, _CHUNK, flags=_PRIVATE | _POPULATE)
-    chunk[:: mmap.PAGESIZE] = b"x" * (_CHUNK // mmap.PAGESIZE)  # the kernel may take back pages of zeros
+    chunk[:: mmap.PAGESIZE] = b"x" * (_CHUNK // mmap.PAGESIZE)  # the kernel may reclaim zero-filled pages
     return chunk
 
 
 def memory_of_machine() -> tuple[int, int]:
-    """Bytes in use and all there are, by the kernel: the first of its control groups has no account of them."""
+    """Used and total bytes from /proc/meminfo, since the root control group does not track them."""
     sizes = _numbers(Path("/proc/meminfo"))
     return (sizes["MemTotal:"] - sizes["MemAvailable:"]) * 1024, sizes["MemTotal:"] * 1024
 
@@ -103,7 +103,7 @@ def _numbers(file: Path) -> dict[str, int]:
 
 
 def memory() -> tuple[int, int]:
-    """Bytes in use and their limit, by this node's control group; 0 as the limit when there is none."""
+    """Used bytes and the limit of this node's control group. The limit is 0 if there is none."""
     for used, limit in (
         ("memory/memory.usage_in_bytes", "memory/memory.limit_in_bytes"),
         ("memory.current", "memory.max"),

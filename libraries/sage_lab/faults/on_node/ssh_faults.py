@@ -22,7 +22,7 @@ _TAKE_AGAIN = 0.2
 
 
 class NoSshd(Effect):
-    """The SSH server does not run."""
+    """Stops the SSH server."""
 
     def begin(self) -> None:
         sshd.stop()
@@ -36,7 +36,7 @@ class NoSshd(Effect):
 
 
 class StrangeSshd(Effect):
-    """A server that is ``silent``, that ``reset``s connections, or that is ``slow`` by ``seconds``."""
+    """Replaces the SSH server with one that stays silent, resets connections, or delays them by ``seconds``."""
 
     holds = True
 
@@ -44,7 +44,7 @@ class StrangeSshd(Effect):
         sshd.stop()
 
     def hold(self) -> None:
-        """Accept all connections, and treat them by the ``manner``."""
+        """Accept connections and handle them according to ``manner``: ``silent``, ``reset`` or ``slow``."""
         channel = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         channel.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         wait(lambda: _bound(channel), "the SSH server's port does not become free", deadline=30.0)
@@ -72,7 +72,7 @@ class StrangeSshd(Effect):
     def _serve_late(self, channel: socket.socket, connection: socket.socket) -> None:
         """Wait, then let OpenSSH serve this one connection."""
         channel.close()
-        time.sleep(float(self.plan["seconds"]))  # the fault itself
+        time.sleep(float(self.plan["seconds"]))  # this delay is the fault
         os.setpgid(0, 0)  # the session outlives the fault
         os.dup2(connection.fileno(), 0)
         os.dup2(connection.fileno(), 1)
@@ -80,7 +80,7 @@ class StrangeSshd(Effect):
 
 
 class ChangedHostKey(Effect):
-    """The server shows another host key than before."""
+    """Replaces the SSH server's host key."""
 
     def prepare(self) -> dict[str, Any]:
         check_not_aside(HOST_KEY)
@@ -109,13 +109,13 @@ class ChangedHostKey(Effect):
 
 
 class FullSshd(Effect):
-    """All login slots are taken: OpenSSH refuses new connections."""
+    """Occupies all login slots, so that OpenSSH refuses new connections."""
 
     holds = True
 
     @property
     def _settings(self) -> list[Path]:
-        """The first and the last file: which of them takes precedence depends on OpenSSH's version."""
+        """Two drop-in files, sorted first and last, because precedence depends on OpenSSH's version."""
         return [SETTINGS / f"{place}-sage-fault-{self.fault}.conf" for place in ("00", "99")]
 
     def begin(self) -> None:
@@ -144,7 +144,7 @@ class FullSshd(Effect):
 
 
 def _connected() -> socket.socket | None:
-    """A connection that the SSH server answered, and so counts; None when it was refused."""
+    """Open a connection that occupies a login slot. Returns None if the server refuses it."""
     connection = None
     try:
         connection = socket.create_connection(("127.0.0.1", sshd.PORT), timeout=2)

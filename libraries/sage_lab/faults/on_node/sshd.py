@@ -16,7 +16,7 @@ PROGRAM = "/usr/sbin/sshd"
 
 
 def stop() -> None:
-    """Kill the processes that listen for SSH, and wait for their end; the port may be taken at once."""
+    """Kill the SSH listeners. Waits for their exit, not for a free port, which another process may take at once."""
     killed = listeners(PORT)
     for pid, start in killed:
         processes.send(pid, start, signal.SIGKILL)
@@ -45,14 +45,14 @@ def reload() -> None:
 
 
 def own_processes() -> set[int]:
-    """The processes of the SSH server itself: the listener and those that serve sessions, but not what a session runs.
+    """The pids of the SSH listener and its session handlers, without the commands that sessions run.
 
-    They are identified by their program, not by their title, so sessions that outlive their
-    server are found too. Since OpenSSH 9.8 a session's program is not ``sshd`` but one beside ``sftp-server``.
+    They are identified by executable, not by title, so sessions that outlive their server are found too. Since OpenSSH
+    9.8 the handler is not ``sshd`` but a program in the directory of ``sftp-server``.
     """
     return {pid for pid in processes.everyone() if serves_ssh(processes.executable(pid))}
 
 
 def serves_ssh(program: str) -> bool:
-    """Whether the file of this path is OpenSSH's server, or one of its parts."""
+    """Whether the path is OpenSSH's server or one of its helper programs."""
     return program == os.path.realpath(PROGRAM) or (bool(program) and (Path(program).parent / "sftp-server").exists())

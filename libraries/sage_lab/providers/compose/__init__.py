@@ -1,1 +1,1 @@
-"""Containers by Docker Compose."""
+"""The Docker Compose provider."""

@@ -1,4 +1,4 @@
-"""The container engine of this machine, by the ``docker`` command and its plug-in ``docker compose``."""
+"""Controls the local container engine through ``docker`` and ``docker compose``."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _INSTALL = "install Docker Engine and its Compose plug-in"
 
 
 class Engine:
-    """One engine, by its address, and in it the containers, networks and images of one Compose project."""
+    """Manages one Compose project's containers, networks and images in the engine at ``address``."""
 
     def __init__(self, address: str, project: str) -> None:
         self.address = address
@@ -40,14 +40,14 @@ class Engine:
 
     @classmethod
     def of_environment(cls, project: str) -> Engine:
-        """The engine of ``docker`` ($DOCKER_HOST, its context); raises LabError unless it is suitable."""
+        """The engine that $DOCKER_HOST or docker's context selects. Raises LabError if it is unsuitable."""
         done = _docker(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"])
         engine = cls(done.stdout.strip(), project)
         engine.check()
         return engine
 
     def check(self) -> None:
-        """Check that it answers, is on this machine and has Compose; raises LabError."""
+        """Check that the engine answers, is local and has Compose. Raises LabError."""
         done = _try_docker(["--host", self.address, "info", "--format", "{{json .}}"], timeout=_INFO_SECONDS)
         info = json.loads(done.stdout) if done.returncode == 0 else {}
         if problem := " ".join(info.get("ServerErrors") or [done.stderr.strip() if done.returncode else ""]):
@@ -72,7 +72,7 @@ class Engine:
         """Run a command in a service's container; raises CommandTimeoutError after the command was killed."""
         interactive = ["--interactive"] if stdin is not None else []
         command = ["exec", *interactive, "--workdir", user.home, *user.options, self.container(node)]
-        # The container itself ends the command: the engine does not when its client is gone.
+        # Enforce the timeout inside the container: killing the docker client would leave the command running.
         command += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
         started = time.monotonic()
         ended = self._try_run(*command, timeout=timeout + _GRACE, stdin=stdin)
@@ -81,7 +81,7 @@ class Engine:
         return ended
 
     def look(self, node: str) -> tuple[State, int]:
-        """The state of a service's container, and the host's pid of its first process; 0 when it is off."""
+        """The container's state and the host pid of its init process, which is 0 if it is stopped."""
         shown = ["--format", "{{.State.Status}} {{.State.Pid}}", self.container(node)]
         try:
             state, process = self.run("container", "inspect", *shown).split()
@@ -105,13 +105,13 @@ class Engine:
         return cgroups.usage(cgroups.group_of(process))
 
     def start_project(self, files: Sequence[Path], settings: Path, *, timeout: float) -> None:
-        """Make and start all that these Compose files name, with the variables of ``settings``."""
+        """Run ``docker compose up`` on these files, with the variables in ``settings``."""
         options = [word for file in files for word in ("--file", str(file))]
         named = ["--project-name", self.project, "--env-file", str(settings), *options]
         self.run("compose", *named, "up", "--detach", timeout=timeout)
 
     def output_of(self, node: str) -> str:
-        """What a service's container has written to both outputs; raises HostCommandError."""
+        """The stdout and stderr of a service's container. Raises HostCommandError."""
         done = _docker(["--host", self.address, "logs", self.container(node)], timeout=60.0)
         return done.stdout + done.stderr
 
@@ -128,7 +128,7 @@ class Engine:
         return f"{self.project}.{service}"
 
     def remove(self) -> bool:
-        """Remove all of the project: containers, networks, volumes, image. Returns whether anything was there."""
+        """Remove the project's containers, networks, volumes and image. Returns whether any existed."""
         found = {kind: names for kind, names in self._things().items() if names}
         for kind, names in found.items():
             self.run(kind, "rm", *(["--force"] if kind in {"container", "image"} else []), *names)
@@ -147,7 +147,7 @@ class Engine:
         return {kind: list(dict.fromkeys(names)) for kind, names in listed.items()}
 
     def build_image(self, root: Path, steps: Sequence[str], mounts: Mapping[Path, Path]) -> Completed:
-        """Make the image of the tree below ``root``, changed by a command that runs on it without a network."""
+        """Import ``root`` as an image, run the command ``steps`` in it without a network, and commit the result."""
         archive = root.with_suffix(".tar")
         commands.run(["tar", "--create", "--numeric-owner", "--file", str(archive), "--directory", str(root), "."])
         self.run("import", "--change", "ENV PATH=" + commands.PATH, str(archive), self.image)
@@ -169,7 +169,7 @@ class Engine:
 
 @undoes("compose", owns=lambda lab, target: target.split()[1:] == [lab.name])
 def sweep(target: str) -> bool:
-    """Remove what a lab made: ``<address of the engine> <project>``. Raises SweepError when the engine does not."""
+    """Remove the Compose project given as ``<engine address> <project>``. Raises SweepError on failure."""
     address, project = target.split()
     try:
         return Engine(address, project).remove()

@@ -1,4 +1,4 @@
-"""The image of a Compose lab's nodes: this machine without its private files, provisioned; programs are mounted."""
+"""Builds the node image from the host's public files and provisions it. Programs are mounted, not copied."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from sage_lab.providers.container import base_layer
 def make(
     engine: Engine, root: Path, nodes: Sequence[LabNode], user_key: str, shared: Sequence[Path], ray_home: str
 ) -> None:
-    """Make the image in the engine, through the new directory ``root``; raises ProvisionError, HostCommandError.
+    """Build the image, staging it in the new directory ``root``. Raises ProvisionError or HostCommandError.
 
-    ``shared`` are the directories of this machine that the nodes see, ``ray_home`` the one of them with Ray's
-    environment; ``user_key`` lets the cluster's user in.
+    ``shared`` are the host directories that nodes see; ``ray_home`` is the one with Ray's environment. ``user_key`` is
+    the authorized key of the cluster's user.
     """
     root.mkdir()
     base_layer.prepare_image(root, shared)

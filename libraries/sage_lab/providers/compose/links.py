@@ -1,4 +1,4 @@
-"""The two links of a Compose node: its own ends in its network namespace, and the engine's ends on this machine."""
+"""Controls a Compose node's two links. Each has one end in the node's namespace and one on the host."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _DEADLINE = 5.0
 
 
 def silence(process: int) -> None:
-    """Take the node's own ends of both links down, so that its death sends no packets."""
+    """Take both of the node's interfaces down, so that killing it sends no packets to its peers."""
     for link in _LINKS:
         commands.run([*_inside(process), "ip", "link", "set", "dev", link, "down"])
 

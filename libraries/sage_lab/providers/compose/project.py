@@ -17,12 +17,12 @@ from sage_lab.topology import Topology
 
 PROJECT_FILE = shipped("compose.yaml")
 WRITABLE = ("etc", "home", "opt", "root", "srv", "tmp", "var")
-"""The directories of a node's root that lie on its disk; all others are read-only."""
+"""The top-level directories that are on the node's disk. All others are read-only."""
 _READ_ONLY = {"read_only": True}
 
 
 def settings(topology: Topology, image: str, control: str, cluster: str) -> str:
-    """The variables of compose.yaml, one a line. The memory also has to hold the node's disk, which is a tmpfs."""
+    """The env file for compose.yaml. The memory limit includes the node's disk, which is a tmpfs."""
     values = {
         "SAGE_IMAGE": image,
         "SAGE_CONTROL_NETWORK": control,
@@ -46,7 +46,7 @@ def services(nodes: Sequence[LabNode], directory: Path, project: str, shared: Se
 
 
 def disk(directory: Path, node: LabNode) -> Path:
-    """Where the node's disk lies on this machine, with a directory for each that is WRITABLE."""
+    """The host path of the node's disk, which has a subdirectory for each entry of WRITABLE."""
     return directory / "layers" / node.name
 
 
@@ -80,5 +80,5 @@ def _bind(source: Path, target: Path, **more: bool) -> dict[str, Any]:
 
 
 def _volume(directory: Path) -> dict[str, Any]:
-    """A directory of this machine; when empty, it is filled from the image."""
+    """A volume backed by a host directory. If that is empty, Docker fills it from the image."""
     return {"driver": "local", "driver_opts": {"type": "none", "o": "bind", "device": str(directory)}}

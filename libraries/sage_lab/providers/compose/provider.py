@@ -1,4 +1,4 @@
-"""Nodes by Docker Compose, from the compose.yaml of this project: containers of an engine on this machine."""
+"""Runs nodes as containers of a local engine, with Docker Compose and the project's compose.yaml."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from sage_lab.topology import Topology
 _SETTINGS = "compose.env"
 _SERVICES = "compose.yaml"
 _START, _START_NODE = 60.0, 10.0
-"""Seconds for Compose to make the networks and start, and more for each node."""
+"""The timeout of ``compose up`` in seconds: a base, plus an amount per node."""
 
 
 class ComposeProvider(NamespacedProvider):
@@ -53,7 +53,7 @@ class ComposeProvider(NamespacedProvider):
         self.layers.mount_shared(self.topology.disk)
         for node in self.machines:
             self._make_disk(project.disk(self.directory, node))
-        # The containers use the disks: what was recorded last is undone first.
+        # Recorded after the disks, so that the containers that use them are removed first.
         self.ledger.record("compose", f"{self.runtime.address} {self.lab}")
         with step(report, "image made"):
             image.make(self.runtime, self.directory / "image", self.machines, user_key, self._shared, self.ray_home)
@@ -66,7 +66,7 @@ class ComposeProvider(NamespacedProvider):
             sshd.wait(self.inside, self.machines)
 
     def logs(self) -> list[Path]:
-        """What the engine has of each node's output, saved in the lab's directory."""
+        """Save each container's output in the lab's directory, and return the log files."""
         for machine in self.machines if self._made else ():
             with contextlib.suppress(LabError, OSError):  # its container may not be there
                 output = self.runtime.output_of(machine.name)
@@ -122,14 +122,14 @@ class ComposeMachine(NamespacedMachine):
     provider: ComposeProvider = field(repr=False, compare=False)
 
     def power_on(self) -> None:
-        """Start the node; a pulled cable stays pulled."""
+        """Start the node. An unplugged cluster link stays unplugged."""
         super().power_on()
         if self._pulled.exists():
             self.unplug()
 
     @outside
     def unplug(self) -> None:
-        """Pull the cable of the node's cluster link, also over a power cycle."""
+        """Disconnect the node's cluster link, even across power cycles."""
         self._pulled.touch()
         if process := self.provider.runtime.look(self.name)[1]:
             links.plug(process, plugged_in=False)

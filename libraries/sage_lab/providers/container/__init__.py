@@ -1,1 +1,1 @@
-"""Containers by runc on this machine, in a sealed network of their own."""
+"""The container provider: local runc containers in their own sealed network."""

@@ -1,9 +1,8 @@
 # ruff: noqa: SIM905 - lists of words read best as text
-"""The layer that every node's disk starts from: this machine's programs without its private files.
+"""The base layer of every node's disk: the host's programs without its private files.
 
-It is the upper half of an overlay on ``/``. Only what is named here shows through: programs and libraries,
-and from /etc the public settings. Every other directory is made empty by the overlay's *opaque* mark, every
-other entry is covered by a *whiteout*, so anything unexpected is hidden too.
+It is the upper layer of an overlay on ``/``. Only programs, libraries and the public settings of /etc are visible.
+Everything else is masked by an *opaque* directory or a *whiteout*, so unexpected files are hidden too.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from sage_lab.providers.namespaced import USERS
 
 PROVISION = shipped("provision/node")
 STEPS = Path("/run/provision")
-"""Where a node that is being provisioned sees PROVISION."""
+"""The mount point of PROVISION on a node during provisioning."""
 EMPTY = {
     "root": 0o700,
     "tmp": 0o1777,
@@ -38,7 +37,7 @@ ETC_PUBLIC = """
     nsswitch.conf os-release pam.conf pam.d passwd perl profile protocols rmt rpc security services shells
     skel ssl sysctl.conf sysctl.d terminfo timezone ucf.conf vim xattr.conf
 """.split()
-"""What a node takes over from /etc, if it is world-readable."""
+"""The entries of /etc that are copied to nodes, if they are world-readable."""
 
 ETC_EMPTY = ("environment", "fstab", "resolv.conf", "motd")
 VAR = {
@@ -51,19 +50,19 @@ _ACCOUNT_FIELDS = 4
 
 
 def shows_through(name: str) -> bool:
-    """Whether a node sees this entry of ``/`` as it is here: programs and libraries only."""
+    """Whether nodes see this entry of the host's ``/``. True only for programs and libraries."""
     return name in {"usr", "bin", "sbin"} or name.startswith("lib")
 
 
 def is_system_account(uid: int) -> bool:
-    """Whether a node takes over the account (or group): people's are left out."""
+    """Whether the id is that of a system user or group. Only those are copied to nodes."""
     return uid < _FIRST_ORDINARY_USER or uid == _NOBODY
 
 
 def prepare(upper: Path, shared: Sequence[Path]) -> None:
-    """Fill an empty directory on a tmpfs so that an overlay of it on ``/`` hides what is private.
+    """Populate ``upper``, an empty directory on a tmpfs, so that overlaying it on ``/`` hides private files.
 
-    ``shared`` directories get an empty directory to be mounted on, reachable for every user.
+    Each ``shared`` directory gets a mount point that every user can reach.
     """
     upper.chmod(0o755)
     for name in (entry.name for entry in os.scandir("/")):
@@ -78,7 +77,7 @@ def prepare(upper: Path, shared: Sequence[Path]) -> None:
 
 
 def prepare_image(root: Path, shared: Sequence[Path]) -> None:
-    """Fill an empty directory with a root of its own that hides the same: ``programs`` are to be mounted into it."""
+    """Like `prepare`, but build a standalone root file system, with mount points for `programs`."""
     root.chmod(0o755)
     for entry in os.scandir("/"):
         if shows_through(entry.name) and entry.is_symlink():
@@ -107,13 +106,13 @@ def programs() -> list[Path]:
 
 
 def provisioning() -> tuple[str, ...]:
-    """The command that runs all provisioning steps, which lie at STEPS, and names the one that fails."""
+    """The command that runs all provisioning scripts in STEPS, and names the one that fails."""
     each = '/bin/sh "$step" || { echo "${step##*/} failed" >&2; exit 1; }'
     return ("/bin/sh", "-c", f"for step in {STEPS}/*.sh; do {each}; done")
 
 
 def settings(authorized_key: str, environment_home: str) -> list[str]:
-    """The variables that the steps read; the key lets the cluster's user in, Ray is in the environment."""
+    """The environment variables for provisioning: the cluster's user, its SSH key, and Ray's environment."""
     return [
         f"SAGE_USER={files.USER}",
         f"SAGE_UID={USERS[files.USER].number}",
@@ -187,7 +186,7 @@ def _fill_etc(etc: Path) -> None:
 
 
 def _drop_unreadable(directory: Path) -> None:
-    """Remove what is not world-readable: it is private to this machine."""
+    """Remove everything that is not world-readable, since it is private to the host."""
     for entry in list(os.scandir(directory)):
         path = Path(entry.path)
         if entry.is_symlink():
@@ -201,7 +200,7 @@ def _drop_unreadable(directory: Path) -> None:
 
 
 def _write_accounts(etc: Path) -> None:
-    """System accounts and groups only, and no password that could be used or guessed."""
+    """Write account files with only system users and groups, and with all passwords locked."""
     users = _system_lines(etc / "passwd")
     groups = [[*line[:3], ""] for line in _system_lines(etc / "group")]
     _write(etc / "passwd", [":".join([user[0], "x", *user[2:]]) for user in users], 0o644)

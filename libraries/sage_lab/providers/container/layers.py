@@ -19,15 +19,15 @@ class Layers:
         self._ledger = ledger
 
     def path(self, name: str) -> Path:
-        """Where the layer of a node lies, or ``base``."""
+        """The directory of a node's layer, or of the ``base`` layer."""
         return self._directory / "layers" / name
 
     def bundle(self, name: str) -> Path:
-        """Where the root file system of a node is mounted, beside its specification."""
+        """A node's OCI bundle directory, which holds its root file system and specification."""
         return self._directory / "bundles" / name
 
     def mount(self, source: str, target: Path, kind: str, options: str) -> None:
-        """Mount a file system on the target, a directory that is made for it."""
+        """Create the target directory and mount a file system on it."""
         target.mkdir(parents=True, exist_ok=True)
         self._ledger.record("mount", target)
         kernel.mount(source, target, kind, options=options)
@@ -38,7 +38,7 @@ class Layers:
         return self.path(SHARED)
 
     def mount_shared(self, size: int) -> None:
-        """Make the shared directory, of so many bytes, writable for every user of the nodes."""
+        """Mount the shared directory, ``size`` bytes large and writable by all users."""
         self.mount("tmpfs", self.shared, "tmpfs", f"mode=1777,size={size}")
 
     def overlay(self, lower: str, layer: Path, target: Path) -> None:
@@ -49,6 +49,6 @@ class Layers:
         self.mount("overlay", target, "overlay", f"lowerdir={lower},upperdir={layer}/upper,workdir={layer}/work")
 
     def usage(self, name: str) -> tuple[int, int]:
-        """How much of a node's disk is in use, and how large it is, in bytes."""
+        """The used and total bytes of a node's disk."""
         disk = shutil.disk_usage(self.path(name))
         return disk.used, disk.total

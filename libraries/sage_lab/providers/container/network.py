@@ -22,7 +22,7 @@ from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER, LabNode
 
 LINKS = {"control": CONTROL_NETWORK, "cluster": CLUSTER_NETWORK}
 OURS = Path("/run/sage-lab.netns")
-"""There while the mount at `NETWORKS` was made for a lab."""
+"""A marker file that exists if a lab caused the mount at `NETWORKS`."""
 _CARRIER_DEADLINE = 10.0
 _LOOPBACK = ["link set dev lo up"]
 
@@ -36,7 +36,7 @@ class Network:
 
     @property
     def path(self) -> Path:
-        """The network namespace in which the bridges lie, and which the controller enters."""
+        """The lab's network namespace, which holds the bridges and which the controller enters."""
         return NETWORKS / self.lab
 
     def name_of(self, node: LabNode) -> str:
@@ -72,8 +72,8 @@ class Network:
             self.connect(node)
 
     def rebuild(self, node: LabNode) -> None:
-        """Give the node a fresh network as a boot would: what was configured on it before is gone."""
-        # Without a port an earlier power on was interrupted here: nobody has pulled the cable.
+        """Recreate the node's network, discarding its earlier configuration as a reboot would."""
+        # A missing port means that an earlier power-on was interrupted, not that the node is unplugged.
         unplugged = f"cluster-{node.number}" in self.links() and not self.plugged(node)
         remove_network(self.name_of(node))
         # The old links vanish with their namespace, but only after a moment; they may be gone already.
@@ -85,7 +85,7 @@ class Network:
             self.unplug(node)
 
     def silence(self, node: LabNode) -> None:
-        """Take the node's own ends of both links down, so that its death sends no packets, as in a power cut."""
+        """Take both of the node's interfaces down, so that killing it sends no packets, as in a power cut."""
         batch([f"link set dev {link}0 down" for link in LINKS], inside=self.name_of(node))
 
     def unplug(self, node: LabNode) -> None:
@@ -93,9 +93,9 @@ class Network:
         commands.run(["ip", "-n", self.lab, "link", "set", "dev", f"cluster-{node.number}", "down"])
 
     def plug(self, node: LabNode) -> None:
-        """Take the node's cluster port up again, and wait for its carrier unless the node is off.
+        """Bring the node's cluster port back up, and wait for a carrier unless the node is off.
 
-        Raises LabError when it does not.
+        Raises LabError if no carrier appears.
         """
         port = f"cluster-{node.number}"
         commands.run(["ip", "-n", self.lab, "link", "set", "dev", port, "up"])
@@ -126,7 +126,7 @@ class Network:
         return [self.name_of(node) for node in nodes]
 
     def _bridge(self, link: str) -> list[str]:
-        # By itself a bridge has the address of a port, which then goes on hearing its node when it is unplugged.
+        # By default a bridge takes a port's MAC address, and that port would still hear its node when unplugged.
         address = hardware_address(link, CONTROLLER)
         return [
             f"link add name {link} address {address} type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
@@ -136,7 +136,7 @@ class Network:
         ]
 
     def connect(self, node: LabNode) -> None:
-        """Make both links of a node; their hardware addresses stay the same over power cycles."""
+        """Create both links of a node. Their MAC addresses are stable across power cycles."""
         name = self.name_of(node)
         outer: list[str] = []
         inner = list(_LOOPBACK)
@@ -159,19 +159,20 @@ class Network:
 
 
 def hardware_address(link: str, number: int) -> str:
-    """The hardware address on a link of the node with that number, or of the controller."""
+    """The MAC address on ``link`` of the node or controller with this number."""
     return f"02:00:c6:12:{list(LINKS).index(link):02x}:{number:02x}"
 
 
 def batch(lines: list[str], *, inside: str | None = None) -> None:
-    """Let ``ip`` carry out the lines, in a network namespace when one is named; raises HostCommandError."""
-    # After `netns add` ip returns to the network that it began in, which a rootless lab may only if it made that too.
+    """Run the lines with ``ip -batch``, in the network namespace ``inside`` if given. Raises HostCommandError."""
+    # After `netns add`, ip returns to its original network namespace. A rootless lab may only return to one that it
+    # created, hence `unshare`.
     program = ["ip", "-n", inside] if inside else ["unshare", "--net", "ip"]
     commands.run([*program, "-batch", "-"], stdin="".join(f"{line}\n" for line in lines))
 
 
 def _seal(namespace: Path) -> None:
-    """Neither forward packets (a new namespace takes this over from the machine) nor speak IPv6."""
+    """Disable IPv6, and IP forwarding, which a new namespace inherits from the host."""
 
     def write() -> None:
         for key, value in (("ipv4/ip_forward", "0"), ("ipv6/conf/all/disable_ipv6", "1")):
@@ -195,7 +196,7 @@ def remove_network(name: str) -> bool:
 
 @undoes("networks-directory", owns=lambda _, target: target == str(NETWORKS))
 def leave_networks_directory(target: str) -> bool:
-    """Undo the mount of the directory of namespaces if a lab caused it and it is empty."""
+    """Unmount and remove the namespace directory, if it is empty and a lab caused the mount."""
     directory = Path(target)
     with lock.machine():
         if not OURS.exists() or (directory.exists() and any(directory.iterdir())):

@@ -1,4 +1,4 @@
-"""Nodes as containers of this machine: runc, an overlay of its root, and a sealed network."""
+"""Runs nodes as local runc containers, on an overlay of the host's root and in a sealed network."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class ContainerProvider(NamespacedProvider):
         self._template: dict[str, Any] = {}
 
     def logs(self) -> list[Path]:
-        """The console of each node, since its last power on and before."""
+        """The lab's logs, plus each node's console logs of the current and earlier boots."""
         bundles = (self.layers.bundle(machine.name) for machine in self.machines)
         return [*super().logs(), *(bundle / name for bundle in bundles for name in ("console.log", "console.before"))]
 
@@ -81,7 +81,7 @@ class ContainerProvider(NamespacedProvider):
 
     def start_all(self) -> None:
         """Start the containers of all nodes, and set the lab's CPU shares."""
-        # Recorded once more: what was recorded last is undone first, and processes must end first.
+        # Recorded again, because entries are undone in reverse and the processes must be killed first.
         self.ledger.record("cgroup", self._group)
         with ThreadPoolExecutor(max_workers=(os.cpu_count() or 1) + 2) as pool:
             list(pool.map(self.start, self.machines))
@@ -96,7 +96,7 @@ class ContainerProvider(NamespacedProvider):
     def _provision(self, authorized_key: str) -> None:
         """Make the base layer and run the provisioning steps in it, in a container without a network."""
         layer, bundle = self.layers.path("base"), self.layers.bundle("base")
-        # On a file system of its own: an overlay's lower layers may not lie inside each other.
+        # Use a separate file system, because an overlay's lower layers must not be nested.
         self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={GIB}")
         (layer / "upper").mkdir()
         base_layer.prepare(layer / "upper", self._shared)
@@ -115,7 +115,7 @@ class ContainerProvider(NamespacedProvider):
         kernel.umount(bundle / "rootfs")
 
     def _make_disk(self, node: LabNode) -> None:
-        """Make the node's own disk, of limited size, with its identity."""
+        """Create the node's size-limited disk, with its host name and host key."""
         layer, bundle = self.layers.path(node.name), self.layers.bundle(node.name)
         self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={self.topology.disk}")
         self.layers.overlay(f"{self.layers.path('base')}/upper:/", layer, bundle / "rootfs")
@@ -167,7 +167,7 @@ class ContainerMachine(NamespacedMachine):
         self.forget()
 
     def forget(self) -> None:
-        """End the container; the node's disk stays."""
+        """Kill and delete the container, keeping the node's disk."""
         cgroups.remove(self.provider.runtime.group(self.name))
         self.provider.runtime.delete(self.name)
 

@@ -1,4 +1,4 @@
-"""Containers by runc: the specification of a node's container, and the commands that work on it."""
+"""Builds the OCI specification of a node's container, and controls containers with runc."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ CAPABILITIES = {
     "SETPCAP": 8, "NET_BIND_SERVICE": 10, "NET_ADMIN": 12, "NET_RAW": 13, "IPC_LOCK": 14, "SYS_CHROOT": 18,
     "SYS_PTRACE": 19, "SYS_NICE": 23, "SYS_RESOURCE": 24, "LEASE": 28, "AUDIT_WRITE": 29, "SETFCAP": 31,
 }  # fmt: skip
-"""What root may do on a node: what a real machine's root needs, without mounts, modules and devices.
+"""The capabilities of root on a node: what a real machine needs, except mounts, modules and devices.
 
-Each with its place in the kernel's capability masks (linux/capability.h).
+The values are bit positions in the kernel's capability masks (linux/capability.h).
 """
 
 
@@ -42,9 +42,10 @@ def spec(
     environment: Sequence[str] = (),
     mounts: Sequence[dict[str, Any]] = (),
 ) -> dict[str, Any]:
-    """A node's container, from the template of ``runc spec``; without a network it gets an empty one.
+    """Build a node's OCI specification from the ``runc spec`` template.
 
-    The memory limit also has to hold what lies on the node's disk, because that is a tmpfs.
+    Without ``network``, the node gets an empty network namespace. The memory limit includes the node's disk, which is a
+    tmpfs.
     """
     capabilities = available_capabilities()
     own = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]
@@ -86,7 +87,7 @@ def spec(
 
 
 def available_capabilities() -> list[str]:
-    """Those of CAPABILITIES that this process has."""
+    """The entries of CAPABILITIES that are in this process's bounding set."""
     status = Path("/proc/self/status").read_text(encoding="utf-8").splitlines()
     bounding = int(next(line.split()[1] for line in status if line.startswith("CapBnd:")), 16)
     return [f"CAP_{name}" for name, bit in CAPABILITIES.items() if bounding >> bit & 1]
@@ -103,7 +104,7 @@ class Runtime:
         return f"{cgroups.ROOT}/{self._lab}/{node}"
 
     def template(self, directory: Path) -> dict[str, Any]:
-        """The output of ``runc spec`` on this machine; ``directory`` is where it may write."""
+        """The output of ``runc spec``, generated in the scratch ``directory``."""
         directory.mkdir(parents=True, exist_ok=True)
         file = directory / "config.json"
         file.unlink(missing_ok=True)
@@ -118,7 +119,7 @@ class Runtime:
             [*self._runc, "run", "--detach", "--bundle", str(bundle), self._id(node)],
             console=bundle / "console.log",
         )
-        # Not in the specification: runc can refuse a swap limit where the kernel has no swap accounting.
+        # Set here and not in the specification, because runc can reject a swap limit without swap accounting.
         cgroups.forbid_swap(self.group(node))
 
     def run_to_end(self, node: str, bundle: Path, *, timeout: float) -> Completed:
@@ -140,7 +141,7 @@ class Runtime:
             )
 
     def look(self, node: str) -> tuple[State, int]:
-        """The state of a container, and the host's pid of its first process; 0 when it is stopped."""
+        """The container's state and the host pid of its init process, which is 0 if it is stopped."""
         if not self._state.is_dir():
             return "stopped", 0
         listed = json.loads(commands.run([*self._runc, "list", "--format", "json"]).stdout) or []
@@ -148,7 +149,7 @@ class Runtime:
         return found.get(self._id(node), ("stopped", 0))
 
     def delete(self, node: str) -> None:
-        """Kill every process of the container and forget it; its bundle stays."""
+        """Kill and delete the container, keeping its bundle."""
         commands.run([*self._runc, "delete", "--force", self._id(node)])
 
     def pause(self, node: str) -> None:
@@ -184,19 +185,19 @@ class Runtime:
 
 
 def _sized(mount: dict[str, Any], topology: Topology) -> dict[str, Any]:
-    if mount["destination"] != "/dev/shm":  # noqa: S108 - a mount of the node's own
+    if mount["destination"] != "/dev/shm":  # noqa: S108 - a path on the node
         return mount
     options = [option for option in mount["options"] if not option.startswith("size=")]
     return {**mount, "options": [*options, f"size={topology.shared_memory}"]}
 
 
 def read_only_mount(source: Path, target: Path) -> dict[str, Any]:
-    """One of this machine's directories in a container, not to be changed there."""
+    """An OCI mount entry that binds a host path read-only."""
     return bind_mount(source, target, "ro")
 
 
 def bind_mount(source: Path, target: Path, access: str = "rw") -> dict[str, Any]:
-    """One of this machine's directories in a container."""
+    """An OCI mount entry that binds a host path."""
     return {
         "destination": str(target),
         "type": "bind",

@@ -18,20 +18,20 @@ REFUSED = """
     add_key keyctl request_key
     bpf io_uring_enter io_uring_register io_uring_setup lookup_dcookie perf_event_open userfaultfd
 """.split()
-"""The kernel's keyrings belong to a uid, root's here and there; the others inspect the kernel."""
+"""Keyrings are per uid, so a node's root would share the host root's. The other calls inspect the kernel."""
 ARCHITECTURES = {
     "x86_64": ["SCMP_ARCH_X86_64", "SCMP_ARCH_X86", "SCMP_ARCH_X32"],
     "aarch64": ["SCMP_ARCH_AARCH64", "SCMP_ARCH_ARM"],
 }
-"""Those whose programs this machine runs: a call has another number in each."""
+"""The ABIs that each host architecture can run. System call numbers differ between them."""
 KERNEL = Path("/proc/sys/kernel/seccomp/actions_avail")
 
 
 def profile() -> dict[str, Any]:
-    """The profile of a node, as the OCI runtime specification has it; empty where this kernel does not support it."""
+    """A node's seccomp profile in OCI format; empty if the kernel has no seccomp."""
     if not KERNEL.exists():
         return {}
-    # In a user namespace of its own a process has every capability that the node's root was not given.
+    # In a new user namespace, a process would regain the capabilities that the node's root was denied.
     new_user = {"index": 0, "value": CLONE_NEWUSER, "valueTwo": CLONE_NEWUSER, "op": "SCMP_CMP_MASKED_EQ"}
     return {
         "defaultAction": "SCMP_ACT_ALLOW",
@@ -39,7 +39,7 @@ def profile() -> dict[str, Any]:
         "syscalls": [
             _refusal(REFUSED, errno.EPERM),
             {**_refusal(["clone", "unshare"], errno.EPERM), "args": [new_user]},
-            # Its flags cannot be inspected; programs that find it missing call clone.
+            # seccomp cannot inspect clone3's flags. ENOSYS makes programs fall back to clone.
             _refusal(["clone3"], errno.ENOSYS),
         ],
     }

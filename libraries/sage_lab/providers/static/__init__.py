@@ -1,1 +1,1 @@
-"""Machines that exist already."""
+"""The static provider, for existing machines."""

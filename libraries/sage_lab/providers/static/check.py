@@ -1,4 +1,4 @@
-"""Checks that existing machines meet a lab's requirements: all at once, with all problems in one error."""
+"""Checks existing machines against a lab's requirements, in parallel, and reports all problems in one error."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ print(json.dumps({"python": platform.python_version(), "ray": ray, "command": co
 
 
 def check(inventory: Inventory, connections: Mapping[str, SshAccess]) -> dict[str, dict[str, Any]]:
-    """Check every machine; raises MachineError with all problems of all machines.
+    """Check every machine. Raises one MachineError that lists all problems.
 
-    Returns by the machine's name its versions of Python and Ray, the path of its ``ray`` and its network links.
+    Returns each machine's Python and Ray versions, ``ray`` path and network interfaces, keyed by machine name.
     """
     with ThreadPoolExecutor(max_workers=len(inventory.machines)) as pool:
         found = list(pool.map(lambda one: _inspect(one, connections[one.name]), inventory.machines))
@@ -52,7 +52,7 @@ def _inspect(machine: ListedMachine, connection: SshAccess) -> tuple[dict[str, A
         done = connection.run([machine.python, "-I", "-c", _INSPECT, machine.ray], timeout=_TIMEOUT)
         root = connection.run(["id", "-u"], root=True, timeout=_TIMEOUT) if machine.become != "none" else None
     except NodeStateError as error:
-        # The advice is the same for each machine that is down, so the whole error gives it once.
+        # Omit the fix: it is the same for all unreachable machines, so the combined error gives it once.
         return {}, [f"{error.where}: {error.what}"]
     except LabError as error:
         return {}, [str(error).replace("\n", "\n  ")]

@@ -1,4 +1,4 @@
-"""Warnings about Ray's dashboard on existing machines: the network can reach it, or the lab cannot."""
+"""Warns if Ray's dashboard on existing machines is exposed to the network, or unreachable for the lab."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def of_configuration(config: Path) -> list[str]:
     try:
         _, content = read_yaml(config)
     except (OSError, YamlFileError):
-        return []  # the managers report it, and start nothing with it
+        return []  # the managers report a broken file and refuse to start
     head, cluster = (one if isinstance(one := content.get(key), dict) else {} for key in ("head", "cluster"))
     host = str(head.get("dashboard_host") or LOOPBACK)
     if _is_loopback(host) or head.get("dashboard") is False or cluster.get("auth_token_path"):

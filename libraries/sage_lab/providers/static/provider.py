@@ -1,4 +1,4 @@
-"""Machines that exist already: nothing is made, nothing is installed, and they stay when the lab goes."""
+"""Uses existing machines as a lab. Nothing is created or installed, and the machines outlive the lab."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class StaticProvider(Provider):
         return {"addresses": [[node.cluster_address, node.control_address] for node in self.machines]}
 
     def build(self, report: Report) -> None:
-        """Check every machine and write the lab's files; puts nothing on a machine. MachineError names all faults."""
+        """Check the machines, without changing them, and write the lab's files. MachineError lists all problems."""
         with step(report, f"{len(self.machines)} machines checked"):
             facts = check.check(self._inventory, {machine.name: machine.connection for machine in self.machines})
         (self.directory / _FACTS).write_text(json.dumps(facts) + "\n", encoding="utf-8")
@@ -82,7 +82,7 @@ class StaticProvider(Provider):
         return exposure.of_configuration(self.directory / "config.yaml")
 
     def join(self) -> None:
-        """Does nothing: whoever may log in may work on them."""
+        """Does nothing: SSH access is the only privilege needed."""
 
     def enter(self) -> None:
         """Does nothing: the machines are reachable from everywhere."""
@@ -104,7 +104,7 @@ class StaticProvider(Provider):
         return super().unsupported_reason(capability)
 
     def _has_cluster_link(self) -> bool:
-        """Whether every machine has two links, and the one for the cluster has the name that faults cut."""
+        """Whether every machine has a separate control address, and the ``cluster0`` interface that faults act on."""
         facts = free_networks.recall(self.directory / _FACTS)
         apart = all(node.control_address != node.cluster_address for node in self.machines)
         return bool(facts) and apart and all(_LINK in facts[node.name]["links"] for node in self.machines)
@@ -112,20 +112,20 @@ class StaticProvider(Provider):
 
 @dataclass(frozen=True, kw_only=True)
 class ExistingMachine(Machine):
-    """A machine of the inventory, over SSH."""
+    """A machine of the inventory, controlled over SSH."""
 
     provider: StaticProvider = field(repr=False, compare=False)
     listed: ListedMachine = field(repr=False, compare=False)
     connection: SshAccess = field(repr=False, compare=False)
     tunnels: SshAccess = field(repr=False, compare=False)
-    """A second connection: a poll that times out replaces its connection, which must not end running commands."""
+    """A separate connection for tunnels: a timed-out poll reconnects, which must not abort running commands."""
 
     @property
     def python(self) -> str:
         return self.listed.python
 
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
-        """Run it as root or as the inventory's user, who is called ``sage`` in every lab."""
+        """Run a command as root or as the inventory's user, for whom ``sage`` is an alias."""
         if user not in {"root", "sage", self.listed.user}:
             raise LabError(f"no user {user!r} on the nodes", where=self.name, fix=f"use root or {self.listed.user}")
         return self.connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)

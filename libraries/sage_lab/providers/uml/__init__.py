@@ -1,1 +1,1 @@
-"""Full machines by User Mode Linux: a kernel of its own for each node, without a hypervisor."""
+"""The User Mode Linux provider: full machines, each with its own kernel, without a hypervisor."""

@@ -1,4 +1,4 @@
-"""The kernel as a program: its path, and whether it runs on this machine."""
+"""Locates the User Mode Linux kernel, and checks that it boots on this host."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from sage_lab.errors import CommandTimeoutError
 from sage_lab.machine import commands, user_namespace
 
 USER = 29_170
-"""The uid that runs root's kernels; this machine has no such user."""
+"""The uid that runs the kernels of root's labs. No account on the host has it."""
 PROGRAM = "/usr/bin/linux.uml"
 MODULES = "/usr/lib/uml/modules"
 OTHER = "SAGE_UML_KERNEL"
-"""The environment variable that names another kernel than that of the box."""
+"""The environment variable that overrides the box's kernel."""
 DISK = "sage-lab.raw"
-"""The disk that every machine starts with, in the directory of the box."""
+"""The base disk image of every machine, in the box directory."""
 TUN = Path("/dev/net/tun")
 _DEADLINE = 60.0
 
@@ -27,17 +27,17 @@ def box_directory() -> Path:
 
 
 def kernel_directory() -> Path:
-    """The root of the container that a kernel runs in: its program, the libraries and the modules, nothing else."""
+    """The root file system of a kernel's container: only the kernel executable, its libraries and its modules."""
     return box_directory() / "uml"
 
 
 def kernel() -> Path:
-    """The kernel's program: $SAGE_UML_KERNEL, or that of the box."""
+    """The kernel executable: $SAGE_UML_KERNEL, or the box's."""
     return Path(os.environ.get(OTHER) or kernel_directory() / PROGRAM.lstrip("/")).absolute()
 
 
 def mounted() -> list[tuple[Path, Path]]:
-    """The program, and its modules if its package has them beside it, each with its place in the container."""
+    """The (host path, container path) mounts for the kernel and, if they are installed with it, its modules."""
     beside = kernel().parent.parent / "lib" / "uml" / "modules"
     return [(kernel(), Path(PROGRAM)), *([(beside, Path(MODULES))] if beside.is_dir() else [])]
 
@@ -48,26 +48,26 @@ def is_built() -> bool:
 
 
 def how_to_get() -> str:
-    """What to do when the kernel or the disk is missing, or the kernel does not boot."""
+    """The advice for a missing kernel or disk, or a kernel that does not boot."""
     if os.environ.get(OTHER) and is_built():
         return f"set {OTHER} to a kernel built with ARCH=um, or unset it"
     return f"remove {kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 
 
 def owner() -> int:
-    """The owner of a kernel's files and taps: USER or, in a rootless lab, the user, who has uid 0 there."""
+    """The uid that owns a kernel's files and tap devices: USER, or 0 in a rootless lab's namespace."""
     return USER if user_namespace.is_root() else 0
 
 
 def tun_refused() -> str:
-    """The command that gives this user access to taps; empty when it is there."""
+    """The command that gives this user access to tap devices; empty if the user already has it."""
     if not TUN.exists():
         return "sudo modprobe tun"
     return "" if os.access(TUN, os.R_OK | os.W_OK) else f"sudo chmod 666 {TUN}"
 
 
 def try_kernel() -> tuple[bool, str]:
-    """Whether the kernel boots here, up to its missing disk, and its version and mode, or its output."""
+    """Boot the kernel without a disk. Returns (True, its version and mode) or (False, the problem)."""
     root = kernel_directory()
     for path in (root, kernel()):
         if not path.exists():

@@ -1,4 +1,4 @@
-"""The links of machines whose kernels are programs: taps on the bridges of the lab's sealed network."""
+"""Networking for User Mode Linux: tap devices on the bridges of the lab's sealed network."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from sage_lab.providers.uml.kernel import owner
 
 
 class TapNetwork(Network):
-    """The network of one lab. The taps, to which the machines' cables lead, stay over power cuts."""
+    """A lab network that connects machines through tap devices, which persist across power cuts."""
 
     def connect(self, node: LabNode) -> None:
-        """Make the taps of a node, which its kernel may open, and plug them in."""
+        """Create a node's tap devices, owned by its kernel's user, and attach them to the bridges."""
         lines: list[str] = []
         for link in LINKS:
             port = f"{link}-{node.number}"
@@ -25,7 +25,7 @@ class TapNetwork(Network):
         batch(lines, inside=self.lab)
 
     def unplug(self, node: LabNode) -> None:
-        """Take the node's cluster port out of its bridge. The tap stays up: the guest would not notice its return."""
+        """Detach the node's cluster port from its bridge. The tap stays up: the guest would miss it coming back up."""
         batch([f"link set dev cluster-{node.number} nomaster"], inside=self.lab)
 
     def plug(self, node: LabNode) -> None:

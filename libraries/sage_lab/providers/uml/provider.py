@@ -1,4 +1,4 @@
-"""Full machines whose kernels are programs of this machine: User Mode Linux, in a container that holds nothing else."""
+"""Runs full machines with User Mode Linux. Each kernel is a host process in an otherwise empty container."""
 
 from __future__ import annotations
 
@@ -46,22 +46,22 @@ from sage_lab.topology import MIB, Topology
 _ENVIRONMENT = "/opt/sage"
 _RAY_DISK = "/dev/ubdb"
 _CLUSTER = "ssh.service"
-"""The machine's control group of all that logins of the cluster started."""
+"""The guest's control group for all processes started through the cluster's SSH logins."""
 _JOIN_CLUSTER = (
     *("sh", "-c", 'test ! -w "$0" || echo $$ >"$0"; exec "$@"'),
     f"/sys/fs/cgroup/system.slice/{_CLUSTER}/cgroup.procs",
 )
-"""Puts a command into that group, as its limits are to hold for the lab's commands too, but not for its SSH server."""
+"""A command prefix that joins that group, so that its limits apply to the lab's commands but not the lab's sshd."""
 _OWN_MEMORY = 512 * MIB
-"""Memory of the kernel's program and its open files beyond the guest's own."""
+"""The memory overhead of the kernel process and its open files, on top of the guest's memory."""
 _CONSOLE_END = 2000
-"""How many characters of a console are in the error of a machine that does not boot."""
+"""The number of trailing console characters to show when a machine does not boot."""
 _BOOT_SECONDS = 15.0
-"""What each machine adds to the time until all are up, where many share two processors."""
+"""The boot timeout per machine, for many machines that share two CPUs."""
 
 
 class UmlProvider(ContainerProvider):
-    """The machines of one lab. The container of each has only a kernel, its disks and its taps."""
+    """The User Mode Linux machines of one lab. Each container holds only a kernel, its disks and its taps."""
 
     name = "uml"
     reasons: ClassVar[Mapping[Capability, str]] = {
@@ -71,7 +71,7 @@ class UmlProvider(ContainerProvider):
     acceleration = "User Mode Linux"
     boots_within: ClassVar[float] = 180.0
     network_type = TapNetwork
-    offer_ray = Provider.offer_ray  # the machines see no directory of this one
+    offer_ray = Provider.offer_ray  # unsupported: the guests share no host directory
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
@@ -86,7 +86,7 @@ class UmlProvider(ContainerProvider):
         return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in made}
 
     def missing(self) -> str:
-        """An error text when the kernel or the disk that the machines start with is missing."""
+        """An error message if the kernel or the base disk is missing; otherwise empty."""
         absent = [path for path, made in self.describe().items() if not made]
         return f"there is no {' and no '.join(absent)}" if absent else ""
 
@@ -128,11 +128,11 @@ class UmlProvider(ContainerProvider):
 
     @property
     def all_boot_within(self) -> float:
-        """Seconds from power on of all machines at once until each answers over SSH."""
+        """The timeout, in seconds, for all machines to boot in parallel and answer over SSH."""
         return max(self.boots_within, _BOOT_SECONDS * len(self.machines))
 
     def join(self) -> None:
-        """Be root, if only in a user namespace. Raises LabError where that is not possible."""
+        """Become root, in a user namespace if necessary. Raises LabError if that is not possible."""
         user_namespace.become_root(self.directory.parent, on_host)
 
     def files_of(self, node: LabNode) -> Path:
@@ -142,7 +142,7 @@ class UmlProvider(ContainerProvider):
     def _wait_for_all(self) -> None:
         try:
             sshd.wait(self.inside, self.machines, deadline=self.all_boot_within)
-        except NodeNotReadyError as error:  # its console, which has the reason, is removed with the lab
+        except NodeNotReadyError as error:  # quote the console now: it is removed with the lab
             machine = next(node for node in self.machines if error.where.startswith(f"{node.name},"))
             error.add_note(f"the end of its console:\n{machine.console()[-_CONSOLE_END:]}")
             raise
@@ -181,9 +181,9 @@ class UmlProvider(ContainerProvider):
         (bundle / "config.json").write_text(json.dumps(self.spec(node, template), indent=1), encoding="utf-8")
 
     def spec(self, node: LabNode, template: dict[str, Any]) -> dict[str, Any]:
-        """A container with the kernel's program only, without root's rights or files of this machine."""
+        """The OCI specification of a container that runs only the kernel, unprivileged and without the host's files."""
         tun = {"type": "c", "major": 10, "minor": 200}
-        # The guest's memory is a file there; without a size there is room for half of this machine's.
+        # The guest's memory is a file in this tmpfs, whose default size is only half of the host's memory.
         size = f"size={self.topology.memory + _OWN_MEMORY}"
         memory = {"type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "nodev", "mode=1777", size]}
         return {
@@ -250,7 +250,7 @@ class UmlProvider(ContainerProvider):
 
 @dataclass(frozen=True, kw_only=True)
 class UmlMachine(ContainerMachine):
-    """A machine with a kernel of its own, by the container that it is in and by the lab's own SSH server on it."""
+    """A User Mode Linux machine, controlled through its container and the lab's own SSH server in the guest."""
 
     provider: UmlProvider = field(repr=False, compare=False)
 
@@ -260,7 +260,7 @@ class UmlMachine(ContainerMachine):
 
     @property
     def filtered_at(self) -> str:
-        """The kernel of User Mode Linux filters no IP packets."""
+        """The node's bridge port, because the User Mode Linux kernel cannot filter IP packets."""
         return f"cluster-{self.number}"
 
     @outside
@@ -283,14 +283,14 @@ class UmlMachine(ContainerMachine):
 
     @outside
     def console(self) -> str:
-        """All that the node's kernels wrote to its serial console, the last boot last."""
+        """The node's serial console output from all boots, oldest first."""
         texts = (path.read_text(encoding="utf-8", errors="replace") for path in self._consoles if path.exists())
         return "".join(texts)
 
     def slow_disk(self, most: int | None) -> None:
-        """Limit the disk of Ray's files to so many bytes per second, or remove the limit.
+        """Limit the disk of Ray's temp dir to ``most`` bytes per second. None removes the limit.
 
-        By the machine's control group of all services, which includes logins. Raises LabError.
+        The limit is set on the guest's system.slice, which includes SSH logins. Raises LabError.
         """
         limit = f"{_RAY_DISK} {most}" if most else ""
         self._set("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")
@@ -316,12 +316,12 @@ class UmlMachine(ContainerMachine):
         self.forget()
 
     def _disk(self) -> tuple[int, int]:
-        """The disk of Ray's files: its usage on this machine, and its size for the node."""
+        """The bytes that the disk of Ray's temp dir occupies on the host, and its size in the guest."""
         disk = (self.provider.files_of(self) / "ray.img").stat()
         return disk.st_blocks * 512, disk.st_size
 
     @property
     def _consoles(self) -> tuple[Path, Path]:
-        """The console output before the last power on, and since then."""
+        """The console logs of earlier boots and of the current boot."""
         bundle = self.provider.layers.bundle(self.name)
         return bundle / "console.before", bundle / "console.log"

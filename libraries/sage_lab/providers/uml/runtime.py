@@ -1,4 +1,4 @@
-"""The containers of rootless labs, made by programs that every machine has: runc is not needed."""
+"""A container runtime for rootless labs that uses standard tools instead of runc."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from sage_lab.model import State
 from sage_lab.providers.container import runc
 
 _USUAL_DEVICES = ("/dev/null", "/dev/random")
-"""Of those that runc gives every container, the ones that the kernel's program opens."""
+"""The default devices of runc that the kernel process opens."""
 _KERNEL = 3
-"""Its place in a container: after ``unshare`` and ``tini``, and before the processes of the machine."""
+"""The kernel's position among a container's processes: after ``unshare`` and ``tini``, before the guest's."""
 
 
 class RootlessRuntime(runc.Runtime):
-    """Runs what runc would run, by the same specification, without control groups.
+    """Runs the same OCI specification as runc, but without control groups.
 
-    A container ends with its first process, and is frozen by signals to all of them.
+    Killing a container's first process ends the container. Pausing sends SIGSTOP to all of its processes.
     """
 
     def __init__(self, lab: str, directory: Path, ledger: Ledger) -> None:
@@ -59,7 +59,7 @@ class RootlessRuntime(runc.Runtime):
         self._signal(node, signal.SIGCONT)
 
     def memory(self, node: str, process: int) -> tuple[int, int]:
-        """The bytes that its kernel uses, with all of the machine's memory, and the limit."""
+        """The kernel process's resident bytes, which include the guest's memory, and the limit."""
         limit: int = self._spec(node)["linux"]["resources"]["memory"]["limit"]
         with contextlib.suppress(psutil.NoSuchProcess):
             return max(one.memory_info().rss for one in _family(process)[:_KERNEL]), limit
@@ -67,7 +67,7 @@ class RootlessRuntime(runc.Runtime):
 
     def _signal(self, node: str, number: signal.Signals) -> None:
         for process in _family(self.look(node)[1]):
-            with contextlib.suppress(psutil.NoSuchProcess):  # those of the machine's own programs come and go
+            with contextlib.suppress(psutil.NoSuchProcess):  # guest processes come and go
                 process.send_signal(number)
 
     def _file(self, node: str) -> Path:
@@ -79,9 +79,9 @@ class RootlessRuntime(runc.Runtime):
 
 
 def command(spec: dict[str, Any]) -> list[str]:
-    """The command that runs the container of an OCI specification, as far as `UmlProvider.spec` uses that.
+    """Translate an OCI specification into a command. Supports only what `UmlProvider.spec` uses.
 
-    Its program has a user namespace of its own, in which it is not root and may not mount anything.
+    The program runs in its own user namespace, where it is not root and cannot mount.
     """
     root, process = spec["root"]["path"], spec["process"]
     steps = [["mount", "-o", "bind,ro,nosuid,nodev", root, root]]
@@ -100,6 +100,6 @@ def command(spec: dict[str, Any]) -> list[str]:
 
 
 def _family(process: int) -> list[psutil.Process]:
-    """The process and all that descend from it, parents first. Raises NoSuchProcess when it has ended."""
+    """The process and its descendants, parents first. Raises NoSuchProcess if it has exited."""
     first = psutil.Process(process)
     return [first, *first.children(recursive=True)]

@@ -1,1 +1,1 @@
-"""Virtual machines by Vagrant and libvirt."""
+"""The Vagrant provider: virtual machines on libvirt."""

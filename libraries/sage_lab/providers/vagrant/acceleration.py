@@ -1,4 +1,4 @@
-"""Whether KVM boots a guest here, else software emulation."""
+"""Chooses between KVM and software emulation by booting a test guest."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from sage_lab.progress import Report
 from sage_lab.providers.vagrant import boot_sector, libvirt
 
 BOOT_DEADLINE = 60.0
-"""Seconds for a guest that neither prints nor fails; long enough for KVM nested in software emulation."""
+"""The timeout in seconds for a silent test guest; long enough for KVM nested in software emulation."""
 KVM = Path("/dev/kvm")
 OPEN_KVM = f"sudo chgrp kvm {KVM} && sudo chmod 660 {KVM}"
 QEMU = "qemu-system-x86_64"
@@ -40,7 +40,7 @@ _GUEST = """<domain type='{driver}'>
 
 @dataclass(frozen=True)
 class Attempt:
-    """Whether it worked, the result, and the fix."""
+    """The result of a KVM check: success, what was observed, and the fix."""
 
     good: bool
     found: str
@@ -48,7 +48,7 @@ class Attempt:
 
 
 def requested_acceleration(report: Report) -> str:
-    """What SAGE_ACCELERATION asks for, else `acceleration`. Raises LabError when that is KVM and it does not work."""
+    """The driver in SAGE_ACCELERATION, or else the detected one. Raises LabError if KVM is requested but broken."""
     wanted = os.environ.get("SAGE_ACCELERATION")
     if not wanted:
         return acceleration(report)
@@ -60,7 +60,7 @@ def requested_acceleration(report: Report) -> str:
 
 
 def acceleration(report: Report) -> str:
-    """``kvm`` when a guest really boots on it, else ``qemu``, software emulation, with a warning to ``report``."""
+    """Return ``kvm`` if a guest boots on it. Otherwise report a warning and return ``qemu``, software emulation."""
     found = try_kvm()
     if found.good:
         return "kvm"
@@ -69,7 +69,7 @@ def acceleration(report: Report) -> str:
 
 
 def is_kvm_closed_to_qemu() -> bool:
-    """Whether only root may open /dev/kvm, as where udev has not set it up.
+    """Whether only root may open /dev/kvm, which happens if udev has not set its permissions.
 
     libvirt then finds KVM, but its QEMU user cannot use it, so it probes QEMU again at every step: a minute for each
     machine.
@@ -78,14 +78,14 @@ def is_kvm_closed_to_qemu() -> bool:
 
 
 def try_kvm() -> Attempt:
-    """Whether KVM really boots a guest: /dev/kvm may be there and not work."""
+    """Check that KVM boots a guest, since /dev/kvm can exist without working."""
     if not KVM.exists():
         return Attempt(False, f"no {KVM}", "switch virtualisation on in the firmware, then: modprobe kvm")
     if shutil.which(QEMU, path=commands.PATH) is None:
         return Attempt(False, f"{KVM} is there; not tried, without {QEMU}", "apt-get install qemu-system-x86")
     if os.access(KVM, os.R_OK | os.W_OK):
         good, why = boots_directly("kvm")
-    else:  # libvirt's QEMU may open it where this user may not
+    else:  # libvirt's QEMU may have access even though this user does not
         try:
             good, why = boots_by_libvirt("kvm")
         except LabError as error:
@@ -157,14 +157,14 @@ def _verdict(console: Path, *, is_silent: bool, otherwise: str) -> tuple[bool, s
 
 
 def _line_with(console: Path, *texts: str) -> str:
-    """The first line that contains one of the texts; empty without one."""
+    """The first console line that contains one of the texts, or an empty string."""
     lines = console.read_text(errors="replace").splitlines()
     return next((line for line in lines if any(text in line for text in texts)), "")
 
 
 def prints(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:
-    """Whether the command's output contains the text, and a line of it to show."""
-    # Without HOME Vagrant takes that of who logged in, also under sudo: files of root there would lock them out.
+    """Run a command. Returns whether its output contains ``text``, and the matching or last line."""
+    # Without HOME, Vagrant uses the login user's home even under sudo, and root's files there would lock that user out.
     own = {"HOME": str(Path.home()), **{name: value for name, value in os.environ.items() if name == "VAGRANT_HOME"}}
     try:
         ended = commands.try_run(argv, timeout=timeout, environment=own)

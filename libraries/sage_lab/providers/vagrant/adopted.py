@@ -1,4 +1,4 @@
-"""The machines of a plain ``vagrant up`` as a lab. They are Vagrant's: the lab uses them and leaves them up."""
+"""Adopts the machines of a plain ``vagrant up`` as a lab. Vagrant still owns them, so the lab leaves them up."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sage_lab.vagrant_project import VagrantProject
 
 
 def topology_of(project: VagrantProject) -> Topology:
-    """The machines that the project has created. Raises LabNotUpError when some that it needs are missing."""
+    """The topology of the project's existing machines. Raises LabNotUpError if a required machine is missing."""
     settings, created = project.settings(), project.machines()
     if not settings:
         raise _not_ready(project, "an earlier release made Vagrant's machines, and they lack the lab's key")
@@ -27,7 +27,7 @@ def topology_of(project: VagrantProject) -> Topology:
 
 
 class AdoptedProvider(VagrantProvider):
-    """The machines that a project has created."""
+    """The provider for machines that a plain ``vagrant up`` created."""
 
     lifetime = "own"
 
@@ -36,11 +36,11 @@ class AdoptedProvider(VagrantProvider):
         self.project = project
 
     def describe(self) -> Mapping[str, Any]:
-        """Changes with each ``vagrant up``, after which a machine may be new, or have another address."""
+        """Values that change with each ``vagrant up``, which may replace a machine or change its address."""
         return {"machines": self.project.machines(), "saved_at": self.project.settings().get("saved_at")}
 
     def prepare(self, report: Report) -> None:
-        """Does nothing: ``vagrant up`` has done it."""
+        """Does nothing: ``vagrant up`` has already prepared the host."""
 
     def build(self, report: Report) -> None:
         """Find the machines and write the lab's files; raises LabNotUpError unless all run and are provisioned."""
@@ -48,7 +48,7 @@ class AdoptedProvider(VagrantProvider):
         if idle := [f"{name} is {state}" for name, state in states.items() if state != "running"]:
             raise _not_ready(self.project, f"Vagrant's machines are not all running: {', '.join(idle)}")
         self._connect(report)
-        self._at_once(self.set_clock)  # they stood still if they were suspended
+        self._at_once(self.set_clock)  # clocks stop while machines are suspended
 
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
         if list(nodes) == [SPARE]:

@@ -18,7 +18,7 @@ _OTHER_BUILD = 3600.0
 
 
 class Box(NamedTuple):
-    """A box's name in Vagrant, and the URL from which Vagrant adds it when it does not have it."""
+    """A Vagrant box's name, and the URL to add it from if it is not installed."""
 
     name: str
     url: str | None = None
@@ -39,7 +39,7 @@ def wheels() -> Path | None:
 
 
 def provide(report: Report) -> Box:
-    """The box, built unless it is there already; ``report`` gets the build's progress. Raises LabError."""
+    """Return the box, building it first if needed. ``report`` receives the progress. Raises LabError."""
     wheels()
     if named := os.environ.get("SAGE_BOX"):
         return Box(named)

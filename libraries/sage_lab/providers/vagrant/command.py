@@ -1,7 +1,7 @@
-"""The ``vagrant`` command through python-vagrant, with timeouts, and errors that include the output.
+"""Runs ``vagrant`` through python-vagrant, with timeouts, and with errors that include the output.
 
-The command runs in a session of its own, so that Ctrl-C in the terminal reaches only this process, which then ends
-it; it dies with this process; and it keeps the lab's lock, so that the lab is not swept meanwhile.
+Vagrant runs in its own session, so Ctrl-C reaches only this process, which then stops it. Vagrant dies with this
+process, and inherits the lab's lock so that the lab cannot be swept while it runs.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from sage_lab.machine import commands, lock
 _KEPT_LINES = 40
 _END = 15.0
 _INSTALL = "apt-get install vagrant vagrant-libvirt; where there are no such packages, see 'sage-lab doctor'"
-_NOISE = ("[fog]", "[libvirt]", "from /")  # warnings of its libraries, and its stack traces
+_NOISE = ("[fog]", "[libvirt]", "from /")  # Vagrant's library warnings and stack traces
 
 
 class VagrantCommand(vagrant.Vagrant):
-    """Every method of python-vagrant, with a ``timeout`` in seconds; ``log`` gets all output of vagrant."""
+    """A python-vagrant client whose commands time out after ``timeout`` seconds and append their output to ``log``."""
 
     def __init__(self, root: Path, env: Mapping[str, str], log: Path, timeout: float = 120.0) -> None:
         super().__init__(root=str(root), env={**os.environ, **env})  # type: ignore[no-untyped-call]
@@ -47,7 +47,7 @@ class VagrantCommand(vagrant.Vagrant):
         return self._converse(args, self.timeout)
 
     def _converse(self, args: Sequence[str | None], timeout: float) -> str:
-        """Run vagrant and return its output; HostCommandError or CommandTimeoutError have its last output."""
+        """Run vagrant and return its stdout. Raises HostCommandError or CommandTimeoutError with the last lines."""
         try:
             command: list[str] = self._make_vagrant_command(args)  # type: ignore[no-untyped-call]
         except RuntimeError as error:
@@ -112,7 +112,7 @@ def _last_output(last: Sequence[str]) -> str:
 
 
 def _end(process: subprocess.Popen[str]) -> None:
-    """End the command and its children: by SIGINT first, so that it releases its machines, at last by SIGKILL."""
+    """Stop vagrant's process group: SIGINT first, so that it unlocks its machines, then SIGTERM and SIGKILL."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGKILL):
         if process.poll() is not None:
             return

@@ -1,4 +1,4 @@
-"""The virtual machines of a lab by ``virsh``: power, freezing, cables, and the removal of what a lab made."""
+"""Controls a lab's virtual machines through ``virsh``: power, pausing, links and removal."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _GONE = ("failed to get domain", "domain is not running", "Domain not found", "n
 
 
 def name_of(lab: str, what: str) -> str:
-    """libvirt's name of a node of the lab, or of its network ``control`` or ``cluster``, as in the Vagrantfile."""
+    """The libvirt name of a lab's node or network (``control`` or ``cluster``). Must match the Vagrantfile."""
     return f"{lab}_{what}"
 
 
@@ -54,7 +54,7 @@ class Domain:
         return _STATES.get(done.stdout.strip(), "stopped")
 
     def address(self, network: str) -> str:
-        """The address that it has leased in a network (its first three numbers); empty without one."""
+        """The machine's DHCP address in ``network``, given as three octets; empty if it has none."""
         leased = re.findall(rf"\s({re.escape(network)}\.\d+)/", _virsh("domifaddr", self.name).stdout)
         return leased[-1] if leased else ""
 
@@ -67,44 +67,44 @@ class Domain:
             _virsh("start", self.name)
 
     def freeze(self) -> None:
-        """Pause its CPUs. NodeStateError when it is off."""
+        """Pause the machine's CPUs. Raises NodeStateError if it is off."""
         if self._on("freeze it") == "running":
             _virsh("suspend", self.name)
 
     def thaw(self) -> None:
-        """Resume its CPUs. NodeStateError when it is off."""
+        """Resume the machine's CPUs. Raises NodeStateError if it is off."""
         if self._on("thaw it") == "paused":
             _virsh("resume", self.name)
 
     def plug(self, *, plugged: bool) -> None:
-        """Plug in the cable of its cluster link or pull it, also over a power cycle and while it is off."""
+        """Connect or disconnect the cluster link. Works while the machine is off, and persists across power cycles."""
         change = ("domif-setlink", self.name, self._link, "up" if plugged else "down")
-        _virsh(*change, "--config")  # from its next start on only
+        _virsh(*change, "--config")  # takes effect only at the next start
         if self.state() != "stopped":
             _virsh(*change)
 
     def plugged(self) -> bool:
-        """Whether the cable of its cluster link is plugged in; one that is off keeps its cable."""
+        """Whether the cluster link is plugged in, even if the machine is off."""
         done = _try("domif-getlink", self.name, self._link)
         return done.returncode != 0 or done.stdout.split()[-1:] != ["down"]
 
     def reset(self) -> None:
-        """Press its reset button; NodeStateError when it is off."""
+        """Hard-reset the machine. Raises NodeStateError if it is off."""
         self._on("reset it")
         _virsh("reset", self.name)
 
     def slow_disk(self, disk: str, most: int | None) -> None:
-        """Limit one of its disks to so many bytes per second, or remove the limit."""
+        """Limit a disk to ``most`` bytes per second. None removes the limit."""
         _virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(most or 0), "--live")
 
     def save(self, name: str) -> None:
-        """Save its memory and its disks; an earlier snapshot of that name is replaced."""
+        """Snapshot the machine's memory and disks, replacing any snapshot of the same name."""
         if name in _lines("snapshot-list", self.name, "--name"):
             _virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT)
         _virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT)
 
     def rollback(self, name: str) -> None:
-        """Restore its memory and its disks, frozen; LabError when there is no such snapshot."""
+        """Restore a snapshot, leaving the machine paused. Raises LabError if there is no such snapshot."""
         known = _lines("snapshot-list", self.name, "--name")
         if name not in known:
             raise LabError(
@@ -126,7 +126,7 @@ def networks() -> str:
 
 
 def start_pool() -> None:
-    """Let the storage pool for the machines' disks run, now and after a reboot.
+    """Start the storage pool for the machines' disks, with autostart, unless it is already active.
 
     vagrant-libvirt defines it without autostart, and then fails on it when it is inactive.
     """
@@ -143,7 +143,7 @@ def start_pool() -> None:
 
 @contextlib.contextmanager
 def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]]:
-    """Run the machine of this XML file for the duration of the block, which can ask whether it still runs.
+    """Run the machine defined in an XML file during the block. Yields a function that checks if it still runs.
 
     Raises HostCommandError.
     """
@@ -155,7 +155,7 @@ def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]
 
 
 def need_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
-    """Raise LabNameError when libvirt has one of them already: a sweep would remove it."""
+    """Raise LabNameError if libvirt already uses one of these names, since a sweep would remove that object."""
     taken = {*_lines("list", "--all", "--name"), *_lines("net-list", "--all", "--name")} & {*domains, *networks}
     taken |= {volume for domain in domains for _, volume in _volumes(domain)}
     if taken:
@@ -178,13 +178,13 @@ def refuse_orphans(domains: Sequence[str]) -> None:
 
 
 def _owns(lab: Path, target: str) -> bool:
-    """By the name's prefix, as the names of labs have no underscore."""
+    """Whether the target has the lab's prefix. This is unambiguous because lab names contain no underscore."""
     return target.partition("_")[0] == lab.name
 
 
 @undoes("libvirt-domain", owns=_owns)
 def remove_domain(name: str) -> bool:
-    """Remove the machine of exactly that name and its volumes; whether there was any. Raises SweepError."""
+    """Remove the named machine and its volumes. Returns whether any existed; raises SweepError."""
 
     def steps() -> Iterator[list[str]]:
         if name in _lines("list", "--all", "--name"):
@@ -199,7 +199,7 @@ def remove_domain(name: str) -> bool:
 
 @undoes("libvirt-network", owns=_owns)
 def remove_network(name: str) -> bool:
-    """Remove the network of exactly that name; whether there was one. Raises SweepError."""
+    """Remove the named network. Returns whether it existed; raises SweepError."""
 
     def steps() -> Iterator[list[str]]:
         if name in _lines("net-list", "--all", "--name"):
@@ -212,7 +212,10 @@ def remove_network(name: str) -> bool:
 
 @undoes("libvirt", owns=lambda lab, target: target == lab.name)
 def remove_lab(lab: str) -> bool:
-    """Remove a lab of the first release, whose ledger has only its name; whether there was any. Raises SweepError."""
+    """Remove a lab of the first release, whose ledger has only its name.
+
+    Returns whether anything existed; raises SweepError.
+    """
     try:
         domains = [name for name in _lines("list", "--all", "--name") if name.startswith(name_of(lab, ""))]
     except MissingProgramError:
@@ -225,7 +228,7 @@ def remove_lab(lab: str) -> bool:
 def _volumes(domain: str) -> list[tuple[str, str]]:
     """Pool and name of a machine's volumes; vagrant-libvirt calls them NAME.img, and NAME-vdb.qcow2."""
     own = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
-    if _POOL in _lines("pool-list", "--inactive", "--name"):  # as after a reboot; its volumes would stay behind
+    if _POOL in _lines("pool-list", "--inactive", "--name"):  # as after a reboot; its volumes would be missed
         _virsh("pool-start", _POOL)
     pools = {pool: _lines("vol-list", pool)[2:] for pool in _lines("pool-list", "--name")}
     named = ((pool, line.split()[0]) for pool, lines in pools.items() for line in lines)
@@ -233,11 +236,11 @@ def _volumes(domain: str) -> list[tuple[str, str]]:
 
 
 def _remove(steps: Iterator[list[str]]) -> bool:
-    """Run all steps; whether there were any. Raises SweepError that names the failed ones."""
+    """Run all virsh commands, and return whether there were any. Raises SweepError that lists the failed ones."""
     try:
         taken = [(step, _try(*step)) for step in steps]
     except MissingProgramError:
-        return False  # without virsh nothing was ever made by it
+        return False  # without virsh, nothing can have been created
     except HostCommandError as error:
         raise SweepError(error.what, where="libvirt", fix="start libvirtd, then sweep again") from error
     stayed = [f"virsh {' '.join(step)}: {done.stderr.strip()}" for step, done in taken if done.returncode]

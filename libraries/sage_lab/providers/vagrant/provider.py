@@ -1,4 +1,4 @@
-"""Full virtual machines by Vagrant and libvirt, from the Vagrantfile of this project."""
+"""Runs nodes as virtual machines with Vagrant, libvirt and the project's Vagrantfile."""
 
 from __future__ import annotations
 
@@ -38,16 +38,16 @@ if TYPE_CHECKING:
     from sage_lab.providers.vagrant.command import VagrantCommand
 
 BATCH = 2 * (os.cpu_count() or 1)
-"""How many machines boot at once: for half of the time each waits for Vagrant or for its network."""
+"""Machines to boot in parallel: two per CPU, since each spends half its time waiting for Vagrant or its network."""
 _ENVIRONMENT = "/opt/sage"
 _BOOT = {"kvm": 300.0, "qemu": 1200.0}
-"""Seconds for a batch to come up, provisioned; with KVM and under software emulation."""
+"""The timeout in seconds to boot and provision each machine of a batch, by driver."""
 _READY = {"kvm": 60.0, "qemu": 600.0}
 """Seconds from power on until the SSH server answers."""
 _GREET = {"kvm": 2.0, "qemu": 20.0}
 """Seconds that the SSH server of a healthy machine may take to send its banner."""
 _ANSWER = 5
-"""An answer may take this many times as long as a banner."""
+"""The timeout of a health query, as a multiple of the banner timeout."""
 _SETTING = 60.0
 _RAY_DISK = "vdb"
 _CONSOLES = "console"
@@ -76,14 +76,14 @@ class VagrantProvider(Provider):
         return {**wanted, "sources": hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()}
 
     def prepare(self, report: Report) -> None:
-        """See that libvirt answers, and build the box unless it is there; a user namespace has too few ids for that."""
+        """Start libvirt's pool and build the box if needed. Runs before `join`: a user namespace has too few uids."""
         libvirt.start_pool()
         if os.environ.get("SAGE_ACCELERATION"):
             requested_acceleration(report)  # refuse now, not after minutes of building
         box.provide(report)
 
     def join(self) -> None:
-        """Be root, if only in a user namespace: it takes that to let the nodes' names resolve. Raises LabError."""
+        """Become root, in a user namespace if necessary, in order to make node names resolve. Raises LabError."""
         user_namespace.become_root(self.directory.parent, on_host)
 
     def logs(self) -> list[Path]:
@@ -130,7 +130,7 @@ class VagrantProvider(Provider):
         self._at_once(self.set_clock)
 
     def wait(self, nodes: Sequence[LabNode]) -> None:
-        """Wait until the SSH servers of these answer; raises NodeNotReadyError."""
+        """Wait until these nodes answer over SSH. Raises NodeNotReadyError."""
         sshd.wait(self.inside, nodes, deadline=self._timeout(_READY))
 
     def banner_within(self) -> float:
@@ -141,7 +141,7 @@ class VagrantProvider(Provider):
         return Path(self._made.get("consoles", {}).get(node, own))
 
     def set_clock(self, machine: VirtualMachine) -> None:
-        """Set a machine's clock to this one's: it stands still while the machine is paused."""
+        """Set a machine's clock to the host's, because it stops while the machine is paused."""
         connection = self.access.to(machine, "root")
         shown = connection.run(["date", "+%s.%N"], root=True, timeout=_SETTING).stdout
         behind = time.time() - float(shown)
@@ -186,7 +186,7 @@ class VagrantProvider(Provider):
             self._at_once(self.access.check)
 
     def _learn(self) -> None:
-        """Learn the control address and the host key of each machine."""
+        """Discover each machine's control address and host key, and write the lab's files."""
         settings = self.project.settings()
         key = self.directory / "keys" / files.USER
         key.parent.mkdir(mode=0o700, exist_ok=True)
@@ -214,7 +214,7 @@ class VagrantProvider(Provider):
         self.access.trust(self.machines, keys)
 
     def _host_key(self, node: LabNode) -> str:
-        """From the lab's own SSH server, which the last provisioning step starts."""
+        """Scan the node's host key from the lab's own SSH server, which the last provisioning step starts."""
         scan = ["ssh-keyscan", "-T", "30", "-t", "ed25519", "-p", str(self._made["lab_port"]), node.control_address]
         lines = commands.try_run(scan).stdout.splitlines() if node.control_address else []
         if not (keys := [line.partition(" ")[2] for line in lines if " ssh-ed25519 " in line]):
@@ -242,7 +242,7 @@ class VagrantProvider(Provider):
         if not self._made:
             return node
         control = self._made["addresses"].get(node.name, node.control_address)
-        number = self._made.get("numbers", {}).get(node.name, node.number)  # a spare before it may not be created
+        number = self._made.get("numbers", {}).get(node.name, node.number)  # an earlier spare may not exist
         return replace(node, control_address=control, cluster_address=f"{self._made['cluster']}.{number}")
 
     def _vagrant(self) -> VagrantCommand:
@@ -256,7 +256,7 @@ class VagrantProvider(Provider):
             "SAGE_ACCELERATION": self._made["driver"],
             "SAGE_PYTHON": sys.executable,
             "SAGE_CONSOLE": str(self.directory / _CONSOLES),
-            # The locks and states of the machines go with the lab.
+            # Keep Vagrant's locks and machine state in the lab's directory, so that they are removed with it.
             "VAGRANT_DOTFILE_PATH": str(self.project.dotfiles),
         }
         return VagrantCommand(shipped(), settings, self.directory / "vagrant.log")
@@ -264,14 +264,14 @@ class VagrantProvider(Provider):
 
 @dataclass(frozen=True, kw_only=True)
 class VirtualMachine(Machine):
-    """A virtual machine, by libvirt and by SSH over its control link."""
+    """A virtual machine, controlled through libvirt and through SSH on its control link."""
 
     provider: VagrantProvider = field(repr=False, compare=False)
     domain: libvirt.Domain = field(repr=False, compare=False)
 
     @property
     def python(self) -> str:
-        """The environment that provisioning makes, or that the box brings."""
+        """The Python of the environment that comes from provisioning or from the box."""
         return f"{_ENVIRONMENT}/bin/python"
 
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
@@ -280,11 +280,11 @@ class VirtualMachine(Machine):
         return self.provider.access.to(self, user).run(argv, root=user == "root", timeout=timeout, stdin=stdin)
 
     def health(self) -> NodeHealth:
-        """The machine's health by libvirt, and its own view when it runs."""
+        """The machine's state from libvirt and, if it is running, its memory and disk usage over SSH."""
         state, ssh, sizes = self.domain.state(), False, {}
         patience = self.provider.banner_within()
         if state == "running" and sshd.answers(self.provider.inside, self, timeout=patience):
-            # After its banner it may still fall silent, or refuse the key.
+            # A server that sent its banner may still hang or reject the key.
             with contextlib.suppress(NodeStateError, CommandTimeoutError, MachineError):
                 sizes = self.provider.access.to(self, files.USER).sizes(timeout=_ANSWER * patience)
                 ssh = True
@@ -294,7 +294,7 @@ class VirtualMachine(Machine):
         self.domain.power_off()
 
     def power_on(self) -> None:
-        """Switch it on and wait for its SSH server."""
+        """Power the machine on, and wait for its SSH server."""
         self.domain.power_on()
         self.provider.wait([self])
 
@@ -308,7 +308,7 @@ class VirtualMachine(Machine):
         self.domain.freeze()
 
     def thaw(self) -> None:
-        """Let it go on, with its clock set."""
+        """Resume the machine and correct its clock."""
         was_paused = self.domain.state() == "paused"
         self.domain.thaw()
         if was_paused:

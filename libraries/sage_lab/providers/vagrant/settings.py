@@ -30,12 +30,12 @@ _NETWORKS = re.compile(r"(\d+\.\d+\.\d+)\s+(\d+\.\d+\.\d+)")
 
 
 def link_of(node: LabNode) -> str:
-    """The hardware address of a node's cluster link."""
+    """The MAC address of a node's cluster link."""
     return f"02:00:c6:13:01:{node.number:02x}"
 
 
 def wanted_topology(project: VagrantProject) -> Topology:
-    """That of SAGE_TOPOLOGY, else that of the machines that exist, else the default one. Raises TopologyError."""
+    """The topology from SAGE_TOPOLOGY, the existing machines or the default, in that order. Raises TopologyError."""
     saved = project.settings() if project.machines() else {}
     if saved and not os.environ.get("SAGE_TOPOLOGY"):
         return Topology.from_mapping(saved["topology"], where=str(project.settings_path))
@@ -43,9 +43,9 @@ def wanted_topology(project: VagrantProject) -> Topology:
 
 
 def save(project: VagrantProject, topology: Topology, report: Report) -> None:
-    """Save the settings, and make the key, the box and the console files. Raises LabError.
+    """Save the settings, and create the key, the box and the console files. Raises LabError.
 
-    What the machines that exist were made with stays as it is.
+    Existing machines keep their settings.
     """
     existing = project.machines()
     saved = project.settings() if existing else {}
@@ -55,7 +55,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
     name = saved.get("name") or _name(project, is_new=not existing)
     libvirt.refuse_orphans([libvirt.name_of(name, node.name) for node in nodes if node.name not in existing])
     driver = _driver(saved, report)
-    # All machines of a lab need the same Ray, so one that is added gets the box of the others.
+    # All machines of a lab need the same Ray, so a new machine uses the same box as the others.
     chosen = box.Box(saved["box"], saved["box_url"]) if saved else box.provide(report)
     if not project.key_path.exists():
         files.make_key(project.key_path, name)
@@ -93,7 +93,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
 
 
 def _name(project: VagrantProject, *, is_new: bool) -> str:
-    """Of its own for each directory, since all users of a host share libvirt's names."""
+    """The lab's name. The default is unique per directory, since all users of a host share libvirt's names."""
     own = f"vagrant-{hashlib.sha256(os.fsencode(project.dotfiles)).hexdigest()[:6]}"
     return directory_of(os.environ.get("SAGE_LAB") or (own if is_new else FORMER_NAME)).name
 
@@ -142,7 +142,7 @@ def _refuse_renumbering(saved: dict[str, Any], existing: dict[str, str], nodes: 
 
 
 def _console(path: Path, saved: dict[str, Any], node: LabNode, existing: dict[str, str]) -> str:
-    """The file of a machine's serial console, made by this user, who could not read one that libvirt makes."""
+    """Create a machine's console log and return its path. If libvirt created it, this user could not read it."""
     if node.name in existing:
         path = next((Path(one["console"]) for one in saved.get("machines", ()) if one["name"] == node.name), path)
     try:
@@ -158,7 +158,7 @@ def _console(path: Path, saved: dict[str, Any], node: LabNode, existing: dict[st
 
 
 def _operator_key() -> str:
-    """A public key that may log in as the cluster's user besides the lab's own; empty without one."""
+    """An extra public key to authorize for the cluster's user, or an empty string."""
     named = os.environ.get("SAGE_AUTHORIZED_KEY_FILE")
     path = Path(named or "~/.ssh/id_ed25519.pub").expanduser()
     if not named and not path.exists():
@@ -167,7 +167,7 @@ def _operator_key() -> str:
         kind, key = path.read_text(encoding="utf-8").split()[:2]
     except (OSError, ValueError):
         kind = key = ""
-    # It goes through a shell on the machines, so the comment stays behind.
+    # The key passes through a shell on the machines, so drop its comment and validate the rest.
     if not re.fullmatch(r"(ssh|ecdsa|sk)-[\w.@-]+ [\w+/=]+", f"{kind} {key}"):
         raise LabError(
             "this is not a readable public key",
