@@ -1,4 +1,4 @@
-"""What the three commands share: help, `--json`, errors, exit status, completion, tables, versions."""
+"""Shared code of the three commands: help, `--json`, errors, exit status, completion, tables and versions."""
 
 from sage_cli.command import DISTRIBUTION, VERSION, CommandLine, json_option, print_json, wants_json
 from sage_cli.table import print_table

@@ -5,9 +5,9 @@ from __future__ import annotations
 import unicodedata
 
 SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
-"""Spaces other than ASCII's, as the content of a character class."""
+"""Non-ASCII spaces, for use in a regex character class."""
 INVISIBLE = "\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff"
-"""Characters without a width, as the content of a character class."""
+"""Zero-width characters, for use in a regex character class."""
 
 _HALF_WIDTH = {code: code - 0xFEE0 for code in range(0xFF01, 0xFF5F)} | {0x3000: 0x20, 0xA0: 0x20}
 _LOOKALIKES = {

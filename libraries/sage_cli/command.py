@@ -1,4 +1,4 @@
-"""The root of a command line: errors as text or JSON, an exit status for each end, and its help in full."""
+"""Base classes for the commands: errors as text or JSON, exit statuses, and untruncated help."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Handler = Callable[..., Any]
 
 
 def is_given(option: str) -> bool:
-    """Whether the command that runs was given this `switch`."""
+    """Whether the current command was given this `switch`."""
     context = click.get_current_context(silent=True)
     return bool(context and context.meta.get(f"sage_cli{option}"))
 
@@ -38,7 +38,7 @@ def switch(option: str, *short: str, help: str, hidden: bool = False) -> Callabl
 
 
 def wants_json() -> bool:
-    """Whether the command that runs was given `--json`."""
+    """Whether the current command was given `--json`."""
     return is_given("--json")
 
 
@@ -89,14 +89,14 @@ class Group(click.Group):
 
 
 class CommandLine(Group):
-    """The root: failures are printed on standard error, or as a JSON object with ``--json``.
+    """The top-level command group. Prints failures on standard error, or as a JSON object with ``--json``.
 
     Exit status 1 for a failure, 2 for wrong usage, 130 after Ctrl-C.
     """
 
     group_class = Group
     failures: ClassVar[tuple[type[Exception], ...]] = (OSError, ValueError)
-    """Errors that are printed as they are; any other is a bug, with its traceback."""
+    """Expected errors, printed as messages. Any other error is a bug, and shows its traceback."""
 
     def __init__(self, *args: Any, **settings: Any) -> None:  # noqa: ANN401 - click's own
         settings["context_settings"] = {
@@ -132,7 +132,7 @@ def _first_sentence(command: click.Command) -> str:
 
 
 def _plain(error: Exception) -> str:
-    """What happened and where, without what to do."""
+    """The error's location and message, without its fix."""
     what, where = getattr(error, "what", ""), getattr(error, "where", "")
     return f"{where}: {what}" if what and where else what or _message(error)
 

@@ -1,4 +1,4 @@
-"""`completion`: the script that lets a shell complete a command line."""
+"""The `completion` command, which prints a shell completion script."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
 _INSTALLED = _PACKAGE / "shipped"
-"""In a wheel: the checkout's top-level files and directories, in the same layout."""
+"""The directory in a wheel that mirrors the checkout's top-level files and directories."""
 PROJECT_MARKERS = ("robot.toml", "Vagrantfile", "pyproject.toml", ".git")
 
 
@@ -26,26 +26,26 @@ def shipped(path: str = "") -> Path:
 
 
 def project_root() -> Path:
-    """The nearest directory at or above the working directory with one of `PROJECT_MARKERS`, else that directory."""
+    """The nearest enclosing directory with one of `PROJECT_MARKERS`, or else the working directory."""
     try:
         start = Path.cwd()
-    except FileNotFoundError:  # it was removed
+    except FileNotFoundError:  # the working directory was removed
         return shipped()
     places = (start, *start.parents)
     return next((place for place in places if any(os.path.lexists(place / name) for name in PROJECT_MARKERS)), start)
 
 
 def listing(directory: str, suffix: str) -> dict[str, Path]:
-    """The files with this suffix in a directory such as ``resources/jobs``, by stem; the project's replace ours."""
+    """Map stems to files in a directory such as ``resources/jobs``. The project's files override bundled ones."""
     paths = [path for root in (shipped(), project_root()) for path in (root / directory).glob(f"[!._]*{suffix}")]
     return dict(sorted({path.stem: path for path in paths}.items()))
 
 
 def find(directory: str, name: str | Path, suffix: str = "") -> Path:
-    """A file by its name, with or without the suffix, or by its path; without a suffix, a directory.
+    """Find a file by name or path, with or without ``suffix``. If ``suffix`` is empty, find a directory instead.
 
-    Tried in order: the project's ``directory``, the path as it is, our ``directory``, and the path in our repository.
-    Raises DataNotFoundError, which lists the names that there are.
+    Searches the project's ``directory``, the working directory, the bundled ``directory`` and the bundled root, in that
+    order. Raises DataNotFoundError, which lists the available names.
     """
     for place in (project_root() / directory, Path(), shipped(directory), shipped()):
         for path in (place / name, place / f"{name}{suffix}"):
@@ -58,7 +58,7 @@ def find(directory: str, name: str | Path, suffix: str = "") -> Path:
 
 
 def cache_directory() -> Path:
-    """Where large files that can be made again are kept: ``results`` of a checkout, else the user's cache."""
+    """The directory for large files that can be rebuilt: ``results`` in a checkout, otherwise the user's cache."""
     if root := checkout():
         return root / "results"
     named = Path(os.environ.get("XDG_CACHE_HOME", ""))

@@ -1,4 +1,4 @@
-"""Lets calls that were written for an earlier release work, with a warning that names the replacement."""
+"""Keeps calls written for an earlier release working, with a warning that names the replacement."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Parameters = ParamSpec("Parameters")
 Result = TypeVar("Result")
 Class = TypeVar("Class", bound=type)
 Translate = Callable[[list[Any], dict[str, Any]], None]
-"""Changes the positional and the keyword arguments of a call, in place, to those of today."""
+"""Converts a call's positional and keyword arguments, in place, to the current signature."""
 
 
 def warn(former: str, replacement: str, *, depth: int = 1) -> None:
@@ -22,7 +22,7 @@ def warn(former: str, replacement: str, *, depth: int = 1) -> None:
 
 
 def formerly_positional(*names: str) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:
-    """Let a function take these keyword-only arguments by position too, in this order, after its positional ones."""
+    """Decorate a function to also accept these keyword-only arguments by position, after its positional ones."""
 
     def decorate(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
         signature = inspect.signature(function)
@@ -35,7 +35,7 @@ def formerly_positional(*names: str) -> Callable[[Callable[Parameters, Result]],
         @functools.wraps(function)
         def call(*args: Any, **kwargs: Any) -> Result:  # noqa: ANN401 - the function's own
             if len(args) > len(positional):
-                accepted.bind(*args, **kwargs)  # too many, or one given twice
+                accepted.bind(*args, **kwargs)  # raises TypeError for extra or duplicate arguments
                 moved = dict(zip(names, args[len(positional) :], strict=False))
                 warn(f"passing {', '.join(moved)} to {function.__qualname__} by position", "keyword arguments")
                 args, kwargs = args[: len(positional)], kwargs | moved
@@ -48,9 +48,9 @@ def formerly_positional(*names: str) -> Callable[[Callable[Parameters, Result]],
 
 
 def former_arguments(translate: Translate, *, optional: str = "") -> Callable[[Class], Class]:
-    """Let a class be constructed with the arguments of an earlier release, which ``translate`` turns into today's.
+    """Decorate a class to accept an earlier release's constructor arguments, which ``translate`` converts.
 
-    ``optional`` is an argument that may be left out, since a former one can stand for it.
+    ``optional`` names an argument that may be omitted because a deprecated one can replace it.
     """
 
     def decorate(cls: Class) -> Class:
@@ -75,7 +75,7 @@ def former_arguments(translate: Translate, *, optional: str = "") -> Callable[[C
 
 
 def rename(kwargs: dict[str, Any], **names: str) -> None:
-    """Within a `Translate`: move each former keyword argument to its name of today."""
+    """Rename deprecated keyword arguments, given as ``old="new"``. For use in a `Translate` function."""
     for former, name in names.items():
         if former in kwargs and name not in kwargs:
             warn(f"the argument {former}", name, depth=3)
@@ -83,6 +83,6 @@ def rename(kwargs: dict[str, Any], **names: str) -> None:
 
 
 def moved(former: str, place: str) -> object:
-    """For a module's ``__getattr__``: the thing that had the ``former`` name, and is at ``module:name`` today."""
+    """Warn about the ``former`` name, and return the object at ``module:name``. For a module's ``__getattr__``."""
     warn(former, place.replace(":", "."), depth=2)
     return resolve_name(place)

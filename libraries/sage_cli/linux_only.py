@@ -1,4 +1,4 @@
-"""Exits with one message off Linux. A command imports this first, because its other imports would fail there."""
+"""Exits with a clear message on systems other than Linux. Commands import this before imports that would fail."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""The type of an argument that is a path, or the name of a file of the project or of the product."""
+"""A click parameter type that accepts a path, or the name of a project file or bundled file."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sage_cli.data import DataNotFoundError, find
 
 
 class NamedFile(click.Path):
-    """A path that exists, else what `sage_cli.data.find` finds; always as text."""
+    """Converts an existing path, or a name that `sage_cli.data.find` resolves, to a path string."""
 
     def __init__(self, directory: str, suffix: str, *, dir_okay: bool = False) -> None:
         super().__init__(exists=True, dir_okay=dir_okay)

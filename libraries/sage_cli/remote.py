@@ -11,7 +11,7 @@ PASS_ON: dict[str, Any] = {"ignore_unknown_options": True, "allow_interspersed_a
 
 
 def remote_line(arguments: Sequence[str]) -> list[str]:
-    """The arguments of `ssh` after the host: one argument is a line for the remote shell, several are one command.
+    """Build ssh's command argument. A single argument is a shell line; several are quoted as one command.
 
     A first ``--`` is dropped, as in `kubectl exec`.
     """

@@ -11,7 +11,7 @@ from datetime import date
 from sage_cli.characters import half_width
 
 MAX_CHARACTERS = 100
-"""Of a number: one of a million digits takes minutes to convert."""
+"""The maximum length of a number: converting a million digits takes minutes."""
 
 _DIGITS = "[0-9]+(?:_[0-9]+)*"
 _OCTAL_OR_SEXAGESIMAL = re.compile(r"[-+]?(0[0-9_]+|[0-9][0-9_]*(:[0-9]+)+(\.[0-9_]*)?)")
@@ -23,7 +23,7 @@ def is_octal_or_sexagesimal(text: str) -> bool:
 
 
 def as_number(value: object) -> object:
-    """The number that a text spells, decimal unless it begins with ``0x``; any other value unchanged."""
+    """Parse a string as a decimal number, or as hex after ``0x``. Any other value is returned unchanged."""
     if not isinstance(value, str) or len(value) > MAX_CHARACTERS:
         return value
     text = half_width(value).strip()
@@ -37,7 +37,7 @@ def as_number(value: object) -> object:
 
 
 def as_text(value: object) -> object:
-    """A number, boolean or date as YAML writes it; any other value unchanged."""
+    """Format a number, boolean or date as YAML does. Any other value is returned unchanged."""
     if type(value) in {bool, int, float} or isinstance(value, date):
         from yaml.representer import SafeRepresenter
 

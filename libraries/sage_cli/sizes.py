@@ -16,7 +16,7 @@ EXPECTED = "bytes, or a size such as 512 MiB, 1.5 GiB or 2 GB"
 
 
 def parse_size(text: str | int) -> int:
-    """The bytes of ``1.5 GiB``, ``2 GB`` or a whole number. Raises ValueError for anything else."""
+    """Convert ``1.5 GiB``, ``2 GB`` or an integer to bytes. Raises ValueError for anything else."""
     found = re.fullmatch(r"([0-9]+)|([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)", half_width(str(text)).strip().lower())
     if found and found[1]:
         return int(found[1])

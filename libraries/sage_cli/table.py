@@ -9,14 +9,14 @@ import click
 
 GAP = "  "
 NARROWEST_TEXT = 30
-"""The least width to which the last cell of a row is wrapped."""
+"""The minimum width of a wrapped last column."""
 
 
 def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, text: bool = False) -> None:
-    """Print rows of cells, which may have click's colours.
+    """Print a table whose cells may contain click's colours.
 
-    In a pipe or a file a table is as wide as its cells. On a terminal that is too narrow the last columns are left out,
-    or wrapped where the last column is ``text``.
+    Output to a pipe or file has no width limit. On a narrow terminal the last columns are dropped or, with ``text``,
+    the last column is wrapped.
     """
     import shutil
 
@@ -36,7 +36,7 @@ def _lines(rows: list[list[str]], window: int, *, text: bool) -> list[str]:
 
 
 def _folded(row: list[str], widths: list[int], width: int) -> list[str]:
-    """The row with its last cell wrapped; its own line breaks stay."""
+    """Format a row with its last cell wrapped, keeping existing line breaks."""
     import textwrap
 
     lines = [part for line in row[-1].split("\n") for part in (textwrap.wrap(line, width) if width else [line]) or [""]]

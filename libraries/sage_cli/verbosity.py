@@ -12,7 +12,7 @@ FORMAT = "%(asctime)s  %(name)s  %(message)s"
 
 
 def wants_quiet() -> bool:
-    """Whether the command that runs was given `--quiet`."""
+    """Whether the current command was given `--quiet`."""
     return is_given("--quiet")
 
 
@@ -22,7 +22,7 @@ def quiet_option() -> Callable[[Handler], Handler]:
 
 
 def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
-    """The options `--verbose`, for the log of a package, and `--debug`, which adds that of the library ``more``."""
+    """The options `--verbose`, which logs ``package``, and `--debug`, which also logs the library ``more``."""
 
     def show(_: click.Context, __: click.Parameter, given: bool) -> None:
         if given:
@@ -45,7 +45,7 @@ def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
 
 
 def _log_to(path: str | None, *names: str) -> None:
-    """Log to a file, or without one to standard error."""
+    """Send the named loggers to a file, or to standard error if ``path`` is None."""
     import logging
 
     handler = logging.FileHandler(path, encoding="utf-8") if path else logging.StreamHandler()

@@ -12,7 +12,7 @@ Value = TypeVar("Value")
 
 
 class Deadline:
-    """A moment of the monotonic clock, some seconds from now."""
+    """A point on the monotonic clock, ``seconds`` from now."""
 
     def __init__(self, seconds: float) -> None:
         self._at = time.monotonic() + seconds

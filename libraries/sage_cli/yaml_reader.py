@@ -139,9 +139,9 @@ class _Loader(yaml.SafeLoader):
 
 
 def _check(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
-    """Reject all but plain data, and return the number of nodes and of levels with aliases expanded.
+    """Reject anything but plain data, and return the node count and depth with aliases expanded.
 
-    ``sizes`` caches the results, so that an alias bomb costs nothing. The ancestors of ``node`` have None there.
+    ``sizes`` caches the results, so that an alias bomb is cheap to measure. It maps the ancestors of ``node`` to None.
     """
     if size := sizes.get(node):
         return size

@@ -1,4 +1,4 @@
-"""Finds typing mistakes that YAML reads as other data, or reports at another line."""
+"""Finds typos that YAML would silently misread, or would report at the wrong line."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _IN_PLAIN_VALUE = re.compile(rf"\A({_ODD})|({_ODD})\Z|\A([\u201c\u2018]).*[\u201
 
 @dataclass(frozen=True)
 class Typo:
-    """A mistake: its line (from 1), what the file has there, and the correction."""
+    """A typo: its line number (from 1), a description, and the fix."""
 
     line: int
     what: str
@@ -37,12 +37,12 @@ class Typo:
 
 
 def needs_quotes(text: str) -> bool:
-    """Whether a value has a character that `find_typo` may take for a mistake unless it is in quotes."""
+    """Whether a value must be quoted so that `find_typo` does not flag one of its characters."""
     return bool(_SUSPECT.search(text))
 
 
 def find_typo(text: str, loader: Callable[[str], yaml.SafeLoader]) -> Typo | None:
-    """The first look-alike character outside of quotes and comments, else the first value that a comma cuts short.
+    """Find the first look-alike character outside quotes and comments, or else a value truncated by a comma.
 
     Syntax errors are left to the parser. ``loader`` scans the text, with the caller's limits.
     """
@@ -73,7 +73,7 @@ def _lookalikes(text: str, tokens: list[yaml.Token]) -> Iterator[int]:
 
 
 def _cut_value(tokens: list[yaml.Token]) -> Typo | None:
-    """``{CARDS: 0,1}`` is the value 0, and a key 1 without a value."""
+    """Find a value truncated by a comma: YAML reads ``{CARDS: 0,1}`` as the value 0 and an extra key 1."""
     brackets: list[yaml.Token] = []
     for index, (token, following) in enumerate(pairwise(tokens)):
         if isinstance(token, yaml.FlowMappingStartToken | yaml.FlowSequenceStartToken):
