@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Bring the lab up, run suites on it, take the lab down; end with the verdict and the report's path.
-# It exits with 0 when all passed, 1 when a test failed, 3 when the lab broke, 4 when nothing was proven, 5 when tests passed
-# only when they were run again. KEEP_LAB, RERUN and PROCESSES, if set, say what they say to `sage-test run`.
+# Bring the lab up, run suites on it, take it down, and print the verdict and the report's path.
 # usage: scripts/acceptance.sh NAME [ROBOT OPTION]... SUITE...      the report goes to results/NAME
-# LAB_WORKERS, if set, is how many workers there are instead of two. LAB_OPTIONS, if set, are all arguments of `sage-lab up`.
-# Without root the lab is one of machines by User Mode Linux; what they start with is made first, once.
-# SAGE_LAB_TOPOLOGY, if set, is a file that says how many nodes there are, for `sage-lab up` and for the suites.
+# Exit status: 0 all passed, 1 a test failed, 3 the lab broke, 4 inconclusive, 5 tests passed only on a rerun.
+# Optional variables:
+#   KEEP_LAB, RERUN, PROCESSES   as for `sage-test run`
+#   LAB_WORKERS                  the number of workers (default 2)
+#   LAB_OPTIONS                  replaces all arguments of `sage-lab up`
+#   SAGE_LAB_TOPOLOGY            a topology file, for both `sage-lab up` and the suites
+# Without root, the lab uses User Mode Linux, whose kernel and disk are built on first use.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 name="$1"
@@ -22,9 +24,9 @@ sweep() {
 nodes="${SAGE_LAB_TOPOLOGY:+--topology $SAGE_LAB_TOPOLOGY}"
 read -r -a lab_options <<<"${LAB_OPTIONS:-${nodes:---workers ${LAB_WORKERS:-2} --spare new-worker}}"
 [[ -n "${LAB_OPTIONS:-$nodes}" || -z "${LAB_WORKERS:-}" ]] || set -- --variable "WORKER_COUNT:$LAB_WORKERS" "$@"
-if ((${PROCESSES:-1} <= 1)); then   # side by side, each process has a lab of its own, which `sage-test run` takes down
+if ((${PROCESSES:-1} <= 1)); then   # in a parallel run, `sage-test run` manages one lab per process
     trap sweep EXIT
-    # Where it fails it has cleaned up. A lab that is up and differs is somebody's.
+    # Do not sweep on failure: `up` cleans up after itself, and a different lab that is up may be in use.
     sage-lab up "${lab_options[@]}" || { trap - EXIT; exit 3; }
 fi
 status=0

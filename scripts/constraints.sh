@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Write constraints.txt anew: the newest versions that pyproject.toml allows, for every supported Python.
+# Regenerate constraints.txt with the newest versions that pyproject.toml allows, for every supported Python.
 # usage: scripts/constraints.sh
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Make the documents that are made from the source. The unit tests say when one is not current.
+# Regenerate the documents that are derived from the source. The unit tests fail if one is out of date.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 . .venv/bin/activate

@@ -1,7 +1,8 @@
-"""Draw the packages of libraries/ on their floors, with the imports between them, as docs/packages.svg.
+"""Draw the packages of libraries/ by layer, with their imports, as docs/packages.svg.
 
-The floors are those of the layers contracts in pyproject.toml, the arrows come from the source. An arrow is left out
-where others lead to the same package.
+The layers come from the contracts in pyproject.toml, and the arrows from the source. An arrow is omitted if other
+arrows already imply it.
+
 usage: python scripts/draw_packages.py >docs/packages.svg
 """
 
@@ -30,7 +31,7 @@ Arrow = tuple[str, str]
 
 
 def floors() -> dict[str, list[list[str]]]:
-    """The packages of each product, floor by floor from above, as pyproject.toml has them."""
+    """The packages of each product by layer, top layer first, from pyproject.toml."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     return {
         one["containers"][0]: [layer.split(" | ") for layer in one["layers"]]
@@ -40,7 +41,7 @@ def floors() -> dict[str, list[list[str]]]:
 
 
 def arrows(product: str, packages: list[str]) -> list[Arrow]:
-    """Which package imports which, without those arrows that follow from others."""
+    """The (importer, imported) pairs of packages, except those implied by other pairs."""
     graph = grimp.build_graph(product, cache_dir=None)
     for package in packages:
         graph.squash_module(f"{product}.{package}")

@@ -1,14 +1,18 @@
 #!/usr/bin/env bash
-# Run the commands of the README on bare machines: roots of distributions that have git, make, Python and certificates only.
-# Each root has mount and process namespaces of its own; kernel and network are this machine's. The last commit is cloned
-# into it. All that was made is removed, whatever happens; only downloaded packages are kept, for the next time.
+# Run the README's commands on bare systems: root file systems with only git, make, Python and CA certificates.
+# Each root has its own mount and pid namespaces, shares the host's kernel and network, and gets a clone of the last
+# commit. Everything is removed afterwards, even on failure; only downloaded packages are cached.
 # usage: scripts/fresh.sh DISTRIBUTION...      debian-12, debian-13, debian-forky, ubuntu-24.04, ubuntu-26.04
-# COMMANDS, if set, are what is run in each: lifecycle, test and wheel are targets of make, user is 'make lifecycle' by one who
-# may not become root, guest (Debian forky only) is guest.sh. On Debian 12 and 13, box installs Vagrant and builds the box,
-# vagrant runs the README's commands for virtual machines as a user, and runner boots the root as a self-hosted runner with KVM.
-# MIRROR, if set, is where packages come from.
-# Logs and the table are in results/fresh. It exits with 1 when a command failed, or a Debian root could not be made; a root
-# of another vendor whose archive cannot be reached is skipped.
+# COMMANDS selects what to run in each root:
+#   lifecycle, test, wheel   these make targets
+#   user                     'make lifecycle' as a user without sudo
+#   guest                    guest.sh (Debian forky)
+#   box                      install Vagrant and build the box (Debian 12 and 13)
+#   vagrant                  the README's commands for virtual machines, as a user (Debian 12 and 13)
+#   runner                   boot the root as a self-hosted runner with KVM (Debian 12 and 13)
+# MIRROR overrides the package mirror. Logs and the result table go to results/fresh.
+# Exits with 1 if a command fails or a Debian root cannot be built. Other distributions are skipped if their archive is
+# unreachable.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 checkout="$PWD"
@@ -18,10 +22,10 @@ roots=/var/tmp/sage-fresh
 declare -A suite_of=(
     [debian-12]=bookworm [debian-13]=trixie [debian-forky]=forky [ubuntu-24.04]=noble [ubuntu-26.04]=resolute
 )
-# How this machine reaches packages, as the environment says it.
+# The proxy and package index variables to pass into each root.
 passed_on='^(https?_proxy|HTTPS?_PROXY|no_proxy|NO_PROXY|PIP_INDEX_URL|PIP_EXTRA_INDEX_URL|PIP_DEFAULT_TIMEOUT)='
 
-if [[ "${1:-}" == --inside ]]; then   # process 1 of the root's own namespaces
+if [[ "${1:-}" == --inside ]]; then   # running as pid 1 in the root's namespaces
     root="$2" directory="$3"
     shift 3
     mount --bind "$root" "$root"
@@ -35,7 +39,7 @@ if [[ "${1:-}" == --inside ]]; then   # process 1 of the root's own namespaces
     umount --lazy .
     cd "$directory"
     umask 077
-    # Not in its place: this process reaps what others leave behind.
+    # No exec: this shell must remain pid 1 to reap orphaned processes.
     env --ignore-environment "${settings[@]}" HOME=/root USER=root LANG=C TERM=dumb \
         PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"
     exit
@@ -52,7 +56,7 @@ exec 9>"$roots.lock"
 flock --nonblock 9 || { echo "another 'make fresh' is at work on this machine: wait until it has ended" >&2; exit 1; }
 
 inside=
-within() {   # ROOT DIRECTORY COMMAND...: run it there, in the background of this shell, so that a signal is heeded at once
+within() {   # ROOT DIRECTORY COMMAND...: runs in the background, so that this shell handles signals at once
     setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child --propagation private -- \
         "$checkout/scripts/fresh.sh" --inside "$@" 9>&- </dev/null &
     inside=$!
@@ -61,7 +65,7 @@ within() {   # ROOT DIRECTORY COMMAND...: run it there, in the background of thi
     inside=
     return "$status"
 }
-# Its processes end with the root's process 1, its mounts with them; control groups are the one thing that outlives both.
+# A root's processes and mounts end with its pid 1. Only control groups survive, so sweep its labs first.
 remove() {   # ROOT
     local lab
     for lab in "$1"/var/lib/sage-lab/*/ledger.jsonl; do
@@ -81,13 +85,13 @@ end() {
 trap end EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
-# What works in a directory with a letter that is not ASCII, in no language and under a strict umask, works elsewhere too.
+# Test the hardest case: a non-ASCII path, together with the C locale and a strict umask.
 clone=/root/Clüster/sage-cluster-lab
-for root in "$roots"/*; do [[ ! -e "$root" ]] || remove "$root"; done   # of a run that was killed
+for root in "$roots"/*; do [[ ! -e "$root" ]] || remove "$root"; done   # left by a killed run
 
-make_root() {   # SUITE: each step has to work, also where the caller checks whether all did
+make_root() {   # SUITE: steps need `|| return`, because the caller's `if` disables errexit
     local components=main
-    # Installers of Ubuntu enable universe too, where tini and others are.
+    # Ubuntu's installers also enable universe, which has tini and other required packages.
     [[ "$distribution" != ubuntu-* ]] || components=main,universe
     mkdir -p "$cache/apt/$1"
     mmdebstrap --quiet --variant=minbase --include=git,make,python3,ca-certificates --skip=essential/unlink \
@@ -96,14 +100,14 @@ make_root() {   # SUITE: each step has to work, also where the caller checks whe
         --setup-hook='mkdir -p "$1/var/cache/apt/archives"' --setup-hook="sync-in $cache/apt/$1 /var/cache/apt/archives" \
         --customize-hook="sync-out /var/cache/apt/archives $cache/apt/$1" "$1" "$roots/$1" ${MIRROR:+"$MIRROR"} || return
     mkdir -p "$roots/$1/root/.cache/pip"
-    printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$(hostname)" >"$roots/$1/etc/hosts"   # an installer's part
-    # A machine's own certificate authorities, as a company's proxy has one, are part of its way to packages.
+    printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$(hostname)" >"$roots/$1/etc/hosts"   # as an installer would
+    # Copy the host's extra CA certificates: reaching packages through a company proxy can require them.
     [[ ! -d /usr/local/share/ca-certificates ]] ||
         cp --recursive /usr/local/share/ca-certificates/. "$roots/$1/usr/local/share/ca-certificates/" || return
     (umask 077 && git clone --quiet "$checkout" "$roots/$1$clone") || return
     within "$roots/$1" / update-ca-certificates >/dev/null
 }
-# An ordinary user sees what root has to install for a lab, and can manage a cluster all the same.
+# Check that an ordinary user is told what root must install for a lab, and can still use sage-cluster.
 as_user='
     useradd --create-home somebody
     git clone --quiet . /home/somebody/sage-cluster-lab
@@ -128,7 +132,7 @@ execute() {   # ROOT COMMAND
         *) within "$1" "$clone" make "$2" ;;
     esac
 }
-facts() {   # ROOT LOG: Python, OpenSSH, kernel and version of cgroups, of the root or of the guest that the log is about
+facts() {   # ROOT LOG: print the Python, OpenSSH, kernel and cgroup versions of the root, or of the guest in LOG
     within "$1" / sh -c 'python3 -c "import platform; print(platform.python_version())"
         ssh -V 2>&1 | sed -nE "s/^OpenSSH_([^, ]+).*/\1/p" | grep . || echo none' >"$results/facts"
     sed -nE 's/^kernel ([^ ]+); cgroup (v.)\r?$/\1\n\2/p' "$2" | grep . >>"$results/facts" || {
@@ -150,7 +154,7 @@ for distribution in "$@"; do
         if [[ "$distribution" == debian-* ]]; then
             failed=1 result="FAILED: ${log##*/}"
         else
-            result="skipped: ${log##*/}"   # its archive or keyring is not to be had here
+            result="skipped: ${log##*/}"   # its archive or keyring is not available here
         fi
         row "$distribution" - - - - "(root)" "$result" -
         rm -rf --one-file-system -- "$root"
@@ -167,7 +171,7 @@ for distribution in "$@"; do
         result=passed
         if ((status)); then
             failed=1 result="FAILED ($status): ${log##*/}"
-            # Without the disks of machines, which take gigabytes.
+            # Keep the results, except the machines' disk images, which take gigabytes.
             mkdir -p "$results/$distribution.$command" "$root$clone/results"
             tar --create --directory "$root$clone/results" --exclude=./box --exclude=./vm/lib . |
                 tar --extract --directory "$results/$distribution.$command"

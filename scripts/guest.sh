@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Test the container lab under cgroup v2 alone, with swap, in a User Mode Linux guest: a kernel that is a program, so neither
-# a hypervisor nor a reboot is needed. It runs the lab's own tests, the lifecycle suite's smoke tests, and the memory, freeze
-# and power faults on a running Ray cluster. The guest has no network device. Its root is this machine's own file system, so
-# it runs in a root that 'make fresh' made and removes. Needs Debian's package user-mode-linux of 6.16 or later (seccomp mode).
+# Test the container lab under pure cgroup v2, with swap, in a User Mode Linux guest, which needs no hypervisor or
+# reboot. Runs the lab's own tests, the lifecycle smoke tests, and the memory, freeze and power faults on a Ray cluster.
+# The guest has no network device. It writes to the caller's root file system, so run it only in a disposable root of
+# 'make fresh'. Needs Debian's user-mode-linux 6.16 or later (seccomp mode).
 # usage: FRESH=1 scripts/guest.sh [COMMAND...]      COMMAND runs in the guest instead of the tests
-# It exits with 0 when all passed. The suites' reports are in results/guest-*.
+# Exits with 0 if all tests pass. The suites' reports are in results/guest-*.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 work=results/guest
@@ -38,7 +38,7 @@ if [[ "${1:-}" == --inside ]]; then   # the guest's first process
     grep '^Swap[TF]' /proc/meminfo
     mapfile -d '' -t command <"$work/command"
     status=0
-    # The console is a terminal, on which progress displays would be redrawn all the time, into a log.
+    # Pipe the output: the console is a terminal, so progress displays would fill the log with redraws.
     "${command[@]}" </dev/null 2>&1 | cat || status=$?
     echo "$status" >"$work/status"
     exit
@@ -59,8 +59,8 @@ ln -sfn "$modules"/* /lib/modules/
 printf '%s\0' "${@:-run_tests}" >"$work/command"   # the kernel's command line would split its words
 truncate --size 2G "$work/swap"
 trap 'rm -f "$work/swap"' EXIT
-# The guest has more memory than a node's limit of 4 GiB, so that a node meets its own limit first; only used pages cost.
-# Its console is this command's output; with standard input at its end, nothing waits for a person.
+# The guest has more memory than a node's 4 GiB limit, so that a node hits its own limit first; unused pages are free.
+# The console goes to stdout. stdin is empty, so nothing can wait for input.
 timeout --kill-after=5 7200 linux.uml seccomp=on mem=6144M ubd0="$work/swap" root=none rootfstype=hostfs rootflags=/ rw \
     con=null con0=fd:0,fd:1 quiet init=/bin/bash -- "$PWD/scripts/guest.sh" --inside </dev/null
 [[ -s "$work/status" ]] || { echo "the guest ended without a verdict" >&2; exit 1; }

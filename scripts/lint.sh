@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Lint, formats, types, who may import whom, whether suites say every word there is, and whether every test can be collected.
+# Check style, formatting, types, import rules, unused suite vocabulary, and that every test can be collected.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 . .venv/bin/activate
 trap wait EXIT
-# With the default signal: what a script runs in the background ignores an interrupt.
-env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks &   # it takes as long as all others together
+# Restore SIGINT, which a script's background jobs would otherwise ignore.
+# mypy runs in the background because it takes as long as all other checks together.
+env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks &
 types=$!
 ruff check .
 ruff format --check .

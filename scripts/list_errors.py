@@ -56,7 +56,7 @@ This page is made from the source by `make docs`.
 
 
 class Message(NamedTuple):
-    """A message as the source has it: which package and error, its text, and what it says to do."""
+    """An error message found in the source, with its package, error class, fix and location."""
 
     package: str
     error: str
@@ -66,7 +66,7 @@ class Message(NamedTuple):
 
 
 def messages(package: str) -> Iterator[Message]:
-    """Every message that this package's source raises in its own words."""
+    """Yield the package's error messages, except those that only forward another message."""
     for path in sorted((ROOT / "libraries" / package).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
         known = _constants(tree)
@@ -76,7 +76,7 @@ def messages(package: str) -> Iterator[Message]:
                 continue
             message, *advice = _advised(call.args[0], tree)
             text = _text(message, known)
-            if _has_text(text):  # otherwise it passes on another one's message
+            if _has_text(text):  # otherwise it only forwards another error's message
                 fix = next(
                     (_text(one, known) for one in (*advice, *(k.value for k in call.keywords if k.arg == "fix"))), ""
                 )
@@ -85,7 +85,7 @@ def messages(package: str) -> Iterator[Message]:
 
 
 def causes(package: str) -> dict[str, str]:
-    """What each error means in a package. Its own classes take precedence over those of the same name elsewhere."""
+    """The description of each error class. The package's own classes override others of the same name."""
     found = dict(BUILT_IN)
     for defining in (*PACKAGES, package):
         found |= _summaries(defining)
@@ -104,7 +104,7 @@ def _summaries(package: str) -> dict[str, str]:
 
 
 def page(advice: dict[str, dict[str, str]]) -> str:
-    """The whole page; ``advice`` is what docs/fixes.yaml says."""
+    """Render the page. ``advice`` is the content of docs/fixes.yaml."""
     parts = [HEADER]
     for package, title in PACKAGES.items():
         parts.append(f"## {title}\n")
@@ -141,7 +141,7 @@ def _cell(text: str) -> str:
 
 
 def _advised(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
-    """The arguments of a call of `with_advice`, with variables replaced by their last values; else the node alone."""
+    """Unpack a `with_advice` call into its arguments, resolving variables. Any other node is returned as ``[node]``."""
     if not isinstance(node, ast.Call) or ast.unparse(node.func) != "with_advice":
         return [node]
     earlier = (one for one in ast.walk(tree) if isinstance(one, ast.Assign) and one.lineno < node.lineno)

@@ -9,7 +9,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 OTHER_MACHINES = ("this lab cannot", "this lab's machines", "is not possible here", "this kernel has no")
-"""How the lab says that its machines lack a capability."""
+"""Phrases in a skip reason that mean that the lab's machines lack a capability."""
 
 
 def reasons(results: Path) -> Iterator[str]:
@@ -22,7 +22,7 @@ def reasons(results: Path) -> Iterator[str]:
 
 
 def main(files: list[Path]) -> None:
-    """One line for each reason, the most frequent first."""
+    """Print one line per skip reason, most frequent first."""
     for results in filter(Path.exists, files):
         counted = Counter(" ".join(reason.split()) for reason in reasons(results))
         layer = "acceptance" if results.stem == "output" else results.stem

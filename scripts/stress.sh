@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The stress suite on a lab with as many workers as this machine's memory has room for.
-# LAB_WORKERS, SEED, OPERATIONS, ROUNDS, STEPS and SOAK, if set, are the suite's variables of these names.
+# Run the stress suite on a lab with as many workers as fit into this machine's memory.
+# LAB_WORKERS, SEED, OPERATIONS, ROUNDS, STEPS and SOAK, if set, are passed to the suite as variables.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 LAB_WORKERS="${LAB_WORKERS:-$(.venv/bin/python -m SageLibrary.stress.capacity)}"

@@ -1,4 +1,4 @@
-"""Rules of robocop for suites that speak of a cluster. [tool.robocop.lint] in pyproject.toml loads them."""
+"""Custom Robocop rules for the cluster suites, loaded by [tool.robocop.lint] in pyproject.toml."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ LIBRARIES = (
     *sorted((Path(__file__).parents[1] / "resources").rglob("*.resource")),
 )
 SHELL = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
-"""The keywords that run a command on a node, and which of their arguments is the first one that may be it."""
+"""The keywords that run a command on a node, with the index of the first argument that can hold the command."""
 WORDS_FOR = {
     r"\bray\s+stop\b": "Stop Workers",
     r"\bray\s+start\b": "Start Workers",
@@ -60,7 +60,7 @@ ESCAPES_ERREXIT = re.compile(r"^!|&&")
 
 
 class StepsOutOfOrderRule(Rule):
-    """A state comes first (Given), then an event (When), then what is seen (Then); And and But continue one of them."""
+    """Steps go in the order Given, When, Then. The prefixes `And` and `But` continue the previous step."""
 
     name = "steps-out-of-order"
     rule_id = "LAB01"
@@ -70,7 +70,7 @@ class StepsOutOfOrderRule(Rule):
 
 
 class CommandInsteadOfAWordRule(Rule):
-    """A test that runs a shell command for what the vocabulary can say loses its proofs, its healing and its report."""
+    """Use a keyword instead of an equivalent shell command, which is not verified, healed or shown in the report."""
 
     name = "command-instead-of-a-word"
     rule_id = "LAB02"
@@ -80,7 +80,7 @@ class CommandInsteadOfAWordRule(Rule):
 
 
 class TableWithoutColumnNamesRule(Rule):
-    """Who adds a row has to know what stands where: a comment above the rows names the columns."""
+    """A table needs a comment above its rows that names the columns, so that others can add rows."""
 
     name = "table-without-column-names"
     rule_id = "LAB03"
@@ -90,7 +90,7 @@ class TableWithoutColumnNamesRule(Rule):
 
 
 class FaultWithoutTeardownRule(Rule):
-    """What a test breaks must be healed when the test fails half-way: only a teardown does that."""
+    """A test that injects a fault needs a teardown, so that the fault is healed even if the test fails."""
 
     name = "fault-without-teardown"
     rule_id = "LAB04"
@@ -120,12 +120,12 @@ class NodeScriptChecker(VisitorChecker):
         super().__init__()
 
     def visit_File(self, node: File) -> None:  # noqa: N802 - robocop calls it by this name
-        """A suite or a resource file."""
+        """Reset the state for each suite or resource file."""
         self._variables, self._is_template = {}, False
         self.generic_visit(node)
 
     def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
-        """A test or a keyword: its variables and its template are local."""
+        """Visit a test or keyword, keeping its variables and template local."""
         outer = dict(self._variables), self._is_template
         self.generic_visit(node)
         self._variables, self._is_template = outer
@@ -133,7 +133,7 @@ class NodeScriptChecker(VisitorChecker):
     visit_Keyword = visit_TestCase  # noqa: N815 - robocop calls it by this name
 
     def visit_Statement(self, node: Statement) -> None:  # noqa: N802 - robocop calls it by this name
-        """Any line. `Run On Node` may be the argument of another keyword, such as `Wait Until Keyword Succeeds`."""
+        """Check a statement, including `Run On Node` as an argument of, say, `Wait Until Keyword Succeeds`."""
         if node.type == Token.DOCUMENTATION:
             return
         cells = node.get_tokens(Token.KEYWORD, Token.NAME, Token.ARGUMENT)
@@ -170,7 +170,7 @@ class NodeScriptChecker(VisitorChecker):
 
 
 class SuiteStyleChecker(VisitorChecker):
-    """Looks at the test cases of a suite; user keywords and resources are where a vocabulary is made, and are free."""
+    """Checks a suite's test cases. User keywords and resources are exempt, because they define the vocabulary."""
 
     steps_out_of_order: StepsOutOfOrderRule
     command_instead_of_a_word: CommandInsteadOfAWordRule
@@ -183,7 +183,7 @@ class SuiteStyleChecker(VisitorChecker):
         super().__init__()
 
     def visit_File(self, node: File) -> None:  # noqa: N802 - robocop calls it by this name
-        """A suite: what its settings say for all tests."""
+        """Record the suite's default teardown and template."""
         sections = [section for section in node.sections if isinstance(section, SettingSection)]
         settings = {statement.type for section in sections for statement in section.body}
         self._torn_down = Token.TEST_TEARDOWN in settings
@@ -191,7 +191,7 @@ class SuiteStyleChecker(VisitorChecker):
         self.generic_visit(node)
 
     def visit_TestCase(self, node: TestCase) -> None:  # noqa: N802 - robocop calls it by this name
-        """One test."""
+        """Apply the style rules to one test."""
         if self._templated or any(isinstance(one, Template) for one in node.body):
             self._check_table(node)
             return
@@ -243,7 +243,7 @@ class SuiteStyleChecker(VisitorChecker):
 
 
 def _ignored_commands(script: str) -> Iterator[str]:
-    """The commands of a shell script whose failure does not fail it, as another command follows unconditionally."""
+    """Yield the script's commands whose failure is ignored because another command follows unconditionally."""
     masked = NOT_COMMANDS.sub(lambda found: "_" * len(found[0]), script)
     ends = [found.start() for found in SEPARATOR.finditer(masked)]
     spans = zip([0, *(end + 1 for end in ends)], [*ends, len(masked)], strict=True)
@@ -258,13 +258,13 @@ def _ignored_commands(script: str) -> Iterator[str]:
 
 @cache
 def _leaving_something_broken() -> set[str]:
-    """The keywords after which a test needs a teardown, by their tags, as Robot compares their names."""
+    """The normalised names of the keywords whose tags say that they need a teardown."""
     documented = [one for library in LIBRARIES for one in LibraryDocumentation(str(library)).keywords]
     return {_plain(one.name) for one in documented if LEFT_BROKEN in one.tags}
 
 
 def _parts(name: str) -> tuple[str, str, str]:
-    """The leading word such as 'Given', its kind, and the keyword without it as Robot compares it."""
+    """Split a step into its prefix as written ('Given'), the prefix's kind, and the normalised keyword name."""
     first, _, rest = name.partition(" ")
     for language in LANGUAGES:
         for kind in ("given", "when", "then", "and", "but"):

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Say how a run ended on the job's page; leave that as summary.md and summary.json, and a JUnit file, with the results.
+# Write a run's summary to the CI job's page, and save summary.md, summary.json and junit.xml with the results.
 # usage: scripts/summary.sh RESULTS      the directory with the run's output.xml
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 results="$1"
 exec 3>&1   # the step's log, where GitHub finds its annotations
 [[ -z "${GITHUB_STEP_SUMMARY:-}" ]] || exec >>"$GITHUB_STEP_SUMMARY"
-# The suites are one layer of `make nightly`: they can pass where lint or unit tests failed.
+# Show all layers of `make nightly`, because the suites can pass while lint or unit tests fail.
 [[ ! -s "$results/layers.txt" ]] || printf '```%s\n```\n\n' "$(cat "$results/layers.txt")"
 if [[ ! -s "$results/output.xml" ]]; then
     echo "The run left no results in $results: see the step that failed."
@@ -14,8 +14,8 @@ if [[ ! -s "$results/output.xml" ]]; then
 fi
 rm -f "$results/summary.md" "$results/summary.json"
 .venv/bin/python -m sage_results.report "$results/output.xml" --markdown "$results/summary.md" \
-    --json "$results/summary.json" >&3 2>"$results/summary.err" || true   # the run's own step has the status
-# An output.xml that cannot be read, because its run was killed, leaves no summary but the reason: indented, it is no markup.
+    --json "$results/summary.json" >&3 2>"$results/summary.err" || true   # the test step reports the failure
+# A killed run's output.xml is unreadable, so show the error instead, indented as a Markdown code block.
 cat "$results/summary.md" 2>/dev/null || sed 's/^/    /' "$results/summary.err"
 rm -f "$results/summary.err"
 .venv/bin/rebot --output NONE --log NONE --report NONE --xunit junit.xml --outputdir "$results" "$results/output.xml" >/dev/null || true

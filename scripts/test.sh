@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# What proves the project: lint, types, unit tests and their coverage, then integration tests beside acceptance suites.
-# Never more at once than two processors carry: what waits for a processor misses its deadlines, and says so of the cluster.
-# Unit tests run once. In a smoke run, up to three failed tests on nodes are run once more, alone, and are named as flaky
-# when they pass then; with 'all', a flaky test fails the run.
-# With 'all', coverage includes branches, subprocesses and the tests on nodes, and the day's shard of the planted defects runs,
-# as does robot/defaults.robot on the day's release of Ray.
-# usage: scripts/test.sh [smoke|all]      which of the tests that need nodes; smoke by default
+# Run all checks: lint, types, unit tests with coverage, then integration tests and acceptance suites in parallel.
+# The load is sized for two CPUs: a test that waits for a CPU misses its deadlines and blames the cluster.
+# Unit tests run once. If at most three tests on nodes fail, they are rerun once, alone, and reported as flaky if they
+# then pass. With 'all', a flaky test fails the run.
+# 'all' extends coverage to branches, subprocesses and the tests on nodes. It also runs the day's shard of the planted
+# defects, and robot/defaults.robot on the day's Ray release.
+# usage: scripts/test.sh [smoke|all]      selects the tests on nodes; smoke by default
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
@@ -14,9 +14,9 @@ if [[ $EUID -ne 0 ]]; then
     exit 1
 fi
 . .venv/bin/activate
-unset PYTHONDONTWRITEBYTECODE   # hundreds of processes load the libraries: each would compile them anew
-export SAGE_LAB_PROVIDER="${SAGE_LAB_PROVIDER:-container}"   # also beside the machines of a `vagrant up`
-set -m   # a process group for each layer, so that an interrupt reaches all of it and its tests clean up
+unset PYTHONDONTWRITEBYTECODE   # otherwise hundreds of processes would each recompile the libraries
+export SAGE_LAB_PROVIDER="${SAGE_LAB_PROVIDER:-container}"   # even if `vagrant up` has created machines here
+set -m   # one process group per layer, so that an interrupt reaches all its processes and tests clean up
 
 unit_tests=(tests/unit tests/simulation) markers=() tags=(--exclude slow)
 max_reruns=3 flaky=FAILED defect_shards=30 day=$((EPOCHSECONDS / 86400))
@@ -36,7 +36,7 @@ trap end EXIT
 say() { printf '%6s s  %s\n' "$SECONDS" "$*"; }
 start() {   # LAYER COMMAND...
     began[$1]=$SECONDS
-    # In the background, where this script may run, SIGINT is ignored, and would be by whatever it starts.
+    # Restore SIGINT: if this script runs in the background, it and its children would ignore it.
     env --default-signal=INT "${@:2}" </dev/null >"results/$1.txt" 2>&1 &
     layer_of[$!]=$1
 }
@@ -53,7 +53,7 @@ trace_every_python() {
         "disable_warnings = no-data-collected" "[report]" "fail_under = 80" "skip_covered = true" >results/coverage/rc
     export COVERAGE_PROCESS_START="$PWD/results/coverage/rc"
 }
-collect() {   # wait for all layers, and say how each went
+collect() {   # wait for all running layers, and print each result
     local process status layer
     while ((${#layer_of[@]})); do
         status=0
@@ -63,7 +63,8 @@ collect() {   # wait for all layers, and say how each went
         took[$layer]=$((SECONDS - began[$layer]))
         ended[$layer]=$status result[$layer]=passed
         ((status == 0)) || result[$layer]=FAILED
-        # As pytest and sage-test end: "=== 2 failed, 7 passed in 23 s ===", "7 passed, 0 failed, 1 skipped, in 0:23".
+        # Parse the summary of pytest ("=== 2 failed, 7 passed in 23 s ===") or sage-test ("7 passed, 0 failed, in
+        # 0:23").
         amount[$layer]=$(sed -nE 's/^=* ?([0-9]+ [a-z]+(, [0-9]+ [a-z]+)*),? in [0-9].*/\1/p' "results/$layer.txt" | tail -n 1)
         say "$layer: ${result[$layer]} ${amount[$layer]}"
     done
@@ -74,18 +75,18 @@ say "lint and unit tests, then integration tests beside acceptance suites; what 
 start lint scripts/lint.sh
 collect
 [[ "$scope" == smoke ]] || trace_every_python
-# Unit tests wait for half of their time: for deadlines, and for processes that they started.
+# Two workers per CPU, because unit tests spend half their time waiting for timeouts and subprocesses.
 unit unit --numprocesses "$((2 * $(nproc)))" --dist loadgroup "${measured[@]}"
 collect
 acceptance acceptance run "${tags[@]}" --outputdir results robot
 integration integration
-[[ "$scope" != smoke ]] || start coverage coverage report   # of the unit tests alone
+[[ "$scope" != smoke ]] || start coverage coverage report   # unit test coverage only
 collect
 failures=$(grep -oE '[0-9]+ (failed|error)' <<<"${amount[integration]} ${amount[acceptance]}" | awk '{ sum += $1 } END { print sum + 0 }' || true)
 ((failures <= max_reruns)) || say "$failures tests on nodes failed: more than $max_reruns are not run again"
 for layer in integration acceptance; do
     [[ "${result[$layer]}" == FAILED ]] && ((failures <= max_reruns)) || continue
-    # With another status than 1 pytest did not end by itself, and which tests failed is unknown.
+    # Any status but 1 means that pytest was aborted, so the failed tests are unknown.
     [[ "$layer" == acceptance || "${ended[$layer]}" == 1 ]] || continue
     say "$layer tests that failed, once more"
     if [[ "$layer" == acceptance ]]; then
@@ -97,7 +98,7 @@ for layer in integration acceptance; do
     wait "${!layer_of[@]}" || status=$?
     layer_of=()
     took[$layer]=$((took[$layer] + SECONDS - began[$layer-again]))
-    # 5 says of suites that all passed at last, of pytest that there was nothing to run.
+    # Status 5 means "passed on rerun" for sage-test, but "no tests ran" for pytest.
     [[ "$status" != 0 && "$layer-$status" != acceptance-5 ]] || result[$layer]=$flaky amount[$layer]+=", flaky"
 done
 if [[ "$scope" != smoke ]]; then
@@ -115,11 +116,11 @@ if [[ "$scope" != smoke ]]; then
 fi
 amount[coverage]=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
 
-# Whatever did not run or did not pass is named in the last lines, which is all that some logs keep.
+# List skipped and failed tests last, because some CI logs keep only the last lines.
 echo
 python scripts/list_skipped.py results/{unit,integration,output}.xml | tee results/skipped.txt || true
 grep -hE '^(FAILED|ERROR) ' results/{unit,integration}*.txt || true
-sage-test verdict results/output.xml || true   # what it means; it counts above
+sage-test verdict results/output.xml || true   # for information; the result is already counted
 failed=0
 {
     printf '\n%-12s %-7s %8s  %-42s %s\n' layer result seconds "how many" "where to look"

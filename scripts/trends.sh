@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Remember the last run in each results directory, and write results/trends.html about all that are remembered.
+# Add the latest run of each results directory to the trends database, and write results/trends.html.
 # usage: scripts/trends.sh
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
@@ -12,7 +12,7 @@ if ((${#outputs[@]} == 0)) && [[ ! -s results/trends.db ]]; then
     echo "No run has left results yet: 'make lifecycle' does." >&2
     exit 1
 fi
-# With its scripts and styles inside, the page needs no network. A run that is known already is left out.
+# Embed scripts and styles so that the page works offline. Runs already in the database are skipped.
 robotdashboard "${outputs[@]}" --databasepath results/trends.db --namedashboard results/trends.html \
     --dashboardtitle "Trends" --offlinedependencies true --listruns false |
     sed -n '/ERROR/{/add the same output again/!p}' >&2

@@ -1,6 +1,6 @@
-"""Words that a suite can say and none says: a fault, a state, a target or a problem of no row, a keyword of no step.
+"""Finds vocabulary that no suite uses: keywords, and values such as faults, states, targets and problems.
 
-``python scripts/unused_words.py [SUITES]`` ends with status 1 when there are others than those below.
+``python scripts/unused_words.py [SUITES]`` exits with 1 if the unused terms differ from those in `KNOWN`.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from SageLibrary.arguments.vocabulary import plain
 
 ROOT = Path(__file__).resolve().parents[1]
 NO_ROWS = {"argument", "time", "node"}
-"""Kinds of values that are no set of which each member needs a row."""
+"""Open-ended kinds of value, whose members need not each appear in a suite."""
 OPEN = re.compile(r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*")
-"""What stands behind a word such as 'stall at most'."""
+"""Matches the variable part after a term such as 'stall at most'."""
 KNOWN = {
     "corrupting": "needs sch_netem, which few kernels of containers have: tests/integration has it",
     "duplicating": "as corrupting",
@@ -34,7 +34,7 @@ KNOWN = {
 
 
 class Usage:
-    """A listener that gathers the keywords of a dry run, and what stands in their arguments."""
+    """A listener that collects the keywords and argument values of a dry run."""
 
     ROBOT_LISTENER_API_VERSION = 3
 
@@ -43,11 +43,11 @@ class Usage:
         self.values: set[str] = set()
 
     def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        """A step in Python."""
+        """Record a library keyword."""
         self._add(data, keyword.name)
 
     def start_user_keyword(self, data: running.Keyword, keyword: running.UserKeyword, _: result.Keyword) -> None:
-        """A step of other steps."""
+        """Record a user keyword."""
         self._add(data, keyword.name)
 
     def _add(self, data: running.Keyword, name: str | None) -> None:
@@ -63,7 +63,7 @@ class Usage:
 
 
 def unused(*suites: Path) -> set[str]:
-    """The words that none of these suites uses, by a dry run of them. Touches no machine."""
+    """Find the terms that none of these suites uses, with a dry run that touches no machine."""
     used = Usage()
     running.TestSuite.from_file_system(*suites).run(dryrun=True, output=None, console="none", listener=used)
     silent = {one.word for one in values() if one.kind not in NO_ROWS and plain(one.word) not in used.values}

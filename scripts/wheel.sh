@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Use the product as a team does: install it outside of the checkout, start a project, and run its lifecycle suite and
-# the requirement's pytest cases there. As root it also runs the command by which `sage-lab doctor` installs packages.
-# usage: scripts/wheel.sh [SOURCE]      what pip installs, such as git+file://$PWD; by default a wheel built from the sdist
+# Test the product as a team would use it: install it outside the checkout, create a project, and run its lifecycle
+# suite and tests/own_project there. As root, also run the install command that `sage-lab doctor` suggests.
+# usage: scripts/wheel.sh [SOURCE]      a pip source, such as git+file://$PWD; by default a wheel built from the sdist
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 checkout="$PWD"

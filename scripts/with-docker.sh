@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Run a command beside a container engine: the one that answers here, or one that is started for it alone, in a network
-# namespace without a way out and with its data in a scratch directory, and that ends with it. Needs root.
-# usage: scripts/with-docker.sh COMMAND [WORD]...      exits like the command, with 3 when no engine starts
+# Run a command with a Docker engine available. If none is running, start a temporary one in an isolated network
+# namespace, with its data in a scratch directory. That needs root.
+# usage: scripts/with-docker.sh COMMAND [ARGUMENT]...      exits with the command's status, or 3 if no engine starts
 set -euo pipefail
 
 answers() { docker version --format '{{.Server.Version}}' >/dev/null 2>&1; }
@@ -12,7 +12,7 @@ if [[ "${1:-}" != --inside ]]; then
     for program in dockerd containerd docker; do
         command -v "$program" >/dev/null || { echo "$program is not installed: apt-get install docker.io" >&2; exit 3; }
     done
-    # The mount namespace takes with it whatever the engine leaves mounted.
+    # A private mount namespace discards any mounts that the engine leaves behind.
     exec unshare --net --mount "$0" --inside "$@"
 fi
 shift

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Boot a root that runner-setup.sh prepared, as an emulated machine without a network device, and exit as its job does.
+# Boot a root prepared by runner-setup.sh as an emulated machine without a network, and exit with its job's status.
 # QEMU emulates AMD's virtualisation extensions, so KVM works in the machine even where it does not work on this host.
 # usage: scripts/fresh/runner-boot.sh ROOT RESULTS      the job's results and the kernel's console go to RESULTS
 set -euo pipefail
@@ -7,7 +7,7 @@ root="$1" results="$2"
 time_limit=120m
 export PATH="$PATH:/usr/sbin:/sbin"
 
-disks="$root.disks"   # beside the root, where fresh.sh removes them after a signal too
+disks="$root.disks"   # beside the root, so that fresh.sh removes them even after a signal
 trap 'rm -rf -- "$disks"' EXIT
 mkdir -p "$disks" "$results"
 mke2fs -q -t ext4 -L runner -d "$root" "$disks/root.raw" 30G
@@ -16,8 +16,8 @@ chmod 600 "$disks/swap.raw"
 mkswap --quiet --label swap "$disks/swap.raw"
 
 kernels=("$root"/boot/vmlinuz-*) initrds=("$root"/boot/initrd.img-*)
-# On the host's clock, timer interrupts and polling leave the KVM guests too little CPU to boot. The library is preloaded
-# directly because the program faketime forks, and its QEMU would outlive a signal.
+# Slow the emulator's clock: in real time, timer interrupts and polling leave the KVM guests too little CPU to boot.
+# Preload the library directly, because the faketime program forks and its QEMU would outlive a signal.
 slow_clock=(env 'LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1' 'FAKETIME=+0 x0.2')
 # One CPU, and no -icount: with either change, QEMU 7.2 crashes or hangs once KVM guests receive interrupts.
 timeout --foreground --kill-after=10 "$time_limit" setpriv --pdeathsig KILL unshare --net "${slow_clock[@]}" qemu-system-x86_64 \

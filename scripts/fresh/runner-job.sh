@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# The job of the runner that runner-boot.sh boots. Root checks the system and follows the manual's section on runners; the
-# user `runner` then takes the steps of the workflow's job `kvm` as a service, with one worker and a few short tests.
+# The job that runs in the machine booted by runner-boot.sh. Root checks the system and sets it up as the manual
+# describes for runners. The user `runner` then runs the steps of the workflow's `kvm` job as a service, with one worker
+# and a few short tests.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 step() { printf '%6s s  %s\n' "$SECONDS" "$*"; "$@"; }

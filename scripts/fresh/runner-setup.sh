@@ -8,7 +8,7 @@ umask 022
 
 DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends \
     linux-image-amd64 initramfs-tools systemd-sysv libpam-systemd dbus udev kmod apparmor polkitd procps >/dev/null
-# As on a runner's second night: unpacking the box would take minutes under emulation, and vagrant.sh covers it.
+# Add the box now, as an earlier job would have: unpacking it takes minutes under emulation, and vagrant.sh tests that.
 runuser --login runner --command 'cd .cache/sage-lab/box && vagrant box add --no-tty --name "$(cat sage-lab.box.name)" sage-lab.box'
 chmod 700 /boot
 printf 'LABEL=runner / ext4 defaults 0 0\nLABEL=swap none swap defaults 0 0\n' >/etc/fstab

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Run the README's commands for virtual machines as an ordinary user, in a root of `make fresh`: `vagrant up`, the lifecycle
-# suite's smoke tests by plain `robot`, and `vagrant destroy`. libvirtd and the machines have a network without a way out.
+# Run the README's commands for virtual machines as an ordinary user, in a root of `make fresh`: `vagrant up`, the
+# lifecycle smoke tests with plain `robot`, and `vagrant destroy`. libvirtd and the machines use an isolated network.
 # usage: FRESH=1 scripts/fresh/vagrant.sh
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."

@@ -11,8 +11,8 @@ export DEBIAN_FRONTEND=noninteractive
 home=/home/runner
 as_runner() { setpriv --reuid runner --regid runner --init-groups env HOME="$home" USER=runner "$@"; }
 
-# The root shares /dev and /sys with this machine, where packages would change the modes of devices and load AppArmor
-# profiles. These mounts last until the command of `make fresh` ends.
+# Replace /dev and /sys, which the root shares with the host: installing packages would change the host's device modes
+# and load AppArmor profiles. These mounts last until the current command of `make fresh` ends.
 devices="$(mktemp -d)"
 mount -t tmpfs -o mode=755 tmpfs "$devices"
 cp --archive --one-file-system /dev/. "$devices"
