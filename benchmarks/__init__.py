@@ -1,1 +1,1 @@
-"""Side-by-side measurements of the managers and the lab: `python -m benchmarks`."""
+"""Benchmarks of the managers and the lab, compared with other tools: `python -m benchmarks`."""

@@ -1,4 +1,4 @@
-"""What a command takes before it does anything: its processor time beside that of `import click`."""
+"""Measures each command's start-up CPU time, relative to `import click`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ COMMANDS = (
 
 
 def measure_command_starts(repeat: int) -> list[dict[str, Any]]:
-    """Run each command ``repeat`` times, in turn; a row for each, with medians of CPU seconds and of the ratio."""
+    """Run each command ``repeat`` times, interleaved. Returns each one's median CPU seconds and median ratio."""
     argv = {command: command.split() for command in COMMANDS} | {FLOOR: ["python", "-c", "import click"]}
     used: dict[str, list[float]] = {command: [] for command in argv}
     for number in range(repeat):

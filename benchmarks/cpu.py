@@ -1,4 +1,4 @@
-"""Whose CPU time it was: the lab's, this process's, or that of others who share the machine."""
+"""Attributes CPU time to the lab, this process, or other programs on the machine."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from pathlib import Path
 
 from sage_lab.machine import cgroups
 
-# Places of the columns in /proc/stat's line "cpu", see proc_stat(5): user, nice, system, irq, softirq.
+# Column indexes in the "cpu" line of /proc/stat, see proc_stat(5): user, nice, system, irq, softirq.
 BUSY = (1, 2, 3, 6, 7)
 DISTURBED_CORES = 0.25
-"""A run during which others used more than this on average does not count. It is fixed, and knows no results."""
+"""A run is discarded if other programs used more cores than this on average. The limit is independent of results."""
 QUIET_CORES = 0.15
 QUIET_WINDOW = 2.0
 QUIET_DEADLINE = 90.0
@@ -21,7 +21,7 @@ QUIET_DEADLINE = 90.0
 
 @dataclass(frozen=True)
 class CpuUsage:
-    """CPU seconds until now: of the machine since boot, of a lab's nodes, and of this process."""
+    """Cumulative CPU seconds of the machine, a lab's nodes, and this process."""
 
     machine: float
     lab: float
@@ -30,35 +30,35 @@ class CpuUsage:
 
     @classmethod
     def now(cls, lab: str = "", *, children: bool = False) -> CpuUsage:
-        """Read all three; the lab's part is 0 without a lab.
+        """Read the current counters. The lab's is 0 without a lab.
 
-        ``children``: those that ended are part of this process's own. Not where they worked in a node (`Lab.run`):
-        that is in the lab's part already, and counted twice it would hide as much of other people's work.
+        ``children`` counts finished child processes as this process's. Do not set it if they ran on a node (`Lab.run`):
+        the lab's counter already includes them, and counting them twice would hide the load of other programs.
         """
         parts = [resource.RUSAGE_SELF, *([resource.RUSAGE_CHILDREN] if children else [])]
         own = [resource.getrusage(part) for part in parts]
         return cls(_machine(), _lab(lab), sum(u.ru_utime + u.ru_stime for u in own), time.monotonic())
 
     def others_since(self, before: CpuUsage) -> float:
-        """How many cores all others used on average since then; the kernel's own threads are among them.
+        """The average cores used by other programs, including kernel threads, since ``before``.
 
-        The kernel counts in ticks of 10 ms: under about a second the answer is mostly rounding.
+        The kernel counts in ticks of 10 ms, so intervals under a second give mostly rounding noise.
         """
         others = (self.machine - before.machine) - (self.lab - before.lab) - (self.own - before.own)
         return max(0.0, others / max(self.at - before.at, 0.01))
 
 
 def observe(lab: str = "") -> float:
-    """How many cores others use now, over QUIET_WINDOW seconds."""
+    """Measure how many cores other programs use, over QUIET_WINDOW seconds."""
     before = CpuUsage.now(lab)
-    time.sleep(QUIET_WINDOW)  # the length of the observation, not a wait for something
+    time.sleep(QUIET_WINDOW)  # the measurement interval
     return CpuUsage.now(lab).others_since(before)
 
 
 def await_quiet(lab: str = "") -> float:
-    """Wait until others use at most QUIET_CORES, or QUIET_DEADLINE seconds have passed.
+    """Wait until other programs use at most QUIET_CORES, for up to QUIET_DEADLINE seconds.
 
-    Returns how many cores they used last. What follows is measured either way, and marked when it was disturbed.
+    Returns their latest usage. The benchmark runs either way, and disturbed samples are marked.
     """
     deadline = time.monotonic() + QUIET_DEADLINE
     while (others := observe(lab)) > QUIET_CORES and time.monotonic() < deadline:
@@ -76,7 +76,7 @@ def _lab(name: str) -> float:
         group = tree / cgroups.ROOT / name
         if (group / "cpuacct.usage").exists():  # cgroup v1, nanoseconds
             return int((group / "cpuacct.usage").read_text(encoding="ascii")) / 1e9
-        if (group / "cpu.stat").exists():  # cgroup v2, microseconds; the file of v1 says nothing of the usage
+        if (group / "cpu.stat").exists():  # cgroup v2, microseconds; v1's cpu.stat has no usage
             usage = dict(line.split() for line in (group / "cpu.stat").read_text(encoding="ascii").splitlines())
             if "usage_usec" in usage:
                 return int(usage["usage_usec"]) / 1e6

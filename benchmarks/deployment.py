@@ -1,4 +1,4 @@
-"""A deployment to all nodes by the manager, and the same files by rsync: fresh, unchanged, one file changed."""
+"""Compares the manager's deployment with rsync in three cases: fresh, unchanged, and one file changed."""
 
 from __future__ import annotations
 
@@ -54,20 +54,20 @@ print(re.search(r"VmHWM:\\s*(\\d+)", open("/proc/self/status").read())[1])
 
 
 def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") -> dict[str, Any]:
-    """Deploy ``repeat`` times in each case with each tool; a way is the tool and the case: "rsync fresh"."""
+    """Deploy ``repeat`` times per tool and case. Samples are labelled like "rsync fresh"."""
     requirements = SIZES[size].split()
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory)
         projects = [_tree(root / str(version), version) for version in (1, 2)]
         (root / "wheels").mkdir()
-        if requirements:  # before the lab is entered, which has no package index
+        if requirements:  # download first: the lab's network has no package index
             _python("-m", "pip", "download", "--only-binary=:all:", f"--dest={root}/wheels", *requirements)
         with measured_lab(name, workers) as lab:
             config = ConfigManager(lab.config_path)
             config.set("deploy.wheels", f"{root}/wheels")
             config.set("deploy.cache", f"{root}/cache")
             config.set("deploy.requirements", requirements)
-            # In a new process with an empty cache, which it fills for the rounds.
+            # Measure peak memory in a new process with an empty cache. This also fills the cache for the rounds.
             memory = int(_python("-c", PEAK_MEMORY, str(lab.config_path), str(next(projects[0].glob("*.whl"))))) * 1024
             for wheel in [*root.glob("cache/needed/*/*.whl"), *projects[0].glob("*.whl")]:
                 shutil.unpack_archive(wheel, root / "site", "zip")
@@ -108,7 +108,7 @@ def _python(*arguments: str) -> str:
 
 
 def _tree(directory: Path, version: int) -> Path:
-    """A package of FILES files of random digits, and its wheel beside it; version 2 differs in one file."""
+    """Create a package of FILES random files, and its wheel. Version 2 differs in one file."""
     package = directory / "tree" / "bench_payload"
     package.mkdir(parents=True)
     for number in range(FILES):
@@ -147,7 +147,7 @@ def _by_manager(lab: Lab, directory: Path) -> dict[str, Any]:
 
 
 def _by_rsync(lab: Lab, site: Path, tool: str) -> dict[str, Any]:
-    """One rsync for each node, all at once, with the same check of host keys."""
+    """Run one rsync per node in parallel, checking host keys as the manager does."""
     settings = ConfigManager(lab.config_path).load().ssh
     program = shutil.which("rsync")
     if not program:

@@ -1,4 +1,4 @@
-"""`true` on many SSH connections at once: the managers' client beside asyncssh, parallel-ssh and Ansible."""
+"""Compares the managers' SSH client with asyncssh, parallel-ssh and Ansible, running `true` on many connections."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CLIENT_SECONDS = 120.0
 
 
 def measure_fanout(name: str, workers: int, repeat: int, cases: tuple[tuple[str, int], ...]) -> dict[str, Any]:
-    """Run every client in every case ``repeat`` times, each in a process of its own; ways: "ours fresh 50"."""
+    """Run each client and case ``repeat`` times, in separate processes. Samples are labelled like "ours fresh 50"."""
     samples: list[Sample] = []
     clients = (*NAMES, *([ANSIBLE] if PLAYBOOK_PROGRAM.exists() else []))
     lab = Lab.up(Topology.of(workers=workers), name=name, report=log)
@@ -47,8 +47,8 @@ def measure_fanout(name: str, workers: int, repeat: int, cases: tuple[tuple[str,
 
 
 def run_client(lab_name: str, client: str, kind: str, count: int) -> dict[str, Any]:
-    """Run one client in this process, on the nodes of a lab that is up. Answers wall and CPU seconds."""
-    from benchmarks.fanout_clients import CLIENTS, CONCURRENCY  # noqa: PLC0415 - gevent comes with it, after the lab was entered
+    """Run one client in this process against a running lab. Returns wall and CPU seconds."""
+    from benchmarks.fanout_clients import CLIENTS, CONCURRENCY  # noqa: PLC0415 - imports gevent, so it is loaded late
 
     lab = Lab.attach(lab_name)
     lab.enter()
@@ -72,5 +72,5 @@ def _client_process(lab: Lab, number: int, client: str, kind: str, count: int) -
     whole = measure(f"{client} {kind} {count}", number, run, lab.name, children=True)
     if whole.error:
         return whole
-    # The time of the client's own clock: its process's start and imports are not what is compared.
+    # Use the client's own timing, which excludes process start-up and imports.
     return replace(whole, seconds=answer["wall"], client_cpu=answer["cpu"])

@@ -1,4 +1,4 @@
-"""Ansible as the fourth client of the fan-out: its command line, as its documentation advises for speed."""
+"""Runs Ansible as the fourth fan-out client, tuned for speed as its documentation advises."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ FRESH = "-o ControlMaster=no"
 
 
 def run_ansible(program: Path, settings: SshConfig, hosts: list[str], warm: bool, at_once: int) -> dict[str, Any]:
-    """Run `true` by a playbook on one connection for each host. Answers wall and CPU seconds of the whole command.
+    """Run `true` from a playbook, with one connection per host. Returns the command's wall and CPU seconds.
 
-    With ``warm`` the playbook ran before and its connections are kept (ControlPersist). Raises BenchmarkError.
+    With ``warm``, an untimed run first opens the connections (ControlPersist). Raises BenchmarkError.
     """
     with TemporaryDirectory(prefix="ansible-") as name:
         directory = Path(name)
-        # An alias for each connection, with a socket of its own: else those to one host would share one.
+        # Give each connection its own alias and socket; otherwise connections to the same host would be shared.
         lines = [
             f"n{number} ansible_host={host} ansible_control_path={name}/n{number}" for number, host in enumerate(hosts)
         ]

@@ -19,12 +19,12 @@ from sage_cluster.ssh.target import Target
 CONCURRENCY = 50
 COMMAND = "true"
 BOUNDED = f"timeout --kill-after=2 60 {COMMAND}"
-"""For the peers: so the managers run each command, which makes one more program on the node."""
+"""The other clients' command. The managers wrap every command in `timeout`, which costs an extra process."""
 
 
 @dataclass
 class Timing:
-    """What the timed part took: wall and this process's CPU time, in seconds."""
+    """The wall time and this process's CPU time of a timed block, in seconds."""
 
     wall: float = 0.0
     cpu: float = 0.0
@@ -40,11 +40,11 @@ def timed() -> Iterator[Timing]:
 
 
 Client = Callable[[SshConfig, list[str], bool], tuple[Timing, list[int | None]]]
-"""Runs `true` on one connection for each host, ``warm``: opened before the clock starts. Answers the exit statuses."""
+"""Runs `true` on one connection per host, pre-opened if ``warm``. Returns the timing and the exit statuses."""
 
 
 def ours(settings: SshConfig, hosts: list[str], warm: bool) -> tuple[Timing, list[int | None]]:
-    """The managers' SSH. A pool keeps one connection a node, so each connection has a pool of its own here."""
+    """The managers' SSH client. A pool keeps one connection per node, so each connection gets its own pool."""
     work = [(SshPool(lambda: settings), Target(host)) for host in hosts]
 
     def run(one: tuple[SshPool, Target]) -> int:

@@ -1,4 +1,4 @@
-"""What ever more full machines take of this one: seconds until they answer, processor time, memory."""
+"""Measures how boot time, CPU time and memory grow with the number of full machines."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ IDLE_SECONDS = 5.0
 
 
 def measure_machines(name: str, sizes: Sequence[int]) -> list[dict[str, Any]]:
-    """Bring up labs of so many machines by User Mode Linux, one lab after another; a row for each. Raises LabError.
+    """Bring up a User Mode Linux lab of each size in turn, and return one row per size. Raises LabError.
 
-    ``seconds`` are those from power on until all answer over SSH, ``cpu`` the processor time of the machines until
-    then, ``idle cores`` what they use afterwards, ``memory`` the MiB of all, page cache included.
+    ``seconds`` runs from power-on until all machines answer over SSH, and ``cpu`` is their CPU time in that period.
+    ``idle cores`` is their load afterwards, and ``memory`` their total MiB, including the page cache.
     """
     rows = []
     for size in sizes:
@@ -31,7 +31,7 @@ def measure_machines(name: str, sizes: Sequence[int]) -> list[dict[str, Any]]:
         lab = Lab.up(Topology.of(workers=size - 1), name, note, provider="uml")
         try:
             idle = CpuUsage.now(name)
-            time.sleep(IDLE_SECONDS)  # the length of the observation, not a wait for something
+            time.sleep(IDLE_SECONDS)  # the measurement interval
             after = CpuUsage.now(name)
             memory = sum(node.memory_used for node in lab.status())
         finally:

@@ -1,4 +1,4 @@
-"""The lab of one measurement: brought up for it, entered, and taken down after it."""
+"""Helpers for measurements: a temporary lab, subprocesses and progress output."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sage_lab.machine.commands import killed_with_parent
 
 @contextmanager
 def measured_lab(name: str, workers: int) -> Iterator[Lab]:
-    """A lab that this process is in until the end; a process enters one lab only. Raises LabError."""
+    """Bring up and enter a lab, and take it down afterwards. A process enters only one lab. Raises LabError."""
     lab = Lab.up(Topology.of(workers=workers), name=name, report=log)
     try:
         lab.enter()
@@ -26,7 +26,7 @@ def measured_lab(name: str, workers: int) -> Iterator[Lab]:
 
 
 def in_own_process(*words: str, seconds: float, module: str = "benchmarks") -> dict[str, Any]:
-    """What the command of these ``words`` answers, run in a process of its own. Raises BenchmarkError."""
+    """Run ``python -m module`` with these arguments, and return its JSON output. Raises BenchmarkError."""
     command = killed_with_parent([sys.executable, "-m", module, *words])
     done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
     if done.returncode:
@@ -36,5 +36,5 @@ def in_own_process(*words: str, seconds: float, module: str = "benchmarks") -> d
 
 
 def log(text: str) -> None:
-    """Progress, on standard error: standard output is for the result."""
+    """Print progress on standard error, since standard output carries the result."""
     print(text, file=sys.stderr, flush=True)

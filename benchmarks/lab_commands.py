@@ -1,4 +1,4 @@
-"""`sage-lab up` and `sage-lab down`, as a user types them."""
+"""Measures the commands `sage-lab up` and `sage-lab down`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ COMMAND_SECONDS = 120.0
 
 
 def measure_lab(name: str, sizes: list[int], repeat: int) -> dict[str, Any]:
-    """Bring labs with so many workers up and down ``repeat`` times; a way is "up" and the nodes: "up 4"."""
+    """Bring a lab of each size up and down ``repeat`` times. Samples are labelled by node count, like "up 4"."""
     samples: list[Sample] = []
     for number in range(repeat):
         for size in in_turn([str(size) for size in sizes], number):
@@ -28,7 +28,8 @@ def measure_lab(name: str, sizes: list[int], repeat: int) -> dict[str, Any]:
             up = partial(_sage_lab, "up", "--workers", size, "--name", lab)
             down = partial(_sage_lab, "down", "--name", lab)
             measured = [measure(f"up {nodes}", number, up), measure(f"down {nodes}", number, down)]
-            # The commands are too short, and their own work in the kernel too much, to measure others' work meanwhile.
+            # Sample other programs' load before and after: the commands are too short, and cause too much kernel work,
+            # to measure it while they run.
             others = max(before, observe())
             samples += [replace(sample, others_cores=others) for sample in measured]
             for sample in samples[-2:]:

@@ -1,4 +1,4 @@
-"""What a measurement was made on: the machine in general terms, the versions, the load."""
+"""Describes the benchmark environment: hardware, versions and load."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PACKAGES = ("ray", "paramiko", "asyncssh", "parallel-ssh")
 
 
 def describe(command: str) -> dict[str, Any]:
-    """The machine and the versions, for the head of the results; ``memory`` is in bytes."""
+    """The machine and versions, for the header of the results. ``memory`` is in bytes."""
     return {
         "date": datetime.now(UTC).isoformat(timespec="seconds"),
         "command": command,

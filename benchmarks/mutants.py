@@ -1,9 +1,9 @@
-"""Mutation testing of the managers: a mistake is put into a copy of them, one at a time, and a unit test has to fail.
+"""Mutation testing: plants one bug at a time in a copy of the managers, and expects a unit test to fail.
 
     python -m benchmarks.mutants --minutes 20
 
-Cosmic Ray makes the mistakes (mutants), and testmon runs the tests that a changed function concerns. A module with more
-mutants than fit its share of the time is sampled. Those that survived are in results/mutants.diff.
+Cosmic Ray generates the mutants, and testmon selects the tests that cover each changed function. If a module has more
+mutants than its share of the time allows, a sample is tested. Survivors are written to results/mutants.diff.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from pathlib import Path
 from shutil import copy2, copytree, rmtree
 
 import click
-import hypothesis  # noqa: F401 - these are loaded here, once, and not by each run of the tests
+import hypothesis  # noqa: F401 - preloaded once, instead of by every test run
 import paramiko  # noqa: F401
 import pydantic  # noqa: F401
 import pytest
@@ -50,7 +50,7 @@ OBVIOUS = re.compile(
     "BinaryOperator_(?!Add_Sub|Sub_Add)|UnaryOperator_(?!Delete_Not)"
     "|ComparisonOperator_(?!Eq_NotEq|NotEq_Eq|Is_IsNot|IsNot_Is|Lt_LtE|LtE_Lt|Gt_GtE|GtE_Gt)"
 )
-"""Mutations that fail at once, such as "-" between paths, or that change nothing, such as "==" in the place of "is"."""
+"""Mutations to skip: they fail at once, like "-" between paths, or change nothing, like "==" instead of "is"."""
 
 
 @click.command()
@@ -58,11 +58,11 @@ OBVIOUS = re.compile(
 @click.option("--seed", default=0, show_default=True, help="Decides which mutants are tried first.")
 @click.argument("modules", nargs=-1)
 def main(minutes: float, seed: int, modules: tuple[str, ...]) -> None:
-    """Test MODULES of sage_cluster, such as supervision/health; the most important ones when none is named."""
+    """Mutate MODULES of sage_cluster, such as supervision/health; by default the most important ones."""
     _copy()
     click.echo("which test runs which function: all tests run once, later only those that a change concerns", err=True)
     subprocess.run([sys.executable, "-m", "pytest", *TESTS], check=True)
-    # Two mutants of one second and one size would be taken for the same.
+    # The bytecode cache would confuse two mutants of the same size written in the same second.
     sys.dont_write_bytecode = True
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     SURVIVORS.write_text("", encoding="utf-8")
@@ -84,7 +84,7 @@ def main(minutes: float, seed: int, modules: tuple[str, ...]) -> None:
 
 
 def mutants_of(module: Path, seed: int) -> list[MutationSpec]:
-    """One mutation for each place in the bodies of a module's functions, in an order that the seed decides."""
+    """One mutation per source position in the module's function bodies, shuffled with ``seed``."""
     functions = [node for node in ast.walk(ast.parse(module.read_text("utf-8"))) if isinstance(node, ast.FunctionDef)]
     lines = {line for node in functions for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)}
     found = [item.mutations[0] for item in _all_work_items([module], {})]
@@ -94,7 +94,7 @@ def mutants_of(module: Path, seed: int) -> list[MutationSpec]:
 
 
 def survives(mutant: MutationSpec) -> bool:
-    """Whether no test fails. One that hangs is killed."""
+    """Whether all tests pass with this mutant. A hanging test run counts as a failure."""
     with use_mutation(mutant.module_path, get_operator(mutant.operator_name)(), mutant.occurrence) as (before, after):
         tests = multiprocessing.get_context("fork").Process(target=_test)
         tests.start()
@@ -109,7 +109,7 @@ def survives(mutant: MutationSpec) -> bool:
 
 
 def _copy() -> None:
-    """Make the copy of the project and go there."""
+    """Copy the project, and make the copy the working directory and import path."""
     for name in ("libraries", "tests", "docs"):
         rmtree(COPY / name, ignore_errors=True)
         copytree(ROOT / name, COPY / name)

@@ -1,4 +1,4 @@
-"""Tables of the managers beside `ray up` and rsync, and of the growth with the number of nodes."""
+"""Tables that compare the managers with `ray up` and rsync, and show scaling with the number of nodes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MIB = 1 << 20
 
 
 def ray_up(measurements: Measurements) -> Table:
-    """Start and stop by the manager and by Ray's own launcher."""
+    """The table of start and stop times, for the manager and for Ray's launcher."""
     columns = ("workers", "what", "manager s", "ray up / ray down s", "ray up / manager")
     table = Table(*columns, title="start and stop beside Ray's own launcher", title_justify="left")
     measured = measurements.get("ray-up", {})
@@ -28,7 +28,7 @@ def ray_up(measurements: Measurements) -> Table:
 
 
 def deployments(measurements: Measurements) -> Table:
-    """Deployment by the manager and by rsync."""
+    """The table of deployment times, for the manager and for rsync."""
     columns = ("workers", "MB", "memory MiB", "case", "manager s", "manager / rsync", "manager / tuned rsync")
     table = Table(*columns, title="deployment beside rsync", title_justify="left")
     for measured in (value for name, value in measurements.items() if name.startswith("deployment")):
@@ -42,7 +42,7 @@ def deployments(measurements: Measurements) -> Table:
 
 
 def scale(measurements: Measurements) -> Table:
-    """What each operation takes with so many simulated nodes."""
+    """The table of each operation's cost by number of simulated nodes."""
     columns = ("operation", "workers", "wall s", "CPU-s", "memory MiB", "threads", "open files", "cores while watching")
     table = Table(*columns, title="ever more simulated nodes", title_justify="left")
     for row in measurements.get("scale", {}).get("rows", []):
@@ -53,7 +53,7 @@ def scale(measurements: Measurements) -> Table:
 
 
 def command_starts(measurements: Measurements) -> Table:
-    """What commands take before they do anything."""
+    """The table of the commands' start-up times."""
     columns = ("command", "CPU seconds", "to `import click`")
     table = Table(*columns, title="the start of a command", title_justify="left")
     for row in measurements.get("commands", {}).get("rows", []):

@@ -1,7 +1,7 @@
-"""The growth with the number of nodes, and the peers beside us, as pictures.
+"""Plots scaling with the number of nodes, and the comparison with other tools.
 
-`python -m benchmarks.plot FILE.json... DIRECTORY` writes scale.svg and peers.svg; of two files with one measurement the
-last counts.
+`python -m benchmarks.plot FILE.json... DIRECTORY` writes scale.svg and peers.svg. If several files contain the same
+measurement, the last one wins.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ PANELS = (
 
 
 def plot_scale(measured: dict[str, Any], output: Path) -> None:
-    """One panel for each figure, both axes logarithmic; the grey line is what grows as the nodes do."""
+    """Plot one log-log panel per metric. The grey line shows linear growth."""
     figure = Figure(figsize=(11, 3.2), layout="constrained")
     for axes, (key, label, factor) in zip(figure.subplots(1, len(PANELS)), PANELS, strict=True):
         for operation in sorted({row["operation"] for row in measured["rows"]}):
@@ -45,7 +45,7 @@ def plot_scale(measured: dict[str, Any], output: Path) -> None:
 
 
 def plot_peers(measurements: dict[str, Any], output: Path) -> None:
-    """For each thing that a peer did too: its wall time over ours, a dot for each round; no file without."""
+    """Plot each other tool's wall time divided by ours, one dot per round. Writes no file if there is no data."""
     rows = [(label, values) for label, values in _beside_ours(measurements) if values]
     if not rows:
         return
@@ -63,13 +63,13 @@ def plot_peers(measurements: dict[str, Any], output: Path) -> None:
 
 
 def _save(figure: Figure, output: Path) -> None:
-    """As SVG; the same picture has the same text."""
+    """Save the figure as reproducible SVG."""
     mpl.rcParams["svg.hashsalt"] = output.stem
     figure.savefig(output, metadata={"Date": None, "Creator": None})
 
 
 def _beside_ours(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float]]]:
-    """What a peer did, and its times over ours."""
+    """Yield a label for each comparison, and the ratios of the other tool's times to ours."""
     ours, *others = NAMES
     fanout = measurements.get("fanout", {})
     for case in fanout.get("cases", ()):

@@ -1,4 +1,4 @@
-"""From power on until a Serve application answers: by the supervisor on the head, and by an operator's commands."""
+"""Measures the time from power-on until a Serve application answers, with a supervisor on the head and by hand."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ LINGER = "systemctl unmask systemd-logind && systemctl start systemd-logind && l
 
 
 def measure_power_on(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Both ways in turn, on full machines that lose power while the application runs. Raises BenchmarkError."""
+    """Cut the power of full machines and time their recovery, alternating both variants. Raises BenchmarkError."""
     lab = Lab.up(Topology.of(workers=workers), name, log, provider="uml")
     try:
         with closing(ClusterManager(ConfigManager(lab.config_path))) as manager:
@@ -73,7 +73,7 @@ def _prepare(lab: Lab, manager: ClusterManager) -> None:
 
 
 def _serve(lab: Lab, manager: ClusterManager, way: str) -> None:
-    """Let the application run, as it would under this way."""
+    """Start the cluster, with a supervisor and a declared application only in the unattended variant."""
     manager.config.set("recovery.enabled", way == UNATTENDED)
     manager.config.set("work.serve", SERVE if way == UNATTENDED else None)
     if way == UNATTENDED:

@@ -1,4 +1,4 @@
-"""Ray on the lab's nodes as seen from outside of the managers: who is alive, and is a node really clean."""
+"""Checks Ray independently of the managers: which nodes are alive, and whether stopped nodes are clean."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ASK_SECONDS = 5.0
 
 
 def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_SECONDS) -> list[dict[str, Any]]:
-    """Poll until Ray calls every node of the lab ALIVE, by name, and nothing else. BenchmarkError after ``seconds``."""
+    """Poll until exactly the lab's nodes are ALIVE in Ray. Raises BenchmarkError after ``seconds``."""
     wanted = sorted(node.name for node in lab.nodes)
     head = lab.node("head").cluster_address
     deadline = time.monotonic() + seconds
@@ -41,12 +41,12 @@ def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_SECONDS) -> lis
 
 
 def last_registration(rows: list[dict[str, Any]]) -> float:
-    """When Ray registered the last of the nodes, in seconds since the epoch: the nodes share this machine's clock."""
+    """The Unix time at which Ray registered the last node. The nodes share this machine's clock."""
     return float(max(row["start_time_ms"] for row in rows)) / 1000
 
 
 def need_clean(lab: Lab, config: Config) -> None:
-    """Raise BenchmarkError unless no node has a Ray process or a session directory left."""
+    """Raise BenchmarkError if any node still has a Ray process or a session directory."""
     directory = f"{config.head.temp_dir}/session_"
     for node in lab.nodes:
         processes = lab.run(node.name, ["ps", "-eo", "pid,args"]).stdout.splitlines()

@@ -1,4 +1,4 @@
-"""`ray up` and `ray down`, Ray's own launcher with its on-premise provider, beside the manager on the same nodes."""
+"""Compares the manager with `ray up` and `ray down` (Ray's on-premise launcher) on the same nodes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ COMMAND_SECONDS = 300.0
 
 
 def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Start until a task has run on every node, and stop, ``repeat`` times by each; a way is "ray up start", say."""
+    """Time start and stop with each tool, ``repeat`` times. Samples are labelled like "ray up start".
+
+    A start ends when a task has run on every node.
+    """
     samples: list[Sample] = []
     error = ""
     with measured_lab(name, workers) as lab, tempfile.TemporaryDirectory() as directory:
@@ -46,14 +49,14 @@ def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
                         samples.append(measure(f"{way} {what}", number, work, lab.name, children=True))
                         outcome = samples[-1].error or f"{samples[-1].seconds:.2f} s"
                         log(f"ray up, {workers} workers, round {number + 1}, {samples[-1].way}: {outcome}")
-                    starts.stop()  # what a stop left behind is in its details, and in nobody's way
+                    starts.stop()  # remove leftovers, which the sample has already recorded
         except BenchmarkError as problem:
             error = str(problem)
     return {"workers": workers, "samples": [sample.to_dict() for sample in samples], "error": error}
 
 
 class Launcher:
-    """Ray's launcher with a configuration for the nodes of a lab: the same `ray start` as the manager's."""
+    """Ray's launcher, configured to run the same `ray start` as the manager on a lab's nodes."""
 
     def __init__(self, lab: Lab, directory: Path) -> None:
         self._lab = lab
@@ -61,11 +64,11 @@ class Launcher:
         self._file = directory / "cluster.yaml"
         self._file.write_text(yaml.safe_dump(self._configuration()), encoding="utf-8")
         self._environ = {**os.environ, "HOME": str(directory), "RAY_USAGE_STATS_ENABLED": "0", "LC_ALL": "C.UTF-8"}
-        # Ray 2.60's second autoscaler counts the head as a worker of this provider, and never starts the last one.
+        # Ray 2.60's autoscaler v2 counts the head as a worker of this provider, and never starts the last worker.
         self._environ["RAY_UP_enable_autoscaler_v2"] = "0"
 
     def up(self) -> dict[str, Any]:
-        """`ray up`, which returns when the head runs; then until its autoscaler has started the workers."""
+        """Run `ray up`, which starts only the head, then wait until the autoscaler has started the workers."""
         began = time.monotonic()
         self._run("up", "--yes", "--no-config-cache", "--disable-usage-stats")
         returned = time.monotonic() - began
@@ -73,7 +76,7 @@ class Launcher:
         return {"returned": returned}
 
     def down(self) -> dict[str, Any]:
-        """`ray down`; whether it left anything on a node is in the details."""
+        """Run `ray down`, and report anything that it left on a node."""
         self._run("down", "--yes")
         try:
             need_clean(self._lab, self._config)

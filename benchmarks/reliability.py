@@ -1,9 +1,9 @@
-"""Repeats acceptance suites and says how often they pass, which tests are flaky, and how the times are spread.
+"""Repeats acceptance suites and reports the pass rate, the flaky tests and the distribution of times.
 
     python -m benchmarks.reliability --runs 20
 
-Each run leaves its report in results/reliability/run-NN; all together are in results/reliability.json and, for a
-document, in results/reliability.md.
+Each run's report is in results/reliability/run-NN. The combined results are in results/reliability.json and
+results/reliability.md.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def main(runs: int, suites: str, include: str, exclude: str, output: Path) -> No
     chosen = [*(["--include", include] if include else []), *(["--exclude", exclude] if exclude else [])]
     done: list[dict[str, Any]] = []
     for old in directory.glob("run-[0-9]*"):
-        shutil.rmtree(old)  # it would be taken for one of these
+        shutil.rmtree(old)  # an old run would be mistaken for a new one
     for number in range(1, runs + 1):
         done.append(run_once(number, [*chosen, *map(str, files)], directory / f"run-{number:02}"))
         results = {**describe(f"python -m benchmarks.reliability --runs {runs} --suites {suites}"), **assess(done)}
@@ -67,16 +67,16 @@ def main(runs: int, suites: str, include: str, exclude: str, output: Path) -> No
 
 
 def run_once(number: int, arguments: Sequence[str], directory: Path) -> dict[str, Any]:
-    """Run suites in a process of their own. Returns what `read_run` does; a run without a result has an error."""
+    """Run suites in a subprocess, and return the result of `read_run`. ``error`` is set if the run broke."""
     command = [sys.executable, "-m", "robot", "--outputdir", str(directory), "--console", "none", *arguments]
-    # In a session of its own Ctrl-C reaches it once, by `end`; at a second one Robot would leave its teardowns out.
+    # In its own session, Robot gets only one signal on Ctrl-C, from `end`. A second would make it skip its teardowns.
     process = subprocess.Popen(command, cwd=ROOT, start_new_session=True)
     error = ""
     try:
         process.wait(RUN_SECONDS)
     except subprocess.TimeoutExpired:
         error = f"it was ended after {RUN_SECONDS:g} s"
-    finally:  # also when this command is interrupted: Robot runs its teardowns, and no lab of the run stays
+    finally:  # even on Ctrl-C, let Robot run its teardowns, and remove the lab
         if process.poll() is None:
             end(process)
             sweep()
@@ -85,7 +85,7 @@ def run_once(number: int, arguments: Sequence[str], directory: Path) -> dict[str
 
 
 def end(process: subprocess.Popen[bytes]) -> None:
-    """End a run: politely, then by force."""
+    """Stop a run with SIGTERM, then with SIGKILL if necessary."""
     process.terminate()
     try:
         process.wait(END_SECONDS)
@@ -95,7 +95,7 @@ def end(process: subprocess.Popen[bytes]) -> None:
 
 
 def read_run(number: int, directory: Path) -> dict[str, Any]:
-    """A finished run: per full test name its ``outcome``, ``message`` and ``seconds``; its faults; what broke it."""
+    """Read a finished run: each test's ``outcome``, ``message`` and ``seconds``, the faults, and any error."""
     run: dict[str, Any] = {"run": number, "tests": {}, "faults": [], "measures": {}, "error": ""}
     try:
         result = ExecutionResult(str(directory / "output.xml"))
@@ -116,7 +116,7 @@ def read_run(number: int, directory: Path) -> dict[str, Any]:
 
 
 def outcomes(run: dict[str, Any]) -> str:
-    """A run in one line: "11 passed, 1 failed", and what broke it."""
+    """Summarise a run in one line, such as "11 passed, 1 failed", followed by any error."""
     found = [test["outcome"] for test in run["tests"].values()]
     counts = [f"{found.count(outcome)} {outcome.value}" for outcome in Outcome if outcome in found]
     return "; ".join([", ".join(counts) or "no test", *([run["error"]] if run["error"] else [])])

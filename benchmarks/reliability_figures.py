@@ -1,4 +1,4 @@
-"""What repeated runs say together: the pass rate with its interval, the flaky tests, the spread of times."""
+"""Statistics over repeated runs: the pass rate and its confidence interval, flaky tests, and timings."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ RAYLET_DEATHS = ("raylet killed", "raylet terminated")
 
 
 def assess(runs: Sequence[dict[str, Any]]) -> dict[str, Any]:
-    """All runs together: the rate with its interval, the flaky tests, and the spread of times (seconds)."""
+    """Aggregate all runs into the pass rate and its interval, the flaky tests, and timings in seconds."""
     by_name: dict[str, list[dict[str, Any]]] = {}
     skipped = 0
     for run in runs:
@@ -70,7 +70,7 @@ def without_overlaps(faults: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
 
 
 def repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
-    """How long the repair of one dead raylet takes after it was noticed, as multiples of a plain start in that run."""
+    """Statistics of the time from detecting a dead raylet to its repair, relative to a plain start in the same run."""
     found: list[float | None] = []
     for run in runs:
         plain = run["measures"].get(PLAIN_START)
@@ -88,7 +88,7 @@ def is_pass(test: dict[str, Any]) -> bool:
 
 
 def spread(values: Iterable[float | None]) -> dict[str, float | int | None]:
-    """How many values there are, how many are missing, and min, median, p95 (nearest rank) and max of the rest."""
+    """Summarise values: the count, the number missing, min, median, p95 (nearest rank) and max."""
     every = list(values)
     known = sorted(value for value in every if value is not None)
     counts: dict[str, float | int | None] = {"count": len(known), "missing": len(every) - len(known)}

@@ -1,4 +1,4 @@
-"""Repeated runs for people: tables on the console, and the same as Markdown for a document."""
+"""Formats the results of repeated runs as console tables and as Markdown."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ REPAIR_PER_START = 1.2
 
 @dataclass(frozen=True)
 class Budget:
-    """Seconds after injection; None where nothing is promised."""
+    """Time limits for detection and repair, in seconds after injection. None means no limit."""
 
     noticed: float | None = None
     repaired: float | None = None
@@ -47,7 +47,7 @@ BUDGETS = {
 
 
 def budget_of(kind: str) -> Budget:
-    """The budget of a kind of fault; nothing is promised for a kind that the table does not know."""
+    """The budget for a kind of fault. Unlisted kinds have no limits."""
     return BUDGETS.get(kind, NOTHING_PROMISED)
 
 
@@ -62,7 +62,7 @@ def headline(results: dict[str, Any]) -> str:
 
 
 def markdown(results: dict[str, Any]) -> str:
-    """What the runs found, as a document's lines: the rate, the tests that failed, and the times per fault."""
+    """Format the pass rate, the failed tests and the times per fault as Markdown."""
     lines = [headline(results), ""]
     lines += [
         f"- {name}: not passed in runs {', '.join(str(test['run']) for test in tests)}"
@@ -119,7 +119,7 @@ def print_results(results: dict[str, Any], console: Console) -> None:
 def _print_table(
     console: Console, title: str, rows: dict[str, dict[str, Any]], budget: Callable[[str], float | None] | None
 ) -> None:
-    """One row a name. A budget is kept when the median of all keeps it and none is missing."""
+    """Print one row per name. A budget is met if the median is within it and no value is missing."""
     if not rows:
         return
     table = Table(title=title, title_justify="left", box=box.SIMPLE_HEAD)

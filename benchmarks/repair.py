@@ -1,4 +1,4 @@
-"""From a killed raylet until Ray calls its node ALIVE again: by the supervisor, and by a plain `ray start` at once."""
+"""Measures the time from a killed raylet until its node is ALIVE: the supervisor versus an immediate `ray start`."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SECONDS = 60.0
 
 
 def measure_repair(name: str, repeat: int) -> dict[str, Any]:
-    """Both ways in turn on the last worker. The plain start is that of a stopped worker, and ends when ALIVE too."""
+    """Alternate both variants on the last worker. The baseline starts a stopped worker, and also ends at ALIVE."""
     samples = []
     with measured_lab(name, WORKERS) as lab, closing(ClusterManager(ConfigManager(lab.config_path))) as manager:
         starts = Starts(lab)
@@ -61,7 +61,7 @@ def _until_alive(
 
     def is_back() -> bool:
         if action.done():
-            action.result()  # a failed `ray start` says more than the timeout that would follow
+            action.result()  # a failed `ray start` is more informative than the later timeout
         return any(
             row["state"] == ALIVE and row["node_id"] not in known for row in query_nodes(address, port, seconds=SECONDS)
         )

@@ -1,4 +1,4 @@
-"""A whole run: each measurement in a process of its own, its result kept as soon as it is there."""
+"""Runs the benchmarks, each in its own process, and saves the results after each one."""
 
 from __future__ import annotations
 
@@ -43,16 +43,16 @@ MEASUREMENT_SECONDS = 3600.0
 
 
 def run(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool, command: str, output: Path) -> dict[str, Any]:
-    """Measure these kinds and write ``output`` (JSON) after each measurement; returns what it holds.
+    """Run these kinds of measurement and return the results, saving them to ``output`` as JSON after each.
 
-    A measurement that fails is in the results with its ``error`` and holds up no other.
+    A failed measurement is recorded with its ``error``, and the others still run.
     """
     results: dict[str, Any] = {**describe(command), "repeat": repeat, "measurements": {}}
     for name, labs, arguments in _plan(kinds, repeat, quick=quick, full=full):
         log(f"== {name}")
         try:
             results["measurements"][name] = _measure(arguments)
-        finally:  # also when this run is interrupted: no lab of it stays
+        finally:  # remove the labs even on Ctrl-C
             for lab in labs:
                 sweep(lab)
         output.parent.mkdir(parents=True, exist_ok=True)
@@ -61,7 +61,7 @@ def run(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool, command: 
 
 
 def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iterator[tuple[str, list[str], list[str]]]:
-    """Each measurement: its name, the labs that it makes, and the words of its command."""
+    """Yield each measurement's name, the labs that it creates, and its command arguments."""
     times = ["--repeat", str(repeat)]
     for size in sorted({QUICK_SIZES[0] if quick else size for kind, size in SIZES.items() if kind in kinds}):
         today = ["--today"] if full or size in SIZES_OF_TODAY else []
@@ -110,7 +110,7 @@ def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iter
 
 
 def _measure(arguments: list[str]) -> dict[str, Any]:
-    """The JSON of one measuring process, or its error; its progress goes on to standard error."""
+    """Run one measurement in a subprocess, and return its JSON or its error. Progress goes to standard error."""
     command = [sys.executable, "-m", "benchmarks", *arguments]
     try:
         done = subprocess.run(

@@ -1,4 +1,4 @@
-"""One measured value with all that was seen around it, and statistics over several."""
+"""Timing samples with their context, and statistics over them."""
 
 from __future__ import annotations
 
@@ -17,10 +17,11 @@ from sage_lab import LabError
 
 @dataclass(frozen=True)
 class Sample:
-    """One run of one way. All times in seconds; ``seconds`` is the wall time and means nothing when ``error`` is set.
+    """One timed run. ``way`` labels the variant that was measured, such as "manager" or "rsync fresh".
 
-    ``client_cpu`` is what this process used, ``lab_cpu`` what the lab's nodes used, ``others_cores`` how many cores
-    everybody else on the machine used on average. ``load`` is the one-minute load average before the run.
+    ``seconds`` is the wall time, which is meaningless if ``error`` is set. ``client_cpu`` and ``lab_cpu`` are the CPU
+    seconds of this process and of the lab's nodes. ``others_cores`` is the average number of cores that other programs
+    used, and ``load`` the one-minute load average before the run.
     """
 
     way: str
@@ -35,25 +36,25 @@ class Sample:
 
     @property
     def disturbed(self) -> bool:
-        """Whether others used so much of the machine meanwhile that the time says little."""
+        """Whether other programs used enough CPU to make the timing unreliable."""
         return self.others_cores > DISTURBED_CORES
 
     def to_dict(self) -> dict[str, Any]:
-        """As plain values, with ``disturbed``."""
+        """The sample as JSON values, including ``disturbed``."""
         return {**asdict(self), "disturbed": self.disturbed}
 
     @classmethod
     def from_dict(cls, content: dict[str, Any]) -> Sample:
-        """The sample that `to_dict` wrote."""
+        """Rebuild a sample from the result of `to_dict`."""
         return cls(**{key: value for key, value in content.items() if key != "disturbed"})
 
 
 def measure(
     way: str, number: int, work: Callable[[], dict[str, Any]], lab: str = "", *, children: bool = False
 ) -> Sample:
-    """Do the work once; what it returns becomes the details. A foreseen failure becomes the sample's error.
+    """Time one call of ``work``. Its result becomes the sample's details, and an expected failure its error.
 
-    ``children``: processes that the work starts outside of the lab's nodes are this process's own.
+    With ``children``, the CPU time of local child processes counts as this process's.
     """
     load = os.getloadavg()[0]
     details: dict[str, Any] = {}
@@ -71,29 +72,29 @@ def measure(
 
 
 def finished(samples: Iterable[Sample], way: str) -> list[Sample]:
-    """The samples of one way that did not fail, disturbed ones too, in the order measured."""
+    """The successful samples of one variant, including disturbed ones, in the order measured."""
     return [sample for sample in samples if sample.way == way and not sample.error]
 
 
 def valid(samples: Iterable[Sample], way: str) -> list[Sample]:
-    """The samples of one way that count: those that neither failed nor were disturbed."""
+    """The samples of one variant that neither failed nor were disturbed."""
     return [sample for sample in finished(samples, way) if not sample.disturbed]
 
 
 def median_seconds(samples: Sequence[Sample], way: str) -> float | None:
-    """The median wall time of a way in seconds; None when no run of it counts."""
+    """The median wall time of a variant in seconds; None if it has no valid sample."""
     values = [sample.seconds for sample in valid(samples, way)]
     return median(values) if values else None
 
 
 def ratios(samples: Sequence[Sample], way: str, to: str) -> list[float]:
-    """The wall time of a way over that of another, once for each round in which both count."""
+    """The wall time of ``way`` divided by that of ``to``, for each round in which both samples are valid."""
     others = {sample.round: sample.seconds for sample in valid(samples, to)}
     return [s.seconds / others[s.round] for s in valid(samples, way) if s.round in others]
 
 
 def shown_seconds(samples: Sequence[Sample], way: str) -> str:
-    """The median of what counts, then all values (a star: disturbed, does not count), and how many runs failed."""
+    """Format the median of the valid samples, all values (disturbed ones starred), and the number of failures."""
     middle = median_seconds(samples, way)
     failed = sum(1 for sample in samples if sample.way == way and sample.error)
     values = ", ".join(f"{s.seconds:.2f}{'*' if s.disturbed else ''}" for s in finished(samples, way))
@@ -103,7 +104,7 @@ def shown_seconds(samples: Sequence[Sample], way: str) -> str:
 
 
 def shown_ratio(samples: Sequence[Sample], way: str, to: str) -> str:
-    """The median of the rounds' ratios, with their range and number: a median of few says little without them."""
+    """Format the median ratio with its range and sample size, which are needed to judge a small sample."""
     values = ratios(samples, way, to)
     if not values:
         return "-"
@@ -111,11 +112,11 @@ def shown_ratio(samples: Sequence[Sample], way: str, to: str) -> str:
 
 
 def calm_rounds(samples: Sequence[Sample]) -> int:
-    """In how many rounds nothing was disturbed; a failed run does not make a round count less."""
+    """The number of rounds without a disturbed sample, including rounds with failures."""
     rounds = {sample.round for sample in samples}
     return len(rounds - {sample.round for sample in samples if sample.disturbed})
 
 
 def in_turn(ways: Sequence[str], number: int) -> list[str]:
-    """The ways in the order of a round: every second round goes backwards, so that none is always first."""
+    """Order the variants for a round. Every second round is reversed, so that no variant always runs first."""
     return list(ways) if number % 2 == 0 else list(reversed(ways))

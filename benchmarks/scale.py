@@ -1,4 +1,4 @@
-"""`start`, `status` and the supervisor on ever more simulated nodes: does anything grow faster than they do?"""
+"""Checks that `start`, `status` and the supervisor scale at most linearly with the number of simulated nodes."""
 
 from __future__ import annotations
 
@@ -13,21 +13,24 @@ from benchmarks.simulation.nodes import simulated_nodes
 OPERATIONS = ("start", "status", "supervise")
 SIZES = (10, 100, 1000)
 FIGURES = ("cpu", "watch_cores", "memory", "threads", "files")
-"""What must not grow faster than the nodes. Wall time is not among them: others who share the machine lengthen it;
-nor ``cpu_next``: the 0.02 s of a status of ten open connections are less than what alike runs differ by."""
+"""The metrics that must grow at most linearly.
+
+Wall time is excluded because other programs affect it. ``cpu_next`` is excluded because its 0.02 s for ten open
+connections is below the run-to-run noise.
+"""
 NOT_LINEAR = ("supervise", "cpu")
-"""Until the supervisor has seen all nodes it watches those that it has seen, while the others still log in."""
+"""Exempt from the check: during start-up, the supervisor already watches some nodes while it logs in to the rest."""
 TOLERANCE = 1.25
-"""Over linear by this factor is still called linear: alike runs differ by so much on a machine that is shared."""
+"""The factor above linear growth that is tolerated, since identical runs vary this much on a shared machine."""
 CLIENT = "benchmarks.scale_client"
 CLIENT_SECONDS = 900.0
 
 
 def measure_scale(sizes: list[int]) -> dict[str, Any]:
-    """Each operation once on so many workers, in a process of its own.
+    """Run each operation once per size, each in its own process.
 
-    Answers ``rows``: ``operation``, ``workers`` and the figures of `scale_client.watched`, and ``faster``: what grew
-    faster than linearly from one size to the next, as texts; ``error`` names what could not be measured.
+    Returns ``rows`` with ``operation``, ``workers`` and the metrics of `scale_client.watched`. ``faster`` describes any
+    faster-than-linear growth between sizes, and ``error`` lists the failed measurements.
     """
     rows: list[dict[str, Any]] = []
     errors = []
@@ -37,7 +40,7 @@ def measure_scale(sizes: list[int]) -> dict[str, Any]:
                 before = CpuUsage.now(children=True)
                 try:
                     measured = in_own_process(str(config.path), operation, seconds=CLIENT_SECONDS, module=CLIENT)
-                except BenchmarkError as error:  # what else is measured stays
+                except BenchmarkError as error:  # continue with the other measurements
                     errors.append(f"{operation}, {workers} workers: {error}")
                     continue
                 rows.append({"operation": operation, "workers": workers, **measured})
@@ -47,7 +50,7 @@ def measure_scale(sizes: list[int]) -> dict[str, Any]:
 
 
 def faster_than_linear(rows: list[dict[str, Any]]) -> list[str]:
-    """Which figures grew faster than the number of nodes, from each size to the next."""
+    """Describe each metric that grew faster than the number of nodes between two consecutive sizes."""
     found = []
     for operation in OPERATIONS:
         mine = [row for row in rows if row["operation"] == operation]

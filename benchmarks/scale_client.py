@@ -1,4 +1,4 @@
-"""One operation on simulated nodes in this process, and what it took: time, memory, threads, open files.
+"""Runs one operation on simulated nodes, and measures its time, memory, threads and open files.
 
 `python -m benchmarks.scale_client CONFIG OPERATION` imports no other benchmark, whose memory would count.
 """
@@ -28,7 +28,7 @@ DEADLINE = 300.0
 
 
 class Peak(threading.Thread):
-    """The most threads and open files of this process, looked at often until `stop`; ``cpu``: what the looks took."""
+    """Samples this process's peak thread and open file counts until `stop`. ``cpu`` is the cost of sampling."""
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
@@ -37,23 +37,23 @@ class Peak(threading.Thread):
         self._ended = threading.Event()
 
     def run(self) -> None:
-        """Look until the end."""
+        """Sample until stopped."""
         while True:
-            self.threads = max(self.threads, threading.active_count() - 1)  # without this one
-            self.files = max(self.files, len(os.listdir("/proc/self/fd")) - 1)  # noqa: PTH208 - fast; without itself
+            self.threads = max(self.threads, threading.active_count() - 1)  # excluding this thread
+            self.files = max(self.files, len(os.listdir("/proc/self/fd")) - 1)  # noqa: PTH208 - faster; -1 for its own fd
             self.cpu = time.thread_time()
             if self._ended.wait(LOOK_SECONDS):
                 return
 
     def stop(self) -> None:
-        """Look a last time."""
+        """Stop sampling, and wait for the thread."""
         self._ended.set()
         self.join()
 
 
 @contextmanager
 def watched(took: dict[str, Any]) -> Iterator[Peak]:
-    """Note what the body takes: ``seconds``, ``cpu`` seconds, peak ``memory`` in bytes, ``threads``, ``files``."""
+    """Record the block's ``seconds``, ``cpu`` seconds, and peak ``memory`` (bytes), ``threads`` and ``files``."""
     peak = Peak()
     peak.start()
     began, cpu = time.monotonic(), time.process_time()
@@ -67,7 +67,7 @@ def watched(took: dict[str, Any]) -> Iterator[Peak]:
 
 
 def run_client(config_path: Path, what: str) -> dict[str, Any]:
-    """Do "start", "status" or "supervise" once. Raises BenchmarkError when not all nodes answer as they should."""
+    """Run "start", "status" or "supervise" once. Raises BenchmarkError if any node is not as expected."""
     return {"start": _start, "status": _status, "supervise": _supervise}[what](ConfigManager(config_path))
 
 
@@ -83,7 +83,7 @@ def _start(config: ConfigManager) -> dict[str, Any]:
 
 
 def _status(config: ConfigManager) -> dict[str, Any]:
-    """A first status, which connects, and a fourth one, which the programs that the third left on the nodes answer."""
+    """Time the first status, which connects, and the fourth, which reuses the node programs left by the third."""
     took: dict[str, Any] = {}
     manager = ClusterManager(config)
     with watched(took):
@@ -102,7 +102,7 @@ def _status(config: ConfigManager) -> dict[str, Any]:
 
 
 class _States:
-    """What the supervisor publishes, to wait for."""
+    """Collects the node states that the supervisor publishes, and waits for changes."""
 
     def __init__(self) -> None:
         self._known: dict[str, str] = {}
@@ -114,7 +114,7 @@ class _States:
             self._changed.notify_all()
 
     def await_all(self, names: list[str], state: str, *, other: bool = False) -> None:
-        """Until all the nodes are in this state; with ``other`` in any but this. Raises BenchmarkError."""
+        """Wait until all named nodes are in ``state`` or, with ``other``, have left it. Raises BenchmarkError."""
 
         def reached() -> bool:
             return all((self._known.get(name, "") == state) is not other for name in names)
@@ -133,7 +133,7 @@ class _States:
 
 
 def _supervise(config: ConfigManager) -> dict[str, Any]:
-    """Until all nodes are seen to run; then some seconds of watching; then one raylet ends and is brought back."""
+    """Measure the supervisor's start-up, its steady state, and the repair of one killed raylet."""
     took: dict[str, Any] = {}
     states = _States()
     supervisor = Supervisor(ClusterContext.of(config), states.publish)
@@ -147,11 +147,11 @@ def _supervise(config: ConfigManager) -> dict[str, Any]:
         states.await_all(names, "running")
         seen = {"seconds": time.monotonic() - began, "cpu": time.process_time() - cpu}
         cpu, observed = time.process_time() - peak.cpu, time.monotonic()
-        time.sleep(STEADY_SECONDS)  # the length of the observation, not a wait for something
+        time.sleep(STEADY_SECONDS)  # the measurement interval
         took["watch_cores"] = (time.process_time() - peak.cpu - cpu) / (time.monotonic() - observed)
         took["false_alarms"] = states.unlike("running")
         nodes, target = operator.nodes, workers[-1]
-        nodes.probe(target)  # logs in, which is no part of the detection
+        nodes.probe(target)  # log in now, so that it does not count as detection time
         failed = time.monotonic()
         nodes.kill_raylet(target)
         states.await_all(names[-1:], "running", other=True)

@@ -1,4 +1,4 @@
-"""Starting a cluster: by the manager, by the same `ray start` commands without one, and as SAGE does today."""
+"""Compares three ways to start a cluster: the manager, bare `ray start` commands, and SAGE's sequential start."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ DRIVER_SECONDS = 180.0
 
 
 class Starts:
-    """The ways to start the cluster of a lab that this process is in; each returns what it saw, for the details."""
+    """The ways to start a cluster in the lab that this process has entered. Each returns its sample's details."""
 
     def __init__(self, lab: Lab, *, pinned: bool = False) -> None:
-        """Nodes that are ``pinned`` each get one of this machine's cores. Raises BenchmarkError with too few."""
+        """With ``pinned``, give each node its own core. Raises BenchmarkError if there are too few cores."""
         self._lab = lab
         self._cores = _pin(lab) if pinned else {}
         self.config = ConfigManager(lab.config_path).load()
@@ -47,18 +47,18 @@ class Starts:
         }
 
     def run(self, way: str, number: int) -> Sample:
-        """Start in this way until a task has run on every node, and stop. Raises BenchmarkError when that fails."""
+        """Time a start until a task has run on every node, then stop the cluster. Raises BenchmarkError."""
         await_quiet(self._lab.name)
         wall = time.time()
         sample = measure(way, number, self.until_first_task(self.ways[way]), self._lab.name)
         if not sample.error:
-            # Ray's own record of when the last node joined; seconds after the begin, for all ways alike.
+            # Seconds until the last node joined, from Ray's own record, which is comparable across variants.
             sample.details["last_registered"] = last_registration(await_alive(self._lab, self.config)) - wall
         self.stop()
         return sample
 
     def until_first_task(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
-        """A start, followed by a driver on the head that runs a task on every node."""
+        """Wrap ``start`` so that it then runs a task on every node, from a driver on the head."""
         source = find("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
         argv = [
@@ -88,7 +88,7 @@ class Starts:
         self.stop()
 
     def stop(self) -> dict[str, Any]:
-        """Stop everything, however it was started, and look at each node for what is left. Raises BenchmarkError."""
+        """Stop the cluster, however it was started, and check each node for leftovers. Raises BenchmarkError."""
         manager = ClusterManager(ConfigManager(self._lab.config_path))
         result = manager.stop_cluster()
         manager.close()
@@ -107,7 +107,7 @@ class Starts:
         if not result.success:
             raise BenchmarkError(result.message, where=MANAGER, fix="see the logs of that node")
         for node, done in zip([self._head, *self._workers], result.nodes, strict=True):
-            # The floor is a plain start: Ray chooses the ports of its agents itself.
+            # Ignore the agents' port options: in the baseline, Ray chooses those ports itself.
             if [word for word in done.details["command"] if not word.startswith(AGENTS_OTHER_PORTS)] != self._command(
                 node
             ):
@@ -122,7 +122,7 @@ class Starts:
         }
 
     def _by_hand(self) -> dict[str, Any]:
-        """All workers at once, with the manager's own bound: without it Ray's raylets abort on few cores."""
+        """Start the workers in parallel, with the manager's concurrency limit: raylets abort if cores are scarce."""
         times = {self._head.name: self.ray_start(self._head)}
         with ThreadPoolExecutor(max_workers=self.config.cluster.start_concurrency) as executor:
             took = list(executor.map(self.ray_start, self._workers))
@@ -132,7 +132,7 @@ class Starts:
         times = {self._head.name: self.ray_start(self._head)}
         for worker in self._workers:
             times[worker.name] = self.ray_start(worker)
-            time.sleep(SLEEP_OF_TODAY)  # the very thing that is measured
+            time.sleep(SLEEP_OF_TODAY)  # SAGE's fixed delay, which is part of the measurement
         await_alive(self._lab, self.config)
         return {"nodes": times, "asleep": SLEEP_OF_TODAY * len(self._workers)}
 
@@ -156,12 +156,15 @@ class Starts:
 
     def _command(self, node: RayNode) -> list[str]:
         environment = RayEnvironment(node.spec["ray_command"], node.spec["pythons"][0], (), {})
-        spec: NodeSpec = {**node.spec, "head_host": self._lab.node("head").cluster_address}  # as the manager tells it
+        spec: NodeSpec = {**node.spec, "head_host": self._lab.node("head").cluster_address}  # as the manager does
         return ray_start_command(spec, environment, self._lab.node(node.name).cluster_address)
 
 
 def _pin(lab: Lab) -> dict[str, list[str]]:
-    """Pin what runs on each node, and so all that its sshd starts. Returns the prefix that pins another command."""
+    """Pin each node's processes, including sshd and its future children, to one core.
+
+    Returns each node's command prefix for pinning other commands.
+    """
     cores = sorted(os.sched_getaffinity(0))
     if len(cores) < len(lab.nodes):
         raise BenchmarkError(f"{len(lab.nodes)} nodes need as many cores", where=lab.name, fix="use fewer workers")
@@ -171,7 +174,7 @@ def _pin(lab: Lab) -> dict[str, list[str]]:
 
 
 def measure_burst(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Start all workers at once ``repeat`` times. A start that was retried or failed is one in which Ray aborted."""
+    """Start all workers in parallel, ``repeat`` times. A retry or failure means that Ray aborted."""
     with measured_lab(name, workers) as lab:
         ConfigManager(lab.config_path).set("cluster.start_concurrency", workers)
         starts, samples = Starts(lab), []
@@ -182,9 +185,9 @@ def measure_burst(name: str, workers: int, repeat: int) -> dict[str, Any]:
 
 
 def measure_start(name: str, workers: int, repeat: int, today: bool, pinned: bool = False) -> dict[str, Any]:
-    """Start a cluster of so many workers ``repeat`` times in each way, in turn.
+    """Start a cluster ``repeat`` times in each variant, interleaved.
 
-    A round that others disturbed is followed by another, up to MOST_ROUNDS times ``repeat``; all are in the result.
+    Disturbed rounds are repeated, up to MOST_ROUNDS times ``repeat`` rounds in total. The result includes all rounds.
     """
     ways = [MANAGER, FLOOR, TODAY] if today else [MANAGER, FLOOR]
     samples: list[Sample] = []
@@ -199,7 +202,7 @@ def measure_start(name: str, workers: int, repeat: int, today: bool, pinned: boo
                     samples.append(starts.run(way, number))
                     log(f"start, {workers} workers, round {number + 1}, {way}: {samples[-1].seconds:.2f} s")
                 number += 1
-        except BenchmarkError as problem:  # what was measured until then stays
+        except BenchmarkError as problem:  # keep the samples measured so far
             error = str(problem)
         bound = starts.config.cluster.start_concurrency
     return {

@@ -1,4 +1,4 @@
-"""The status of a running cluster: the first call of a manager, and the calls after it."""
+"""Measures the status of a running cluster: a manager's first call, and its later calls."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CALLS = 20
 
 
 def measure_status(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Query ``repeat`` fresh managers 1 + CALLS times each, and the same nodes for less work over kept connections."""
+    """In each round, time 1 + CALLS status calls of a new manager, and baseline commands on open connections."""
     samples: list[Sample] = []
     with measured_lab(name, workers) as lab:
         manager = ClusterManager(ConfigManager(lab.config_path))
@@ -30,7 +30,7 @@ def measure_status(name: str, workers: int, repeat: int) -> dict[str, Any]:
             await_quiet(lab.name)
             before = CpuUsage.now(lab.name)
             block = [*_calls(lab, number), *_bare_commands(lab, number)]
-            # One call is too short to separate others' work from it: the round counts as a whole, or not at all.
+            # One call is too short to measure other programs' load, so the whole round is valid or disturbed.
             others = CpuUsage.now(lab.name).others_since(before)
             samples += [replace(sample, others_cores=others) for sample in block]
             log(f"status, {workers} workers, round {number + 1}: {samples[-1].seconds:.3f} s for the last command")
@@ -56,7 +56,7 @@ def _calls(lab: Lab, number: int) -> list[Sample]:
 
 
 def _bare_commands(lab: Lab, number: int) -> list[Sample]:
-    """What a status cannot be faster than while it queries each node by a Python of its own: that Python's start."""
+    """Time `true` and a bare Python start on every node: the lower bound for a status that starts Python."""
     config = ConfigManager(lab.config_path).load()
     nodes = [head_node(config), *worker_nodes(config)]
     samples = []

@@ -1,4 +1,4 @@
-"""What work goes through when something breaks, with a supervisor and without one, in the same runs."""
+"""Measures how workloads are affected by faults, with and without a supervisor."""
 
 from __future__ import annotations
 
@@ -32,15 +32,15 @@ FAULTS = {
     FaultKind.ISOLATED: 5.0,
     FaultKind.REJECTING: 5.0,
 }
-"""Each with the seconds that it lasts."""
+"""The duration of each fault, in seconds."""
 BEFORE_SECONDS = 2.0
 SUPERVISED, UNSUPERVISED = "supervised", "unsupervised"
 
 
 def measure_survival(name: str, rounds: int, only: FaultKind | None = None) -> dict[str, Any]:
-    """Inject each fault, or ``only`` one, into the last of three workers, ``rounds`` times in each way.
+    """Inject each fault, or ``only`` one, into the last of three workers, ``rounds`` times per variant.
 
-    The result has a row for each fault, way and workload: medians over the rounds, and what was ever broken.
+    Returns a row of medians for each fault, variant and workload, and the promises broken in any round.
     """
     found: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
     broken: dict[tuple[str, str], list[str]] = defaultdict(list)
@@ -74,9 +74,9 @@ def measure_survival(name: str, rounds: int, only: FaultKind | None = None) -> d
 
 
 def as_markdown(result: dict[str, Any]) -> str:
-    """A row a fault, a column a workload: the longest waits in seconds with a supervisor and without one.
+    """Format the longest stalls in seconds, with and without a supervisor, by fault (rows) and workload (columns).
 
-    Each is the median, with the worst in brackets.
+    Each value is the median, with the maximum in brackets.
     """
     rows = {(row["fault"], row["way"], row["work"]): row for row in result["rows"]}
     works = list(dict.fromkeys(work for _, _, work in rows))
@@ -93,7 +93,7 @@ def as_markdown(result: dict[str, Any]) -> str:
 
 
 def _begin(manager: ClusterManager, way: str) -> None:
-    """Everything runs, with a supervisor or without."""
+    """Start all nodes, with or without a supervisor."""
     manager.config.set("recovery.enabled", way == SUPERVISED)
     if way == UNSUPERVISED:
         manager.supervision.end()

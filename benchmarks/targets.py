@@ -1,4 +1,4 @@
-"""The speed targets of starts, repairs and the supervisor, each beside what one run measured."""
+"""Compares a run's results with the speed targets for starts, repairs and the supervisor."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Faults of the controller itself, on simulated nodes: whatever befalls the managers, nothing may be lost."""
+"""Injects faults into the controller itself, with simulated nodes, and checks that no data is lost."""

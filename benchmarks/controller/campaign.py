@@ -1,4 +1,4 @@
-"""Rounds of faults of the controller, each from a seed of its own: `python -m benchmarks controller`."""
+"""Runs rounds of controller faults, each with its own seed: `python -m benchmarks controller`."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ COMMENT = "# what its operator says of this cluster\n"
 
 
 def run_campaign(rounds: int, kills: int, seed: int) -> dict[str, Any]:
-    """So many ``rounds``, in each of which every operation is killed ``kills`` times. Raises BenchmarkError.
+    """Run ``rounds`` rounds, killing every operation ``kills`` times in each. Raises BenchmarkError.
 
-    Answers ``rounds``: of each its ``seed``, its ``seconds`` and the ``problem``, empty when nothing was lost.
+    Returns each round's ``seed``, ``seconds`` and ``problem``, which is empty if nothing was lost.
     """
     if os.geteuid():
         raise BenchmarkError(
             "this user may not mount a disk that can be filled", where="controller", fix="run it as root"
         )
-    kernel.unshare(kernel.CLONE_NEWNS)  # what is mounted here is gone with this process
+    kernel.unshare(kernel.CLONE_NEWNS)  # so that the mounts disappear with this process
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     results = []
     with simulated_nodes(WORKERS + 1) as nodes, TemporaryDirectory(prefix="sage-controller-") as name:
@@ -52,7 +52,7 @@ def _round(nodes: ConfigManager, directory: Path, chance: Random, kills: int) ->
     kernel.mount("sage-controller", disk, "tmpfs", options=DISK)
     controller = _controller(nodes, disk / "config.yaml", directory / "output")
     try:
-        # With a supervisor to begin and to end, or without one.
+        # In half of the rounds, the killed operations also start and stop a supervisor.
         controller.config.set("recovery.enabled", chance.random() < 0.5)  # noqa: PLR2004
         killed(controller, chance, kills)
         controller.config.set("recovery.enabled", True)
@@ -72,7 +72,7 @@ def _round(nodes: ConfigManager, directory: Path, chance: Random, kills: int) ->
 
 
 def _controller(nodes: ConfigManager, path: Path, output: Path) -> Controller:
-    """One with a configuration of its own, in which the last of the nodes is spare."""
+    """Create a controller with its own configuration, keeping the last node as a spare."""
     config = nodes.load_config()
     *workers, spare = config["workers_ssh_hosts"].split(",")
     config |= {"workers_ssh_hosts": ",".join(workers), "recovery": RECOVERY}

@@ -1,4 +1,4 @@
-"""The commands of one controller, each a process that may be killed, and what must be there after each."""
+"""Runs a controller's commands as killable processes, and checks that they lose no data."""
 
 from __future__ import annotations
 
@@ -24,14 +24,15 @@ from sage_cluster.supervision.process import SupervisorProcess
 
 COMMAND_SECONDS = 60.0
 MOST_FILES = 16
-"""Beside a configuration: its state, its locks, and what one killed writer leaves until the next."""
+"""The file limit for a configuration's directory: state, locks, and the temporary files of one killed writer."""
 UNREADABLE = ".unreadable"
 
 
 class Controller:
     """Runs `sage-cluster` on one configuration.
 
-    ``output``: where commands write, on a disk that stays free. ``spare``: a node that is no worker yet.
+    ``output`` is the file for command output, on a disk that is never filled. ``spare`` is a node that is not a worker
+    yet.
     """
 
     def __init__(self, config: Path, output: Path, spare: str) -> None:
@@ -41,20 +42,20 @@ class Controller:
         self.supervision = SupervisorProcess(config)
         self._output = output
         self._journal = b""
-        """What stood in the journal when it was last looked at."""
+        """The journal's content at the last check."""
         self.kept = {line for line in config.read_text().splitlines() if line.startswith("#")}
-        """Comments that nothing may take out of the configuration."""
+        """Comments that must remain in the configuration."""
         self.workers = set(self.config.get_workers_ssh_hosts())
         """The workers that no operation of the campaign removes."""
 
     def begin(self, *argv: str) -> ForkProcess:
-        """Begin a command. It is a copy of this process, so that a thousand of them need not load Python anew."""
+        """Start a command in a fork of this process, to save Python's start-up time on each of a thousand runs."""
         process = multiprocessing.get_context("fork").Process(target=self._command, args=(argv,))
         process.start()
         return process
 
     def run(self, *argv: str) -> tuple[bool, str]:
-        """Run a command to its end: whether its status was 0, and what it wrote. Raises BenchmarkError for a defect."""
+        """Run a command, and return its success and output. Raises BenchmarkError if it crashes or hangs."""
         process = self.begin(*argv)
         process.join(COMMAND_SECONDS)
         if process.exitcode is None:
@@ -67,7 +68,7 @@ class Controller:
         return process.exitcode == 0, output
 
     def must(self, *argv: str) -> str:
-        """Run a command that has to succeed, after a repair that is under way; what it wrote."""
+        """Run a command that must succeed, waiting for any repair in progress. Returns its output."""
         success, output = self.run("--wait", f"{COMMAND_SECONDS / 2:g}", *argv)
         if not success:
             raise _wrong(f"'{' '.join(argv)}' failed", output)
@@ -84,7 +85,7 @@ class Controller:
         self.wait_for(lambda: set(self.states().values()) <= set(states), f"all nodes {' or '.join(states)}", seconds)
 
     def wait_for(self, seen: Callable[[], bool], what: str, seconds: float = 30.0) -> None:
-        """Wait until it is seen."""
+        """Wait until the condition is true. Raises BenchmarkError after ``seconds``."""
         deadline = time.monotonic() + seconds
         while not seen():
             if time.monotonic() >= deadline:
@@ -93,11 +94,11 @@ class Controller:
             time.sleep(0.05)
 
     def events(self) -> list[JournalEvent]:
-        """The newest of the journal."""
+        """The journal's latest events."""
         return Operations(self.config.path).journal.last(1000)
 
     def check(self, after: str) -> None:
-        """Raise BenchmarkError when anything is lost ``after`` something."""
+        """Raise BenchmarkError if any data was lost. ``after`` names the preceding fault, for the message."""
         text = self.config.path.read_text()
         lost = [f"the line '{line}'" for line in sorted(self.kept - set(text.splitlines()))]
         lost += [f"worker {worker}" for worker in sorted(self.workers - set(self.config.get_workers_ssh_hosts()))]
@@ -114,7 +115,7 @@ class Controller:
             raise _wrong(f"lost after {after}: {', '.join(lost)}", text)
 
     def forget_damage(self) -> None:
-        """What was damaged on purpose is not lost: the journal, and what was put aside for it."""
+        """Accept deliberate damage: take the current journal as the baseline, and delete the files set aside."""
         self._journal = self.paths.journal.read_bytes()
         for file in self.config.path.parent.iterdir():
             if file.name.endswith(UNREADABLE):
@@ -131,7 +132,7 @@ class Controller:
         return found
 
     def end(self) -> None:
-        """End what supervises, whatever became of it."""
+        """Kill all supervisors of this configuration, whatever their state."""
         for pid in self.supervisors():
             psutil.Process(pid).kill()
 

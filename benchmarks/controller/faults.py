@@ -1,4 +1,4 @@
-"""What befalls a controller: each function does one kind of harm, and sees to it that all is well afterwards."""
+"""Controller faults. Each function injects one kind and checks that the controller recovers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from sage_cluster import ClusterManager
 from sage_lab.machine import kernel
 
 PAUSE_SECONDS = 3.0
-"""Longer than what makes a silent node lost, see `benchmarks.controller.campaign.RECOVERY`."""
+"""Longer than ``silent_after`` in `benchmarks.controller.campaign.RECOVERY`, after which a node counts as lost."""
 A_DAY = 86400
 FORK = multiprocessing.get_context("fork")
 EDITS = 10
@@ -26,7 +26,7 @@ KEPT_STATE = ("operation_lock", "supervisor_lock", "supervisor_states", "wanted"
 
 
 def killed(controller: Controller, chance: Random, kills: int) -> None:
-    """Each operation is killed ``kills`` times at any moment of its life, in any order."""
+    """Kill each operation ``kills`` times, at random moments and in random order."""
     operations = {
         "start": ["start"],
         "stop": ["stop"],
@@ -51,14 +51,14 @@ def killed(controller: Controller, chance: Random, kills: int) -> None:
         process.kill()
         process.join()
         controller.check(f"'{name}' was killed after {moment:.3f} s")
-    controller.run("scale", "remove", controller.spare)  # it may be half in, or not there at all
+    controller.run("scale", "remove", controller.spare)  # may fail: the spare may be half added or absent
     controller.must("start")
     controller.await_states("running")
     controller.check("the next start")
 
 
 def supervisor_killed(controller: Controller, _: Random) -> None:
-    """The next start begins another, and only one."""
+    """Kill the supervisor, and check that the next start launches exactly one new one."""
     os.kill(controller.supervision.pid(), signal.SIGKILL)
     controller.must("start")
     if len(controller.supervisors()) != 1:
@@ -66,14 +66,14 @@ def supervisor_killed(controller: Controller, _: Random) -> None:
 
 
 def asleep(controller: Controller, chance: Random) -> None:
-    """The machine sleeps in the middle of an operation, and the supervisor with it: no node is lost by that."""
+    """Suspend an operation and the supervisor, as if the machine slept. No node may count as lost."""
     stopped = controller.supervision.pid()
     process = controller.begin("restart", "--rolling")
     process.join(chance.uniform(0.0, 0.2))
     for pid in (stopped, process.pid or 0):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP)
-    time.sleep(PAUSE_SECONDS)  # the length of the sleep
+    time.sleep(PAUSE_SECONDS)  # the simulated sleep
     for pid in (stopped, process.pid or 0):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGCONT)
@@ -84,7 +84,7 @@ def asleep(controller: Controller, chance: Random) -> None:
 
 
 def clock_jump(controller: Controller, chance: Random) -> None:
-    """The clock is set, by up to a day: the kernel moves its boot time along, which identifies processes."""
+    """Simulate a clock jump of up to a day. It shifts the kernel's boot time, which is used to identify processes."""
     lines = Path("/proc/stat").read_text().splitlines()
     seconds = chance.randint(-A_DAY, A_DAY)
     moved = [f"btime {int(line.split()[1]) + seconds}" if line.startswith("btime") else line for line in lines]
@@ -105,7 +105,7 @@ def clock_jump(controller: Controller, chance: Random) -> None:
 
 
 def full_disk(controller: Controller, chance: Random) -> None:
-    """No room beside the configuration: what runs goes on and is repaired, and everything can be stopped."""
+    """Fill the configuration's disk, and check that the cluster keeps running, is repaired, and can be stopped."""
     filler = controller.config.path.with_name("filler")
     with filler.open("wb", buffering=0) as file:
         for size in (1 << 16, 1 << 10, 1):
@@ -128,7 +128,7 @@ def full_disk(controller: Controller, chance: Random) -> None:
 
 
 def torn_state(controller: Controller, chance: Random) -> None:
-    """A power cut or a bad disk: state files say half of what they did, or anything."""
+    """Truncate or corrupt the state files, as a power cut or a bad disk would."""
     for name in KEPT_STATE:
         file: Path = getattr(controller.paths, name)
         old = file.read_bytes() if file.exists() else b""
@@ -145,7 +145,7 @@ def torn_state(controller: Controller, chance: Random) -> None:
 
 
 def edited(controller: Controller, chance: Random) -> None:
-    """An editor saves the configuration while operations change it: no edit is lost."""
+    """Edit the configuration while operations change it. No edit may be lost."""
     path = controller.config.path
 
     def edit() -> None:
@@ -167,7 +167,7 @@ HARM = (supervisor_killed, asleep, clock_jump, full_disk, torn_state, edited)
 
 
 def _save(path: Path, text: str, *, in_place: bool) -> None:
-    """As editors do: into the same file, or by another one that takes its place."""
+    """Save a file as editors do: in place, or by renaming a new file over it."""
     if in_place:
         path.write_text(text)
         return
@@ -176,7 +176,7 @@ def _save(path: Path, text: str, *, in_place: bool) -> None:
 
 
 def _fail(controller: Controller, worker: str) -> None:
-    """In a process of its own: this one stays without threads, so that it can be copied."""
+    """Simulate a worker failure from a child process, so that this one stays single-threaded and safe to fork."""
     process = FORK.Process(target=lambda: ClusterManager(controller.config).workers.simulate_failure(worker))
     process.start()
     _end_well(process)

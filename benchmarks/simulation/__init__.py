@@ -1,1 +1,1 @@
-"""Many nodes without machines: SSH servers in one process answer the managers' requests to a node."""
+"""Simulated nodes: SSH servers in a single process that answer the managers' requests."""

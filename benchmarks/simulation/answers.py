@@ -1,4 +1,4 @@
-"""What simulated nodes say: plausible answers to the commands of `sage_cluster.on_node.main`, without Ray."""
+"""Plausible answers to the commands of `sage_cluster.on_node.main`, without Ray."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Spec = dict[str, Any]
 
 
 class SimulatedCluster:
-    """Which of the simulated nodes have a raylet; every node answers the managers by `answer`."""
+    """Tracks which simulated nodes run a raylet, and answers the managers' commands for them."""
 
     def __init__(self) -> None:
         self._session = ""
@@ -21,7 +21,7 @@ class SimulatedCluster:
         self._on_end: dict[str, set[Callable[[], None]]] = {}
 
     def answer(self, address: str, command: str, spec: Spec) -> Spec:
-        """The answer of the node at this address. A command that no simulated node knows is a problem, as there."""
+        """The answer of the node at this address. An unknown command returns a ``problem``, as on a real node."""
         commands: dict[str, Callable[[str, Spec], Spec]] = {
             "plan_start": self._plan_start,
             "start": self._start,
@@ -40,7 +40,7 @@ class SimulatedCluster:
         return commands[command](address, spec)
 
     def heartbeat(self, address: str, spec: Spec) -> Spec:
-        """What the watch on a node says, see `sage_cluster.on_node.watch`."""
+        """A node's heartbeat message; see `sage_cluster.on_node.watch`."""
         is_head = spec["role"] == "head"
         node_id, _ = self._raylets.get(address, ("", ""))
         running = [*(["dashboard", "gcs"] if is_head else []), "raylet"] if node_id else []
@@ -55,13 +55,13 @@ class SimulatedCluster:
         }
 
     def watch(self, address: str, on_end: Callable[[], None]) -> Callable[[], None]:
-        """Have ``on_end`` called when the raylet there is killed; returns what takes that back."""
+        """Register ``on_end`` to be called when the node's raylet is killed. Returns a function to unregister it."""
         watches = self._on_end.setdefault(address, set())
         watches.add(on_end)
         return lambda: watches.discard(on_end)
 
     def _exchange(self, _: str, spec: Spec) -> Spec:
-        """There is one controller, so every lease is granted and nothing is news to it."""
+        """Grant every lease and report no changes, since there is only one controller."""
         echoed: Spec = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
         return {**echoed, "leases": {}, "outcome": "kept", "missed_stop": False}
 
@@ -88,7 +88,7 @@ class SimulatedCluster:
         return {"was_running": bool(known), "stopped": stopped, **nothing}
 
     def _drain(self, _: str, spec: Spec) -> Spec:
-        """Without work a drained raylet ends at once."""
+        """Remove the raylet immediately, since it has no work to finish."""
         drained = [address for address, (node_id, _name) in self._raylets.items() if node_id == spec["node_id"]]
         for address in drained:
             del self._raylets[address]

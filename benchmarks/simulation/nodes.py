@@ -1,4 +1,4 @@
-"""Simulated nodes for the body of a `with`: their process, and a configuration that names them."""
+"""A context manager that starts simulated nodes and writes their configuration."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from sage_cluster import ConfigManager
 
 END_SECONDS = 30.0
 PATIENCE = 60.0
-"""Seconds: all nodes share one process here, so one of them may answer late where a real one would not."""
+"""A generous timeout in seconds: all nodes share one process, so they can answer later than real ones."""
 
 
 @contextmanager
 def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
-    """A head and so many workers, none of them started yet. Raises BenchmarkError when they cannot be played."""
+    """Simulate a head and ``workers`` workers, with Ray not started. Raises BenchmarkError if the server fails."""
     with TemporaryDirectory(prefix="sage-simulation-") as name:
         directory = Path(name)
         command = [sys.executable, "-m", "benchmarks.simulation.server", name, str(workers + 1)]
@@ -40,7 +40,7 @@ def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
             yield ConfigManager(_configuration(directory, workers, int(port)))
         finally:
             try:
-                server.communicate(timeout=END_SECONDS)  # its standard input closes, so it ends
+                server.communicate(timeout=END_SECONDS)  # closing stdin makes the server exit
             except subprocess.TimeoutExpired:
                 server.kill()
                 server.communicate()
@@ -56,9 +56,9 @@ def _configuration(directory: Path, workers: int, port: int) -> Path:
             "known_hosts": str(directory / "known_hosts"),
             "connect_timeout": PATIENCE,
         },
-        # As many at once as ssh.max_connections; the default is for nodes that run Ray.
+        # start_concurrency matches ssh.max_connections; its default is meant for nodes that really run Ray.
         "cluster": {"start_concurrency": 50, "answer_timeout": PATIENCE, "start_timeout": 600},
-        # No supervisor by itself: it is measured alone.
+        # Do not start a supervisor automatically: it is measured separately.
         "recovery": {"enabled": False, "suspect_after": PATIENCE, "silent_after": 2 * PATIENCE},
         "workers_ssh_hosts": ",".join(f"{host}:{port}" for host in others),
     }

@@ -28,7 +28,7 @@ def addresses(count: int) -> list[str]:
 
 
 async def serve(directory: Path, count: int) -> None:
-    """Play ``count`` nodes until standard input closes.
+    """Simulate ``count`` nodes until standard input closes.
 
     Writes ``key`` (to log in with) and ``known_hosts`` into the directory, then prints the port.
     """
@@ -42,7 +42,7 @@ async def serve(directory: Path, count: int) -> None:
         try:
             await _command(cluster, process)
         except (asyncssh.Error, BrokenPipeError):
-            process.close()  # its client has gone
+            process.close()  # the client has disconnected
 
     port = _free_port()
     # asyncssh 2.25 counts unfinished logins over all listeners; real nodes each have a limit of their own.
@@ -69,15 +69,15 @@ async def serve(directory: Path, count: int) -> None:
 
 
 def _free_port() -> int:
-    """One port for all: with port 0, each address would get another."""
+    """Pick one port for all nodes. Binding each to port 0 would give them different ports."""
     with socket.create_server((addresses(1)[0], 0)) as probe:
         return int(probe.getsockname()[1])
 
 
 async def _command(cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes]) -> None:
-    """Do one command as a node does: the program in the command line is not run."""
+    """Answer one command as a node would, without running the program in its command line."""
     words = WORD.findall(process.command or "")
-    after = words.index(shlex.quote(RUN)) + 3  # the shell's name and the program, which shlex takes a long time to read
+    after = words.index(shlex.quote(RUN)) + 3  # skip the shell's name and the program, which shlex parses slowly
     command, request, nonce = shlex.split(" ".join(words[after : after + 3]))
     address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
 
