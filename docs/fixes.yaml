@@ -76,7 +76,7 @@ fix:
   LogNotFoundError: Name a log that the message lists; a head that never started has none.
   ConnectionError: Check which program listens on this port (`ss -ltnp`), then try again.
   "two connections in a row broke before a command could be sent": Check whether the machine is overloaded or restarting, then try again.
-  "the connection ended before the command": Check whether the machine is overloaded or restarting, then try again.
+  "the connection closed before the command finished": Check whether the machine is overloaded or restarting, then try again.
   RayDoesNotAnswerError: Check with `sage-cluster status` that the head is running; on a busy machine, try again.
   RayStartFailedError: The message shows the end of Ray's own logs, and the remedy if the cause was a setting, memory, a limit or load.
   StartError: Do what the message says on this node, then start it again.
@@ -146,5 +146,5 @@ why:
   "the node sent no heartbeat for … s": "The node or its network failed during the transfer. Complete files are not sent again."
   # The lab
   "no container engine answers: …": "`docker` cannot reach an engine. `DOCKER_HOST` selects another one; under `sudo`, root's environment applies. In a clone, `sudo scripts/with-docker.sh COMMAND` starts one for a command. For a sweep: if the lab's engine is gone for good, so are its containers; unmount what is below the lab's directory and remove it."
-  "the container engine runs on another machine, or in one (its kernel is …)": "Docker Desktop, or a remote `DOCKER_HOST`. `--provider container` needs no engine."
+  "the container engine runs on another host or in a virtual machine (its kernel is …)": "Docker Desktop, or a remote `DOCKER_HOST`. `--provider container` needs no engine."
   "the engine already has objects (…) of a Compose project …": "A lab of this name keeps its state elsewhere, or the Compose project is unrelated. Nothing was touched."

@@ -9,7 +9,7 @@ from typing import Any
 from sage_cli.deprecation import rename, warn
 from sage_lab.errors import LabError
 
-_BESIDES = 5
+_BESIDES_POSITION = 5
 """The former position of Kind's ``besides`` argument, now taken by ``needs``."""
 
 
@@ -25,9 +25,9 @@ def lab_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
 def kind_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
     """Convert Kind's former arguments: ``kind`` is now ``name``, and ``needs`` did not exist."""
     rename(kwargs, kind="name")
-    if len(args) > _BESIDES and callable(args[_BESIDES]):
+    if len(args) > _BESIDES_POSITION and callable(args[_BESIDES_POSITION]):
         warn("passing besides to Kind by position", "keyword arguments", depth=2)
-        args.insert(_BESIDES, None)
+        args.insert(_BESIDES_POSITION, None)
 
 
 class FormerLab:

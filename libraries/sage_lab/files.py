@@ -23,7 +23,7 @@ SHARED_DIRECTORY = "/mnt/shared"
 """A directory that all container nodes can read and write, and that outlives any one node."""
 CONNECT_TIMEOUT = 10
 """OpenSSH's connect timeout in seconds, before scaling by the slowdown."""
-SLOW_NODES = "sage_lab.slow_nodes"
+TIMEOUT_HOOKS = "sage_lab.slow_nodes"
 """The entry point group for scaling other timeouts. Each is called with the SAGE config's path and the slowdown."""
 
 
@@ -98,8 +98,8 @@ def ssh_config(nodes: Sequence[LabNode], key: Path, known: Path) -> str:
 
 
 def _host_block(name: str, address: str, port: int) -> str:
-    listens = f"    Port {port}\n" if port != SSH_PORT else ""
-    return f"Host {name}\n    HostName {address}\n{listens}"
+    port_line = f"    Port {port}\n" if port != SSH_PORT else ""
+    return f"Host {name}\n    HostName {address}\n{port_line}"
 
 
 def _host_settings(user: str, key: Path, known: Path) -> str:
@@ -143,7 +143,7 @@ def sage_config(
             "known_hosts": str(known),
             # The nodes are on this machine, so a healthy one answers at once.
             "connect_timeout": 3,
-            "workers": [{"host": one.name} for one in nodes if one.role == "worker"],
+            "workers": [{"host": machine.name} for machine in nodes if machine.role == "worker"],
         },
         "remote": programs,
         # Nodes that share a machine start slowly together, and Ray gives up on a slow start.
@@ -153,13 +153,13 @@ def sage_config(
     return _yaml(config)
 
 
-def be_patient(config: Path, ssh: Path, slowdown: float) -> None:
+def scale_timeouts(config: Path, ssh: Path, slowdown: float) -> None:
     """Multiply the timeouts of OpenSSH and of the SAGE configuration by the slowdown."""
     scale_ssh_timeout(ssh, slowdown)
     from importlib.metadata import entry_points  # noqa: PLC0415 - only needed here
 
-    for waiting in entry_points(group=SLOW_NODES):
-        waiting.load()(config, slowdown)
+    for entry_point in entry_points(group=TIMEOUT_HOOKS):
+        entry_point.load()(config, slowdown)
 
 
 def scale_ssh_timeout(ssh: Path, slowdown: float) -> None:
@@ -171,7 +171,10 @@ def scale_ssh_timeout(ssh: Path, slowdown: float) -> None:
 def write_static(directory: Path, inventory: Inventory) -> None:
     """Write the OpenSSH and the SAGE configuration of machines that exist already into the lab's directory."""
     key, known = Path(inventory.machines[0].key), Path(inventory.known_hosts)
-    blocks = [_host_block(one.name, one.control_address or one.host, one.port) for one in inventory.machines]
+    blocks = [
+        _host_block(machine.name, machine.control_address or machine.host, machine.port)
+        for machine in inventory.machines
+    ]
     blocks.append(_host_settings(inventory.machines[0].user, key, known))
     (directory / "ssh_config").write_text("\n".join(blocks), encoding="utf-8")
     (directory / "config.yaml").write_text(static_sage_config(inventory), encoding="utf-8")
@@ -180,11 +183,11 @@ def write_static(directory: Path, inventory: Inventory) -> None:
 def static_sage_config(inventory: Inventory) -> str:
     """The SAGE configuration of machines that exist already, as YAML; spares are not in it."""
     head = inventory.machines[0]
-    others = [one for one in inventory.machines if one.role == "worker"]
+    workers = [machine for machine in inventory.machines if machine.role == "worker"]
     keys = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
     node = {key: value for key in keys if (value := getattr(inventory, key)) is not None}
     # Spares can join as workers, so use a spare's Ray and Python paths if there is no worker.
-    program = (others or [one for one in inventory.machines if one.role == "spare"] or [head])[0]
+    program = (workers or [machine for machine in inventory.machines if machine.role == "spare"] or [head])[0]
     return _yaml(
         {
             "head": {
@@ -201,7 +204,7 @@ def static_sage_config(inventory: Inventory) -> str:
                 "user": head.user,
                 "key_path": head.key,
                 "known_hosts": inventory.known_hosts,
-                "workers": [{"host": one.host, "port": one.port} for one in others],
+                "workers": [{"host": machine.host, "port": machine.port} for machine in workers],
             },
             "remote": {"ray_command": program.ray, "python_path": program.python},
         }
@@ -211,8 +214,8 @@ def static_sage_config(inventory: Inventory) -> str:
 def _yaml(config: Mapping[str, object]) -> str:
     import yaml  # noqa: PLC0415 - only needed here
 
-    class Plain(yaml.SafeDumper):
+    class NoAliasDumper(yaml.SafeDumper):
         def ignore_aliases(self, data: object) -> bool:  # noqa: ARG002 - the name is PyYAML's
             return True
 
-    return yaml.dump({**config, **STAMP}, Dumper=Plain, sort_keys=False)
+    return yaml.dump({**config, **STAMP}, Dumper=NoAliasDumper, sort_keys=False)

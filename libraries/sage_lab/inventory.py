@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from sage_lab.inventory_file import Entry
 
 _MACHINE_KEYS = ("name", "role", "host", "control_address", "port", "user", "key", "become", "python", "ray")
-_FOR_ALL = ("port", "user", "key", "become", "python", "ray")
-_LARGEST_PORT = 65535
+_SHARED_KEYS = ("port", "user", "key", "become", "python", "ray")
+_MAX_PORT = 65535
 
 
 @dataclass(frozen=True)
@@ -57,13 +57,13 @@ class Inventory(FormerInventory):
         from sage_lab.inventory_file import read  # noqa: PLC0415 - only needed here
 
         top = read(Path(path))
-        top.only((*[field.name for field in fields(cls) if field.name != "path"], *_FOR_ALL))
+        top.check_keys((*[field.name for field in fields(cls) if field.name != "path"], *_SHARED_KEYS))
         machines = [_machine(entry, top) for entry in top.entries("machines")]
         _check(machines, top)
         order = ("head", "worker", "spare")
         return cls(
             path=str(Path(path).resolve()),
-            machines=tuple(sorted(machines, key=lambda one: order.index(one.role))),
+            machines=tuple(sorted(machines, key=lambda machine: order.index(machine.role))),
             known_hosts=top.local_path("known_hosts", "~/.ssh/known_hosts"),
             temp_dir=top.text("temp_dir", cls.temp_dir),
             log_dir=top.text("log_dir", "") or None,
@@ -74,24 +74,26 @@ class Inventory(FormerInventory):
     @classmethod
     def from_mapping(cls, content: Mapping[str, Any]) -> Inventory:
         """Rebuild an inventory from the result of ``as_dict``."""
-        return cls(**{**content, "machines": tuple(ListedMachine(**one) for one in content["machines"])})
+        return cls(**{**content, "machines": tuple(ListedMachine(**machine) for machine in content["machines"])})
 
     def as_dict(self) -> dict[str, Any]:
         """Plain values that ``from_mapping`` reads back."""
-        return {**asdict(self), "machines": [asdict(one) for one in self.machines]}
+        return {**asdict(self), "machines": [asdict(machine) for machine in self.machines]}
 
     def topology(self) -> Topology:
         """A topology with the inventory's workers and spares. Its sizes are defaults, not the machines' real ones."""
-        workers = sum(one.role == "worker" for one in self.machines)
-        return Topology(workers=workers, spares=tuple(one.name for one in self.machines if one.role == "spare"))
+        workers = sum(machine.role == "worker" for machine in self.machines)
+        return Topology(
+            workers=workers, spares=tuple(machine.name for machine in self.machines if machine.role == "spare")
+        )
 
     def need(self, wanted: Topology) -> None:
         """Raise InventoryError unless the inventory has enough workers and all the wanted spares."""
-        have = self.topology()
-        missing = [spare for spare in wanted.spares if spare not in have.spares]
-        if have.workers < wanted.workers or missing:
+        listed = self.topology()
+        missing = [spare for spare in wanted.spares if spare not in listed.spares]
+        if listed.workers < wanted.workers or missing:
             raise InventoryError(
-                f"has {have.workers} workers and the spares {', '.join(have.spares) or 'none'}; wanted are "
+                f"has {listed.workers} workers and the spares {', '.join(listed.spares) or 'none'}; the lab needs "
                 f"{wanted.workers} workers and the spares {', '.join(wanted.spares) or 'none'}",
                 where=self.path,
                 fix="add machines with 'role: worker' or 'role: spare'",
@@ -99,54 +101,56 @@ class Inventory(FormerInventory):
 
 
 def _machine(entry: Entry, top: Entry) -> ListedMachine:
-    entry.only(_MACHINE_KEYS)
+    entry.check_keys(_MACHINE_KEYS)
 
-    def of(key: str) -> Entry:
+    def entry_for(key: str) -> Entry:
         return entry if entry.has(key) or not top.has(key) else top
 
     name = entry.text("name")
     if not NODE_NAME.fullmatch(name):
-        raise entry.wrong(
+        raise entry.error_for(
             "name", f"{name!r} cannot be a node's name", "use up to 32 lowercase letters, digits and hyphens"
         )
-    port = of("port").number("port", ListedMachine.port) or ListedMachine.port
-    if port > _LARGEST_PORT:
-        raise of("port").wrong("port", f"{port} is not a port", "give a number from 1 to 65535")
+    port = entry_for("port").number("port", ListedMachine.port) or ListedMachine.port
+    if port > _MAX_PORT:
+        raise entry_for("port").error_for("port", f"{port} is not a port", "give a number from 1 to 65535")
     role: Role = entry.choice("role", get_args(Role), "worker")
-    become: Become = of("become").choice("become", get_args(Become), ListedMachine.become)
+    become: Become = entry_for("become").choice("become", get_args(Become), ListedMachine.become)
     return ListedMachine(
         name=name,
         role=role,
         host=entry.text("host", name),
-        user=of("user").text("user"),
-        key=of("key").local_path("key"),
+        user=entry_for("user").text("user"),
+        key=entry_for("key").local_path("key"),
         port=port,
         control_address=entry.text("control_address", ""),
         become=become,
-        python=of("python").text("python", ListedMachine.python),
-        ray=of("ray").text("ray", ListedMachine.ray),
+        python=entry_for("python").text("python", ListedMachine.python),
+        ray=entry_for("ray").text("ray", ListedMachine.ray),
     )
 
 
 def _check(machines: list[ListedMachine], top: Entry) -> None:
     """Validate the rules that involve several machines."""
-    heads = [one.name for one in machines if one.role == "head"]
+    heads = [machine.name for machine in machines if machine.role == "head"]
     if len(heads) != 1:
-        raise top.wrong("machines", f"{len(heads)} machines have the role head", "give it to exactly one")
+        raise top.error_for("machines", f"{len(heads)} machines have the role head", "give it to exactly one")
     for key in ("name", "host"):
-        values = [f"{getattr(one, key)}:{one.port}" if key == "host" else one.name for one in machines]
-        twice = sorted({value for value in values if values.count(value) > 1})
-        if twice:
-            raise top.wrong("machines", f"more than one machine has the {key} {twice[0]}", "name each machine once")
+        values = [f"{getattr(machine, key)}:{machine.port}" if key == "host" else machine.name for machine in machines]
+        duplicates = sorted({value for value in values if values.count(value) > 1})
+        if duplicates:
+            raise top.error_for(
+                "machines", f"more than one machine has the {key} {duplicates[0]}", "name each machine once"
+            )
     for key in ("user", "key"):
-        values = sorted({getattr(one, key) for one in machines})
+        values = sorted({getattr(machine, key) for machine in machines})
         if len(values) > 1:
-            raise top.wrong(
+            raise top.error_for(
                 key, f"differs between the machines: {', '.join(values)}", "use the same one on all machines"
             )
     for key in ("python", "ray"):
-        values = sorted({getattr(one, key) for one in machines if one.role != "head"})
+        values = sorted({getattr(machine, key) for machine in machines if machine.role != "head"})
         if len(values) > 1:
-            raise top.wrong(
+            raise top.error_for(
                 key, f"differs between the workers: {', '.join(values)}", "install it at the same path on all workers"
             )

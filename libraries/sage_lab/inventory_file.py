@@ -67,7 +67,7 @@ class Entry:
         """Whether this mapping has the key."""
         return key in self._nodes
 
-    def only(self, known: Sequence[str]) -> None:
+    def check_keys(self, known: Sequence[str]) -> None:
         """Raise InventoryError for any key that is not in ``known``."""
         for name, key in self._keys.items():
             if name not in known:
@@ -79,7 +79,7 @@ class Entry:
         if value is None and default is not None:
             return default
         if not isinstance(value, str) or not value.strip() or not value.isprintable():
-            raise self.wrong(key, "is missing" if value is None else f"is {value!r}", "give a string")
+            raise self.error_for(key, "is missing" if value is None else f"is {value!r}", "give a string")
         return value
 
     def number(self, key: str, default: int | None) -> int | None:
@@ -88,7 +88,7 @@ class Entry:
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, int) or value < 1:
-            raise self.wrong(key, f"is {value!r}", "give a positive integer")
+            raise self.error_for(key, f"is {value!r}", "give a positive integer")
         return value
 
     def size(self, key: str) -> int | None:
@@ -99,7 +99,7 @@ class Entry:
         with suppress(ValueError):
             if size := sizes.parse_size(str(as_number(value))):
                 return size
-        raise self.wrong(key, f"is {value!r}", f"give {sizes.EXPECTED}")
+        raise self.error_for(key, f"is {value!r}", f"give {sizes.EXPECTED}")
 
     def choice(self, key: str, choices: tuple[Choice, ...], default: Choice) -> Choice:
         """The key's value. Raises InventoryError unless it is one of ``choices``."""
@@ -107,7 +107,7 @@ class Entry:
         for choice in choices:
             if value == choice:
                 return choice
-        raise self.wrong(key, f"is {value!r}", f"use {', '.join(choices)}")
+        raise self.error_for(key, f"is {value!r}", f"use {', '.join(choices)}")
 
     def local_path(self, key: str, default: str | None = None) -> str:
         """The key's value as an absolute local path. Relative paths start at the file's directory."""
@@ -117,7 +117,7 @@ class Entry:
         """A list of mappings. Raises InventoryError when it is missing or holds something else."""
         node = self._nodes.get(key)
         if not isinstance(node, yaml.SequenceNode) or not node.value:
-            raise self.wrong(
+            raise self.error_for(
                 key, "is missing or not a list", "list one entry per machine below it, such as '- name: head'"
             )
         for item in node.value:
@@ -125,7 +125,7 @@ class Entry:
                 raise self._error(item, key, "has an entry without keys", "write '- name: worker-1'")
         return [Entry(self._path, item) for item in node.value]
 
-    def wrong(self, key: str, what: str, fix: str) -> InventoryError:
+    def error_for(self, key: str, what: str, fix: str) -> InventoryError:
         """Build an error for a key, at the line of its value or, if the key is missing, of this mapping."""
         return self._error(self._nodes.get(key), key, what, fix)
 

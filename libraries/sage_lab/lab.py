@@ -126,15 +126,15 @@ class Lab(compat.FormerLab):
     def _adopt_for(cls, topology: Topology, provider: str, project: VagrantProject, report: Report) -> Lab:
         if provider not in {VAGRANT, FULL_MACHINES}:
             raise LabExistsError(
-                f"the lab {project.lab_name} is made of Vagrant's machines, not by the provider {provider}",
+                f"the lab {project.lab_name} was created by 'vagrant up', not by the provider {provider}",
                 where=str(project.dotfiles),
                 fix="choose another name, or run 'vagrant destroy -f'",
             )
         lab = cls._adopt(project, report)
         lab.check_ready()
         report(f"lab {lab.name} uses the machines of 'vagrant up'")
-        there = {node.name for node in lab.nodes}
-        if missing := [node.name for node in nodes_of(topology) if node.name not in there]:
+        existing = {node.name for node in lab.nodes}
+        if missing := [node.name for node in nodes_of(topology) if node.name not in existing]:
             report(f"it has no {', '.join(missing)}; to add: {lab.how_to_add(missing)}")
         return lab
 
@@ -226,7 +226,7 @@ class Lab(compat.FormerLab):
             raise LabError(
                 "without root, a thread that enters the lab's network cannot leave it again",
                 where=f"lab {self.name}",
-                fix="use lab.inside(work, resolve_names=True), or start the program by 'sage-lab exec -- PROGRAM'",
+                fix="use lab.inside(work, resolve_names=True), or start the program with 'sage-lab exec -- PROGRAM'",
             )
         with namespaces.restored():
             if not self._is_entered():
@@ -308,7 +308,7 @@ class Lab(compat.FormerLab):
             log.warning("lab %s: %s", self.name, warning)
 
     def _bring_up(self, report: Report, *, replace: bool) -> None:
-        if self._is_there():
+        if self._is_reusable():
             report(f"lab {self.name} is up already")
             self._warn()
             return
@@ -332,7 +332,7 @@ class Lab(compat.FormerLab):
             replace_json(self.directory / DESCRIPTION, self._description())  # written last: marks the lab complete
         except BaseException as error:
             failure_logs.keep(error, self.directory, self._provider.logs())
-            with _noting(error):
+            with _noting_cleanup_failure(error):
                 undo_all(self.directory)
             raise
 
@@ -348,17 +348,17 @@ class Lab(compat.FormerLab):
 
     def _measure_slowdown(self, report: Report) -> None:
         head = self.nodes[0].name
-        slower = slowdown.measure(
+        factor = slowdown.measure(
             self.directory,
             head,
             lambda text, timeout: self.run(head, [self.node(head).python, "-c", text], user="sage", timeout=timeout),
             self._provider.sharing_one_cpu(),
         )
-        if slower > 1:
-            report(f"slowdown {slower:g}: all timeouts are multiplied by it")
-            files.be_patient(self.config_path, self.ssh_config_path, slower)
+        if factor > 1:
+            report(f"slowdown {factor:g}: all timeouts are multiplied by it")
+            files.scale_timeouts(self.config_path, self.ssh_config_path, factor)
 
-    def _is_there(self) -> bool:
+    def _is_reusable(self) -> bool:
         """Whether an identical lab is up, with healthy nodes and no active faults."""
         if read_description(self.directory) != self._description() or self._has_faults():
             return False
@@ -384,14 +384,18 @@ class Lab(compat.FormerLab):
 
     def _difference(self) -> str:
         """How the lab that is up differs from the wanted one."""
-        there, wanted = read_description(self.directory) or {}, self._description()
-        if there == wanted:
+        existing, wanted = read_description(self.directory) or {}, self._description()
+        if existing == wanted:
             return "one of its nodes is down or has a fault"
         # Parsing fills in defaults for keys that an earlier release did not write.
-        choices = (Choice.from_mapping(there, where=str(self.directory / DESCRIPTION)), self._choice)
-        was, should = ({"provider": one.provider, **one.topology.as_dict()} for one in choices)
-        other = [f"its {key} is {was.get(key)}, not {value}" for key, value in should.items() if was.get(key) != value]
-        return ", ".join(other) or "it was built by a different version of the code"
+        choices = (Choice.from_mapping(existing, where=str(self.directory / DESCRIPTION)), self._choice)
+        actual, expected = ({"provider": choice.provider, **choice.topology.as_dict()} for choice in choices)
+        differences = [
+            f"its {key} is {actual.get(key)}, not {value}"
+            for key, value in expected.items()
+            if actual.get(key) != value
+        ]
+        return ", ".join(differences) or "it was built by a different version of the code"
 
     def _description(self) -> dict[str, object]:
         made_of = {**self._provider.describe(), **({} if self.is_adopted else {"code": fingerprint.of_code()})}
@@ -405,9 +409,9 @@ class Lab(compat.FormerLab):
 
 
 @contextlib.contextmanager
-def _noting(error: BaseException) -> Iterator[None]:
+def _noting_cleanup_failure(error: BaseException) -> Iterator[None]:
     """Attach a cleanup failure to ``error`` as a note, so that it does not hide the original error."""
     try:
         yield
-    except LabError as second:
-        error.add_note(f"cleaning up failed too: {second}")
+    except LabError as cleanup_error:
+        error.add_note(f"cleaning up failed too: {cleanup_error}")

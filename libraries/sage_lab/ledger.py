@@ -37,7 +37,7 @@ An undo must be safe to repeat, and must accept a missing target.
 """
 Owns = Callable[[Path, str], bool]
 """Whether the lab of this directory can own the target, judged by the names alone."""
-AnUndo = TypeVar("AnUndo", bound=Undo)
+UndoFunction = TypeVar("UndoFunction", bound=Undo)
 
 
 class Undoer(NamedTuple):
@@ -50,10 +50,10 @@ class Undoer(NamedTuple):
 UNDOERS: dict[str, Undoer] = {}
 
 
-def undoes(kind: str, owns: Owns) -> Callable[[AnUndo], AnUndo]:
+def undoes(kind: str, owns: Owns) -> Callable[[UndoFunction], UndoFunction]:
     """Register the decorated function as the undo of a kind."""
 
-    def register(undo: AnUndo) -> AnUndo:
+    def register(undo: UndoFunction) -> UndoFunction:
         UNDOERS[kind] = Undoer(undo, owns)
         return undo
 
@@ -86,15 +86,15 @@ class Ledger:
         with self._lock, self._open(os.O_RDWR | os.O_CREAT) as descriptor:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
             # A partial line of an interrupted writer (killed, or a full disk) would spoil the next one.
-            whole = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
-            os.ftruncate(descriptor, whole)
+            valid_length = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
+            os.ftruncate(descriptor, valid_length)
             written = 0
             try:
-                written = os.pwrite(descriptor, line.encode(), whole)
+                written = os.pwrite(descriptor, line.encode(), valid_length)
                 os.fsync(descriptor)
             finally:
                 if written < len(line):
-                    os.ftruncate(descriptor, whole)
+                    os.ftruncate(descriptor, valid_length)
             if written < len(line):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
@@ -122,29 +122,29 @@ class Ledger:
             import_module("sage_lab.undoers")  # imported late: only a sweep needs these modules
             undoers = UNDOERS
         removed: list[str] = []
-        stayed: list[str] = []
+        failures: list[str] = []
         done: set[Entry] = set()
         for entry in reversed(self.entries()):
             if entry in done:
                 continue
             done.add(entry)
             if entry.kind not in undoers:
-                stayed.append(f"{entry}: this kind is unknown")
+                failures.append(f"{entry}: this kind is unknown")
                 continue
             undoer = undoers[entry.kind]
             if not undoer.owns(self.path.parent, entry.target):
-                stayed.append(f"{entry}: a lab of this name cannot own that, it was left alone")
+                failures.append(f"{entry}: a lab of this name cannot own that, it was left alone")
                 continue
-            if stayed and entry.target == str(self.path.parent):
+            if failures and entry.target == str(self.path.parent):
                 continue
             try:
                 if answer := undoer.undo(entry.target):
                     removed.append(answer if isinstance(answer, Left) else str(entry))
             except (OSError, LabError) as error:
-                stayed.append(f"{entry}: {error}")
-        if stayed:
+                failures.append(f"{entry}: {error}")
+        if failures:
             raise SweepError(
-                "could not be removed:\n  " + "\n  ".join(stayed),
+                "could not be removed:\n  " + "\n  ".join(failures),
                 where=str(self.path),
                 fix="stop the processes that use them, then run 'sage-lab sweep' again",
             )
@@ -169,10 +169,10 @@ class Ledger:
                 fix="free some space on that disk, or check that path; then try again",
             ) from error
 
-    def _check(self, found: os.stat_result) -> None:
-        if not stat.S_ISREG(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o022:
+    def _check(self, status: os.stat_result) -> None:
+        if not stat.S_ISREG(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o022:
             raise LedgerError(
-                f"the ledger is not trusted: it belongs to user {found.st_uid} and has mode {found.st_mode:o}",
+                f"the ledger is not trusted: it belongs to user {status.st_uid} and has mode {status.st_mode:o}",
                 where=str(self.path),
                 fix=f"run the command as the lab's owner, who alone may write the ledger; this is user {os.geteuid()}",
             )

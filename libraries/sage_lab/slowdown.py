@@ -11,7 +11,7 @@ from sage_lab.model import Completed
 
 REFERENCE = 1.0
 """CPU seconds in which a node with slowdown 1 imports Ray; a fast machine needs about half."""
-QUESTION = "import os, ray; print('slowdown', sum(os.times()[:2]))"
+PROBE_SCRIPT = "import os, ray; print('slowdown', sum(os.times()[:2]))"
 _FILE = "slowdown"
 _FORMER_FILE = "pace"
 _DEADLINE = 300.0
@@ -34,13 +34,13 @@ def measure(directory: Path, head: str, import_ray: Callable[[str, float], Compl
 
 
 def _import_seconds(head: str, import_ray: Callable[[str, float], Completed]) -> float:
-    done = import_ray(QUESTION, _DEADLINE)
-    found = [line.split() for line in done.stdout.splitlines() if line.startswith("slowdown ")]
-    if done.returncode != 0 or not found:
+    done = import_ray(PROBE_SCRIPT, _DEADLINE)
+    answers = [line.split() for line in done.stdout.splitlines() if line.startswith("slowdown ")]
+    if done.returncode != 0 or not answers:
         raise NodeNotReadyError(
             f"it cannot import Ray: {done.stderr.strip()[-500:]}", where=head, fix="check the node's Python environment"
         )
-    return float(found[-1][1])
+    return float(answers[-1][1])
 
 
 def of(directory: Path) -> float:

@@ -24,7 +24,7 @@ from sage_lab.vagrant_project import VagrantProject
 
 HOME = Path("/var/lib/sage-lab")
 DESCRIPTION = "lab.json"
-REMOVALS = 20
+REMOVAL_ATTEMPTS = 20
 """Attempts to remove a lab's directory. A cluster's managers keep writing to it until they notice that it is gone."""
 _FORMER_LIFETIMES = {"container": "boot", "static": "own"}
 """The lifetime by provider, for labs of the first release, which did not record it."""
@@ -33,8 +33,8 @@ _NAME = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?")
 
 def home() -> Path:
     """The state directory: $SAGE_LAB_HOME, else /var/lib/sage-lab for root and ~/.local/state/sage-lab for others."""
-    own = HOME if user_namespace.is_root() else Path("~/.local/state/sage-lab").expanduser()
-    return Path(os.environ.get("SAGE_LAB_HOME") or own).resolve()
+    default = HOME if user_namespace.is_root() else Path("~/.local/state/sage-lab").expanduser()
+    return Path(os.environ.get("SAGE_LAB_HOME") or default).resolve()
 
 
 def default_name(provider: str | None = None) -> str:
@@ -56,8 +56,8 @@ def vagrant_project_of(name: str) -> VagrantProject | None:
         project = VagrantProject(Path(adopted))
         if "head" in project.machines():
             return project
-    found = VagrantProject.find()
-    return found if found and found.lab_name == name else None
+    local_project = VagrantProject.find()
+    return local_project if local_project and local_project.lab_name == name else None
 
 
 def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
@@ -80,10 +80,10 @@ def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
         if unfinished and is_complete(directory.name):
             return []
         # Clean up existing machines from the current network, which reaches them; others from the host's namespaces.
-        own = (read_description(directory) or {}).get("lifetime") == "own"
-        if not own and len(Ledger(directory).entries()) > 1:  # the first entry is just the directory
+        outlives_lab = (read_description(directory) or {}).get("lifetime") == "own"
+        if not outlives_lab and len(Ledger(directory).entries()) > 1:  # the first entry is just the directory
             user_namespace.become_root(home(), on_host)
-        return undo_all(directory) if own else on_host(lambda: undo_all(directory))
+        return undo_all(directory) if outlives_lab else on_host(lambda: undo_all(directory))
 
 
 def names() -> list[str]:
@@ -157,7 +157,7 @@ def remove_directory(target: str) -> bool:
     mounted = [str(point) for point in kernel.mount_points() if point.is_relative_to(directory)]
     if mounted:
         raise SweepError(f"still mounted below it: {', '.join(mounted)}", where=target, fix="unmount them")
-    for tries_left in reversed(range(REMOVALS)):
+    for tries_left in reversed(range(REMOVAL_ATTEMPTS)):
         for entry in os.scandir(directory):
             if entry.is_dir(follow_symlinks=False):
                 shutil.rmtree(entry.path)

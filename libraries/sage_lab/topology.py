@@ -17,7 +17,7 @@ from sage_lab.errors import TopologyError, YamlFileError
 
 MIB = 1024**2
 GIB = 1024**3
-LARGEST_LAB = 200
+MAX_NODES = 200
 NODE_NAME = re.compile(r"[a-z](?:[a-z0-9-]{0,30}[a-z0-9])?")
 RELEASE = re.compile(r"\d+\.\d+\.\d+(rc\d+)?")
 RESERVED = re.compile(r"head|controller|control|cluster|base|localhost|worker-\d+|.*-control")
@@ -93,11 +93,11 @@ class Topology:
         for key in ("memory", "disk", "shared_memory"):
             if key in values:
                 values[key] = _size(values[key], key, where)
-        if 1 + workers + len(values["spares"]) > LARGEST_LAB:
+        if 1 + workers + len(values["spares"]) > MAX_NODES:
             raise TopologyError(
                 f"{workers} workers and {len(values['spares'])} spares are too many",
                 where=where,
-                fix=f"a lab has at most {LARGEST_LAB} nodes",
+                fix=f"a lab has at most {MAX_NODES} nodes",
             )
         return cls(**values)
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from sage_cli.waiting import Deadline, wait_while
 
 
-def once_free(work: Callable[[], object], deadline: Deadline) -> None:
+def retry_while_busy(work: Callable[[], object], deadline: Deadline) -> None:
     """Retry the work while it fails with EBUSY; raises that OSError at the deadline."""
 
     def busy() -> OSError | None:

@@ -17,7 +17,7 @@ from sage_cluster.errors import NodeError
 from sage_cluster.operations.operations import Operations
 from sage_lab import Capability, Lab, LabError, Topology
 from sage_lab.faults import Family, FaultKind, Kind, Residue
-from sage_lab.faults.residue import NodeLook
+from sage_lab.faults.residue import NodeSnapshot
 from SageLibrary import report
 from SageLibrary.chinese import Chinese
 from SageLibrary.library import SageLibrary
@@ -137,7 +137,7 @@ def test_former_names_of_faults():
         kind = Kind(FaultKind.STALE_SESSION, Family.DISK, "", None, (), print)
         assert (kind.kind, kind.besides, kind.needs) == (FaultKind.STALE_SESSION_DIRECTORY, print, None)
         assert Kind(kind=FaultKind.FROZEN, family=Family.NODE, does="", means=None).name == "frozen"
-        head = NodeLook("stopped", True)
+        head = NodeSnapshot("stopped", True)
         assert Residue(head=head).nodes == {"head": {"state": "stopped", "plugged": True}}
         assert Residue(nodes={"head": head}) == {"head": head}
 

@@ -43,7 +43,7 @@ def list_command() -> None:
     from sage_lab.faults import catalogue
 
     if wants_json():
-        print_json([_described(kind) for kind in catalogue()])
+        print_json([_as_json(kind) for kind in catalogue()])
         return
     rows = []
     for kind in catalogue():
@@ -86,8 +86,8 @@ def inject_command(
             wait_while(lambda: fault.active, Deadline(duration), every=0.2)
         except KeyboardInterrupt:
             click.echo("interrupted: healing now", err=True)
-        taken = fault.heal()
-    click.echo(f"healed in {taken:.1f} s")
+        heal_seconds = fault.heal()
+    click.echo(f"healed in {heal_seconds:.1f} s")
 
 
 @faults.command("active")
@@ -104,11 +104,14 @@ def active_command(name: str | None) -> None:
     from sage_lab.faults import active
     from sage_lab.lab import Lab
 
-    found = active(Lab.attach(name))
+    active_faults = active(Lab.attach(name))
     if wants_json():
-        print_json([{"id": one.id, "kind": one.kind, "targets": list(one.targets)} for one in found])
-    elif found:
-        print_table(("ID", "FAULT", "NODES"), [[one.id, one.kind.value, ", ".join(one.targets)] for one in found])
+        print_json([{"id": fault.id, "kind": fault.kind, "targets": list(fault.targets)} for fault in active_faults])
+    elif active_faults:
+        print_table(
+            ("ID", "FAULT", "NODES"),
+            [[fault.id, fault.kind.value, ", ".join(fault.targets)] for fault in active_faults],
+        )
     else:
         click.echo("no fault is active")
 
@@ -128,7 +131,7 @@ def heal_command(ids: tuple[str, ...], name: str | None) -> None:
     from sage_lab.lab import Lab
 
     lab = Lab.attach(name)
-    healed = heal_all(lab, only=[find(lab, one).id for one in ids])
+    healed = heal_all(lab, only=[find(lab, fault_id).id for fault_id in ids])
     for fault in healed:
         click.echo(f"healed: {fault.kind} ({fault.id}) on {', '.join(fault.targets)}")
     if not healed:
@@ -155,7 +158,9 @@ def matrix_command(name: str | None) -> None:
 
     providers = {lab: provider_class(lab) for lab in PROVIDERS}
     reasons = {
-        kind.name: {lab: made.reasons.get(kind.needs, "") if kind.needs else "" for lab, made in providers.items()}
+        kind.name: {
+            lab: provider.reasons.get(kind.needs, "") if kind.needs else "" for lab, provider in providers.items()
+        }
         for kind in catalogue()
     }
     with contextlib.suppress(LabNotUpError):
@@ -164,21 +169,21 @@ def matrix_command(name: str | None) -> None:
             reasons[kind.name][lab.provider] = kind.supported(lab)
     if wants_json():
         answers = {
-            fault: {lab: {"supported": not why, "reason": why} for lab, why in of_lab.items()}
-            for fault, of_lab in reasons.items()
+            fault: {lab: {"supported": not why, "reason": why} for lab, why in by_provider.items()}
+            for fault, by_provider in reasons.items()
         }
         print_json(answers)
         return
     rows = []
-    for fault, of_lab in reasons.items():
-        rows.append([fault, *("no" if why else "yes" for why in of_lab.values()), _reasons(of_lab)])
+    for fault, by_provider in reasons.items():
+        rows.append([fault, *("no" if why else "yes" for why in by_provider.values()), _format_reasons(by_provider)])
     print_table(("FAULT", *(lab.upper() for lab in PROVIDERS), "WHY NOT"), rows, text=True)
 
 
-def _reasons(reasons: dict[str, str]) -> str:
+def _format_reasons(reasons: dict[str, str]) -> str:
     return "\n".join(f"{lab}: {why}" for lab, why in reasons.items() if why)
 
 
-def _described(kind: Kind) -> dict[str, Any]:
-    options = [{"name": one.name, "default": one.default, "meaning": one.meaning} for one in kind.options]
+def _as_json(kind: Kind) -> dict[str, Any]:
+    options = [{"name": option.name, "default": option.default, "meaning": option.meaning} for option in kind.options]
     return {"name": kind.name, "family": kind.family, "does": kind.does, "options": options}

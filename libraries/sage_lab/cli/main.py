@@ -13,7 +13,7 @@ from sage_cli import json_option, log_options, print_json, wants_json
 from sage_cli.remote import PASS_ON, remote_line
 from sage_lab.cli.faults import faults
 from sage_lab.cli.options import name_option, nodes, topology_option
-from sage_lab.cli.plugins import OpenCommandLine
+from sage_lab.cli.plugins import PluginCommandLine
 from sage_lab.cli.up import describe, up
 
 NO_SUCH_PROGRAM, NOT_EXECUTABLE = 127, 126
@@ -26,7 +26,7 @@ SECTIONS = {
 }
 
 
-@click.group("sage-lab", cls=OpenCommandLine, sections=SECTIONS)
+@click.group("sage-lab", cls=PluginCommandLine, sections=SECTIONS)
 @log_options("sage_lab", "paramiko")
 def main() -> None:
     """Create and manage a test lab: a head, workers and spare nodes, each with its own SSH server."""
@@ -79,7 +79,7 @@ def ssh(name: str | None, node: str, command: tuple[str, ...]) -> None:
     lab = Lab.attach(name)
     target = lab.node(node).name
     lab.enter()
-    _replace_by(["ssh", "-F", str(lab.ssh_config_path), target, *remote_line(command)])
+    _exec(["ssh", "-F", str(lab.ssh_config_path), target, *remote_line(command)])
 
 
 @main.command("exec", context_settings=PASS_ON)
@@ -104,7 +104,7 @@ def execute(name: str | None, command: tuple[str, ...]) -> None:
     os.environ["SAGE_LAB"] = lab.name
     os.environ["SAGE_CONFIG"] = str(lab.config_path)
     os.environ["PATH"] = f"{sys.prefix}/bin:{os.environ.get('PATH', os.defpath)}"
-    _replace_by(list(command))
+    _exec(list(command))
 
 
 @main.command("down")
@@ -258,24 +258,24 @@ def _print_removed(removed: dict[str, list[str]]) -> None:
     if wants_json():
         print_json({"removed": removed})
         return
-    for lab, things in removed.items():
-        left = [thing for thing in things if isinstance(thing, Left)]
-        gone = len(things) - len(left)
-        click.echo(f"lab {lab}: {gone} resources removed" if things else f"lab {lab}: nothing there")
-        for thing in left:
-            click.echo(f"  left as it is: {thing}")
+    for lab, resources in removed.items():
+        left = [resource for resource in resources if isinstance(resource, Left)]
+        removed_count = len(resources) - len(left)
+        click.echo(f"lab {lab}: {removed_count} resources removed" if resources else f"lab {lab}: nothing there")
+        for resource in left:
+            click.echo(f"  left as it is: {resource}")
     if not removed:
         click.echo("no unfinished lab on this machine")
 
 
-def _replace_by(argv: list[str]) -> NoReturn:
+def _exec(argv: list[str]) -> NoReturn:
     """Replace this process with the command, so that signals and the exit status need no forwarding."""
     import shutil
 
     path = shutil.which(argv[0])
     if path is None:
-        there = shutil.which(argv[0], mode=os.F_OK)
-        click.echo(f"{argv[0]}: {'not executable' if there else 'command not found'}", err=True)
-        sys.exit(NOT_EXECUTABLE if there else NO_SUCH_PROGRAM)
+        existing = shutil.which(argv[0], mode=os.F_OK)
+        click.echo(f"{argv[0]}: {'not executable' if existing else 'command not found'}", err=True)
+        sys.exit(NOT_EXECUTABLE if existing else NO_SUCH_PROGRAM)
     sys.stdout.flush()
     os.execv(path, argv)  # noqa: S606 - without a shell on purpose

@@ -15,29 +15,31 @@ if TYPE_CHECKING:
 GROUP = "sage_lab.commands"
 
 
-class OpenCommandLine(CommandLine):
+class PluginCommandLine(CommandLine):
     """A command group that also loads commands from entry points, on demand."""
 
     failures: ClassVar[tuple[type[Exception], ...]] = (LabError,)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return sorted({*super().list_commands(ctx), *_added()})
+        return sorted({*super().list_commands(ctx), *_plugin_commands()})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the named command, or None. Raises ClickException if it exists but cannot be loaded."""
-        own = super().get_command(ctx, cmd_name)
-        if own or not (added := _added().get(cmd_name)):
-            return own
+        built_in = super().get_command(ctx, cmd_name)
+        if built_in or not (plugin := _plugin_commands().get(cmd_name)):
+            return built_in
         try:
-            command: click.Command = added.load()
+            command: click.Command = plugin.load()
         except ImportError as error:
             raise click.ClickException(
-                f"{cmd_name}: {added.value} cannot be loaded: {error}; install sage-cluster-lab again"
+                f"{cmd_name}: {plugin.value} cannot be loaded: {error}; install sage-cluster-lab again"
             ) from error
         return command
 
 
-def _added() -> dict[str, EntryPoint]:
+def _plugin_commands() -> dict[str, EntryPoint]:
     from importlib.metadata import distribution
 
-    return {found.name: found for found in distribution(DISTRIBUTION).entry_points.select(group=GROUP)}
+    return {
+        entry_point.name: entry_point for entry_point in distribution(DISTRIBUTION).entry_points.select(group=GROUP)
+    }

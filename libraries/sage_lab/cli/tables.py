@@ -26,8 +26,8 @@ def print_health(health: Sequence[NodeHealth]) -> None:
             _coloured("plugged" if node.plugged else "unplugged", good=node.plugged),
             node.cluster_address,
             node.control_address,
-            _of(node.memory_used, node.memory_limit),
-            _of(node.disk_used, node.disk_size),
+            _format_usage(node.memory_used, node.memory_limit),
+            _format_usage(node.disk_used, node.disk_size),
         )
         for node in health
     ]
@@ -52,5 +52,5 @@ def _coloured(text: str, *, good: bool) -> str:
     return click.style(text, fg="green" if good else "red")
 
 
-def _of(used: int, limit: int) -> str:
+def _format_usage(used: int, limit: int) -> str:
     return f"{used // MIB} of {limit // MIB} MiB"

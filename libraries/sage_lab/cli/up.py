@@ -74,8 +74,10 @@ def up(
 
     if topology is not None and (workers is not None or spares):
         raise click.UsageError("--topology already sets the number of workers and spares")
-    fewest = 0 if provider == STATIC else 2
-    wanted = Topology.load(topology) if topology else Topology.of(fewest if workers is None else workers, spares)
+    default_workers = 0 if provider == STATIC else 2
+    wanted = (
+        Topology.load(topology) if topology else Topology.of(default_workers if workers is None else workers, spares)
+    )
     started = time.monotonic()
     lab = Lab.up(
         wanted.with_ray(ray),

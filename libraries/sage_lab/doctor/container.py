@@ -24,15 +24,20 @@ STATE_SIZE = 200 * MIB
 
 def examine(topology: Topology) -> list[Finding]:
     """Check this host's requirements for a container lab of this topology, without changing anything."""
-    findings = [_root()]
-    findings += [_program(program, package) for program, package in commands.PACKAGES.items()]
+    findings = [_check_root()]
+    findings += [_check_program(program, package) for program, package in commands.PACKAGES.items()]
     if findings[0].good:
         findings += [
             _attempt("overlay file system", _try_overlay, "modprobe overlay"),
             _attempt("network namespaces, bridge, veth", _try_network, "modprobe -a bridge veth"),
             _attempt("nftables in the kernel", _try_nftables, "modprobe nf_tables"),
         ]
-    findings += [_controllers(), memory(topology, psutil.virtual_memory().available), _disk(), _leftovers()]
+    findings += [
+        _check_controllers(),
+        memory(topology, psutil.virtual_memory().available),
+        _check_disk(),
+        _check_leftovers(),
+    ]
     return findings
 
 
@@ -41,36 +46,36 @@ def fit(findings: Sequence[Finding]) -> bool:
     return all(finding.good for finding in findings if finding.group == findings[0].group)
 
 
-def _lab(check: str, good: bool, found: str, fix: str) -> Finding:
+def _finding(check: str, good: bool, found: str, fix: str) -> Finding:
     return Finding("container lab", check, good, found, "" if good else fix)
 
 
-def _root() -> Finding:
+def _check_root() -> Finding:
     user = os.geteuid()
-    return _lab("root", user == 0, f"user {user}", "run the lab's commands with sudo")
+    return _finding("root", user == 0, f"user {user}", "run the lab's commands with sudo")
 
 
-def _program(program: str, package: str) -> Finding:
+def _check_program(program: str, package: str) -> Finding:
     try:
-        found, good = commands.find(program), True
+        detail, good = commands.find(program), True
     except MissingProgramError:
-        found, good = "not installed", False
-    return _lab(program, good, found, f"apt-get install {package}")
+        detail, good = "not installed", False
+    return _finding(program, good, detail, f"apt-get install {package}")
 
 
 def _attempt(check: str, attempt: Callable[[], None], fix: str) -> Finding:
     """Run ``attempt`` in temporary mount and network namespaces, and report whether it worked."""
 
-    def leave() -> None:
+    def unshare() -> None:
         kernel.unshare(kernel.CLONE_NEWNS)
         kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
         kernel.unshare(kernel.CLONE_NEWNET)
 
     try:
-        namespaces.in_thread(leave, attempt)
+        namespaces.in_thread(unshare, attempt)
     except (OSError, LabError) as error:
-        return _lab(check, False, str(error), fix)
-    return _lab(check, True, "tried, works", fix)
+        return _finding(check, False, str(error), fix)
+    return _finding(check, True, "tried, works", fix)
 
 
 def _try_overlay() -> None:
@@ -98,17 +103,17 @@ def _try_nftables() -> None:
     commands.run(["nft", "add", "table", "inet", "sage-lab-doctor"])
 
 
-def _controllers() -> Finding:
+def _check_controllers() -> Finding:
     wanted = {"memory", "pids", "freezer"}
-    found: set[str] = set()
+    available: set[str] = set()
     for tree in cgroups.trees():
         if (tree / "cgroup.controllers").exists():
-            found.update((tree / "cgroup.controllers").read_text(encoding="utf-8").split())
+            available.update((tree / "cgroup.controllers").read_text(encoding="utf-8").split())
             # cgroup v2 has no freezer controller: every group can be frozen.
-            found.update({"freezer"} if found & {"memory", "pids"} else ())
-        found.update(tree.name.split(",") if tree.name != "unified" else ())
-    missing = sorted(wanted - found)
-    return _lab(
+            available.update({"freezer"} if available & {"memory", "pids"} else ())
+        available.update(tree.name.split(",") if tree.name != "unified" else ())
+    missing = sorted(wanted - available)
+    return _finding(
         "control groups",
         not missing,
         f"without {', '.join(missing)}" if missing else "memory, pids, freezer",
@@ -120,31 +125,31 @@ def memory(topology: Topology, available: int, head: int = HEAD_MEMORY, worker: 
     """Check that the available memory is enough for all nodes. All sizes are in bytes."""
     workers = topology.workers + len(topology.spares)  # a spare may become a worker
     needed = head + workers * worker
-    most = max(0, (available - head) // worker)
-    return _lab(
+    max_workers = max(0, (available - head) // worker)
+    return _finding(
         "memory",
         available >= needed,
         f"{available / GIB:.1f} GiB available, {needed / GIB:.1f} GiB needed for {workers} workers and spares",
-        f"end other programs, or use fewer workers and spares: at most {most} together",
+        f"end other programs, or use fewer workers and spares: at most {max_workers} together",
     )
 
 
-def _disk() -> Finding:
-    place = home()
-    while not place.exists():
-        place = place.parent
-    free = shutil.disk_usage(place).free
-    return _lab(
+def _check_disk() -> Finding:
+    directory = home()
+    while not directory.exists():
+        directory = directory.parent
+    free = shutil.disk_usage(directory).free
+    return _finding(
         "disk",
         free >= STATE_SIZE,
-        f"{free / GIB:.1f} GiB free at {place}; the nodes' disks are in memory",
+        f"{free / GIB:.1f} GiB free at {directory}; the nodes' disks are in memory",
         f"free {STATE_SIZE // MIB} MiB there, or set SAGE_LAB_HOME to another place",
     )
 
 
-def _leftovers() -> Finding:
+def _check_leftovers() -> Finding:
     left = leftovers()
-    return _lab(
+    return _finding(
         "leftovers",
         not left,
         f"unfinished labs: {', '.join(left)}" if left else "none",

@@ -15,15 +15,15 @@ from sage_lab.doctor.finding import Finding
 from sage_lab.machine import commands, user_namespace
 from sage_lab.providers.uml.kernel import (
     DISK,
-    OTHER,
+    KERNEL_VARIABLE,
     TUN,
     box_directory,
     how_to_get,
     is_built,
     try_kernel,
-    tun_refused,
+    tun_access_fix,
 )
-from sage_lab.providers.vagrant.acceleration import prints, try_kvm
+from sage_lab.providers.vagrant.acceleration import output_contains, try_kvm
 from sage_lab.providers.vagrant.box import BUILD
 from sage_lab.topology import GIB, MIB, Topology
 
@@ -56,20 +56,20 @@ def examine_for_kvm(topology: Topology) -> list[Finding]:
 
 def examine_host(topology: Topology) -> list[Finding]:
     """Check access to libvirt, and that there is enough disk space and memory for this topology."""
-    return [libvirtd(), _disk(topology.workers), memory(topology, psutil.virtual_memory().available)]
+    return [libvirtd(), _check_disk(topology.workers), memory(topology, psutil.virtual_memory().available)]
 
 
 def examine_for_user(topology: Topology) -> list[Finding]:
     """Run `examine_rootless` and the extra checks for `vagrant up`. Boots test kernels, but changes nothing."""
-    return [*examine_rootless(topology), *_of_vagrant(), _disk(topology.workers)]
+    return [*examine_rootless(topology), *_vagrant_checks(), _check_disk(topology.workers)]
 
 
 def examine_rootless(topology: Topology) -> list[Finding]:
     """Check this host's requirements for a rootless lab of this topology. Boots a test kernel, but changes nothing."""
-    refused = tun_refused()
+    refused = tun_access_fix()
     findings = [
         user_namespaces(),
-        _vm(str(TUN), not refused, "closed to users" if refused else "open to users", refused),
+        _finding(str(TUN), not refused, "closed to users" if refused else "open to users", refused),
         _user_mode_linux_or_its_build(),
         memory(topology, psutil.virtual_memory().available),
         *(finding for finding in container.examine(topology) if finding.check not in ROOT_ONLY),
@@ -79,7 +79,7 @@ def examine_rootless(topology: Topology) -> list[Finding]:
 
 def best() -> tuple[str, str]:
     """The provider of the fastest full machines that work here, and the reason; boots a kernel to find out."""
-    missing = next((f"{finding.check}: {finding.found}" for finding in _of_vagrant() if not finding.good), "")
+    missing = next((f"{finding.check}: {finding.found}" for finding in _vagrant_checks() if not finding.good), "")
     if not missing:
         return "vagrant", "KVM works here"
     uml = user_mode_linux()
@@ -88,25 +88,25 @@ def best() -> tuple[str, str]:
     return "vagrant", f"neither KVM ({missing}) nor User Mode Linux ({uml.found}) works here"
 
 
-def _of_vagrant() -> list[Finding]:
+def _vagrant_checks() -> list[Finding]:
     return [vagrant(), libvirt_plugin(), libvirtd(), box(), kvm()]
 
 
 def user_namespaces() -> Finding:
     """Check that this user may mount in a user namespace, which box builds and rootless labs need."""
-    tried = commands.try_run(_USER_NAMESPACE)
-    found = tried.stderr.strip() or "tried, works"
-    return _vm("user namespaces", tried.returncode == 0, found, user_namespace.how_to_allow())
+    result = commands.try_run(_USER_NAMESPACE)
+    detail = result.stderr.strip() or "tried, works"
+    return _finding("user namespaces", result.returncode == 0, detail, user_namespace.how_to_allow())
 
 
 def vagrant() -> Finding:
-    good, found = prints(["vagrant", "--version"], "Vagrant")
-    return _vm("vagrant", good, found, _how_to_get_vagrant() if not good else "")
+    good, detail = output_contains(["vagrant", "--version"], "Vagrant")
+    return _finding("vagrant", good, detail, _how_to_get_vagrant() if not good else "")
 
 
 def libvirt_plugin() -> Finding:
-    good, found = prints(["vagrant", "plugin", "list"], "vagrant-libvirt")
-    return _vm("vagrant-libvirt plugin", good, found, _how_to_get_plugin() if not good else "")
+    good, detail = output_contains(["vagrant", "plugin", "list"], "vagrant-libvirt")
+    return _finding("vagrant-libvirt plugin", good, detail, _how_to_get_plugin() if not good else "")
 
 
 def missing_vagrant_packages() -> set[str]:
@@ -114,7 +114,7 @@ def missing_vagrant_packages() -> set[str]:
     if HASHICORP.is_dir() or not _is_packaged("vagrant"):
         return set()
     status = ["dpkg-query", "--show", "--showformat=${Status}\n"]
-    return {name for name in ("vagrant", "vagrant-libvirt") if not prints([*status, name], "ok installed")[0]}
+    return {name for name in ("vagrant", "vagrant-libvirt") if not output_contains([*status, name], "ok installed")[0]}
 
 
 def _how_to_get_vagrant() -> str:
@@ -131,42 +131,42 @@ def _how_to_get_plugin() -> str:
 
 def _is_packaged(package: str) -> bool:
     """Whether apt can install the package; assumed true if apt has no package lists yet."""
-    has_lists = prints(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
-    listed, candidate = prints(["apt-cache", "policy", package], "Candidate:")
+    has_lists = output_contains(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
+    listed, candidate = output_contains(["apt-cache", "policy", package], "Candidate:")
     return (listed and "(none)" not in candidate) or (not has_lists and bool(shutil.which("apt-get")))
 
 
 def box() -> Finding:
     """Check that SAGE_BOX is set, or that the project's box can be built."""
     if named := os.environ.get("SAGE_BOX"):
-        return _vm("box", True, f"SAGE_BOX is {named}", "")
-    good, found = prints([str(BUILD), "check"], "all that is needed is there", timeout=60.0)
-    fix = found.removeprefix("-> ") if found.startswith("-> ") else f"{BUILD} check"
-    return _vm("box", good, "it is built on first use" if good else "it cannot be built here", fix)
+        return _finding("box", True, f"SAGE_BOX is {named}", "")
+    good, detail = output_contains([str(BUILD), "check"], "all that is needed is there", timeout=60.0)
+    fix = detail.removeprefix("-> ") if detail.startswith("-> ") else f"{BUILD} check"
+    return _finding("box", good, "it is built on first use" if good else "it cannot be built here", fix)
 
 
 def kvm() -> Finding:
     """Check that KVM boots a guest, since /dev/kvm can exist without working."""
-    tried = try_kvm()
-    return _vm("KVM", tried.good, tried.found, tried.fix)
+    result = try_kvm()
+    return _finding("KVM", result.good, result.found, result.fix)
 
 
 def user_mode_linux() -> Finding:
     """Check that the User Mode Linux kernel boots and that its disk image exists."""
-    good, found = try_kernel()
+    good, detail = try_kernel()
     disk = box_directory() / DISK
     if good and not disk.exists():
-        good, found = False, f"{found} boots; there is no {disk}"
-    return _vm("User Mode Linux", good, found, how_to_get())
+        good, detail = False, f"{detail} boots; there is no {disk}"
+    return _finding("User Mode Linux", good, detail, how_to_get())
 
 
 def _user_mode_linux_or_its_build() -> Finding:
     """Check User Mode Linux or, before its first use, that its kernel and disk image can be built."""
-    if os.environ.get(OTHER) or is_built():
+    if os.environ.get(KERNEL_VARIABLE) or is_built():
         return user_mode_linux()
     missing = [package for program, package in BOX_PACKAGES.items() if not shutil.which(program, path=commands.PATH)]
-    found = f"it cannot be built without {', '.join(missing)}" if missing else "it is built on first use"
-    return _vm("User Mode Linux", not missing, found, f"sudo apt-get install {' '.join(missing)}")
+    detail = f"it cannot be built without {', '.join(missing)}" if missing else "it is built on first use"
+    return _finding("User Mode Linux", not missing, detail, f"sudo apt-get install {' '.join(missing)}")
 
 
 def memory(topology: Topology, available: int) -> Finding:
@@ -180,20 +180,20 @@ def libvirtd() -> Finding:
             connection.settimeout(2.0)
             connection.connect(str(LIBVIRT_SOCKET))
     except PermissionError:
-        return _vm("libvirtd", False, f"this user may not use {LIBVIRT_SOCKET}", _JOIN_GROUP)
+        return _finding("libvirtd", False, f"this user may not use {LIBVIRT_SOCKET}", _JOIN_GROUP)
     except OSError as error:
         start = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
-        return _vm("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start)
+        return _finding("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start)
     # With polkit, everybody can connect to the socket, so test access with a real request.
-    good, found = prints(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
+    good, detail = output_contains(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
     fix = _JOIN_GROUP if shutil.which("virsh", path=commands.PATH) else "apt-get install libvirt-clients"
-    return _vm("libvirtd", good, f"{LIBVIRT_SOCKET} answers" if good else found, fix)
+    return _finding("libvirtd", good, f"{LIBVIRT_SOCKET} answers" if good else detail, fix)
 
 
-def _disk(workers: int) -> Finding:
+def _check_disk(workers: int) -> Finding:
     free = shutil.disk_usage("/var/lib").free
     needed = (1 + workers) * DISK_PER_NODE
-    return _vm(
+    return _finding(
         "disk",
         free >= needed,
         f"{free / GIB:.1f} GiB free at /var/lib, {needed / GIB:.1f} GiB needed",
@@ -201,5 +201,5 @@ def _disk(workers: int) -> Finding:
     )
 
 
-def _vm(check: str, good: bool, found: str, fix: str) -> Finding:
-    return Finding("VM lab", check, good, found, "" if good else fix)
+def _finding(check: str, good: bool, detail: str, fix: str) -> Finding:
+    return Finding("VM lab", check, good, detail, "" if good else fix)

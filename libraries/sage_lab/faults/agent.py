@@ -18,7 +18,7 @@ from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.faults.on_node import main, network_faults, observe
 from sage_lab.lab import Lab
 
-Order = TypeVar("Order")
+Request = TypeVar("Request")
 Answer = TypeVar("Answer", bound=Mapping[str, object])
 ANSWER = "sage-lab-answer:"
 _PACKAGE = main.__name__.rpartition(".")[0]
@@ -38,13 +38,13 @@ print({answer!r} + sys.modules[{main!r}].run(getattr(sys.modules[module], work),
 """
 
 
-def call(lab: Lab, node: str, work: Callable[[Order], Answer], order: Order, *, needs: str = "") -> Answer:
-    """Call ``work(order)`` on the node as root, and return the result. ``needs`` is an extra module to send.
+def call(lab: Lab, node: str, work: Callable[[Request], Answer], request: Request, *, needs: str = "") -> Answer:
+    """Call ``work(request)`` on the node as root, and return the result. ``needs`` is an extra module to send.
 
     ``work`` is a function of ``on_node`` that takes and returns JSON values; `protocol` defines their named types.
     Raises NodeRefusedError with the node's message, or any error of ``Lab.run``.
     """
-    argv = [lab.node(node).python, "-I", "-S", "-", f"{work.__module__}.{work.__name__}", json.dumps(order)]
+    argv = [lab.node(node).python, "-I", "-S", "-", f"{work.__module__}.{work.__name__}", json.dumps(request)]
     done = lab.run(node, argv, stdin=program(work.__module__, needs))
     for line in done.stdout.splitlines():
         if line.startswith(ANSWER):
@@ -56,7 +56,7 @@ def call(lab: Lab, node: str, work: Callable[[Order], Answer], order: Order, *, 
     raise NodeRefusedError(
         f"'{work.__name__}' ended with status {done.returncode} and no answer: {output}",
         where=node,
-        fix="check that the node can start processes: 'sage-lab faults active' lists what is broken on purpose",
+        fix="check that the node can start processes: 'sage-lab faults active' lists the injected faults",
     )
 
 
@@ -65,20 +65,20 @@ def program(*modules: str) -> str:
     """Bundle these modules and their ``on_node`` imports into one program to run on a node."""
     sources: dict[str, str] = {}
     for module in filter(None, (main.__name__, *modules)):
-        _add(module, sources)
+        _add_module(module, sources)
     parts = _PACKAGE.split(".")
     packages = [".".join(parts[:end]) for end in range(1, len(parts) + 1)]
     return _LOADER.format(packages=packages, sources=list(sources.items()), answer=ANSWER, main=main.__name__)
 
 
-def _add(module: str, sources: dict[str, str]) -> None:
+def _add_module(module: str, sources: dict[str, str]) -> None:
     """Add a module to ``sources``, after its dependencies."""
     if module in sources:
         return
     source = inspect.getsource(import_module(module))
     for imported, names in _IMPORT.findall(source):
         for needed in [imported] if imported else [f".{name.strip()}" for name in names.split(",")]:
-            _add(_PACKAGE + needed, sources)
+            _add_module(_PACKAGE + needed, sources)
     sources[module] = source
 
 
@@ -87,21 +87,21 @@ def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
     return [(pid, name) for pid, name in call(lab, node, observe.cluster_processes, {})["processes"]]
 
 
-def _needs_of_kernel(what: str) -> Callable[[Lab], str]:
+def _kernel_check(feature: str) -> Callable[[Lab], str]:
     """Return a check for a kernel feature such as ``netem``. It tests one running node, once per lab."""
-    tried: dict[str, str] = {}
+    errors_by_lab: dict[str, str] = {}
 
     def check(lab: Lab) -> str:
-        if lab.name not in tried:
+        if lab.name not in errors_by_lab:
             running = next((node.name for node in lab.nodes if node.health().state == "running"), "")
             if not running:
                 return "no node is running to test it on"
-            tried[lab.name] = call(lab, running, network_faults.try_kernel, {"what": what})["refused"]
-        return f"this kernel has no {what} ({tried[lab.name]})" if tried[lab.name] else ""
+            errors_by_lab[lab.name] = call(lab, running, network_faults.try_kernel, {"what": feature})["refused"]
+        return f"this kernel has no {feature} ({errors_by_lab[lab.name]})" if errors_by_lab[lab.name] else ""
 
     return check
 
 
-needs_netem = _needs_of_kernel("netem")
-needs_tbf = _needs_of_kernel("tbf")
-needs_nftables = _needs_of_kernel("nftables")
+needs_netem = _kernel_check("netem")
+needs_tbf = _kernel_check("tbf")
+needs_nftables = _kernel_check("nftables")

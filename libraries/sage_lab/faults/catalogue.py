@@ -13,13 +13,13 @@ _FAMILIES = (process, node, partition, link, ssh, disk, resource, clock, environ
 _ALL: tuple[Kind, ...] = tuple(kind for family in _FAMILIES for kind in family.KINDS)
 
 
-class _Catalogued(EnumType):
+class _FaultKindMeta(EnumType):
     if TYPE_CHECKING:  # the members are generated at run time
 
         def __getattr__(cls, name: str) -> FaultKind: ...
 
 
-class FaultKind(StrEnum, metaclass=_Catalogued):
+class FaultKind(StrEnum, metaclass=_FaultKindMeta):
     """The names of all faults, such as ``RAYLET_KILLED = "raylet killed"``."""
 
     _ignore_ = "member kind"
@@ -39,17 +39,17 @@ def kind_of(name: str) -> Kind:
 
     Raises UnknownFaultError, which suggests similar names.
     """
-    plain = _plain(name)
+    normalised = _normalise(name)
     for kind in _ALL:
-        if _plain(kind.name) == plain:
+        if _normalise(kind.name) == normalised:
             return kind
-    near = [kind.name for kind in _ALL if set(plain.split()) & set(kind.name.split())]
+    similar = [kind.name for kind in _ALL if set(normalised.split()) & set(kind.name.split())]
     raise UnknownFaultError(
         f"unknown fault {str(name)!r}",
         where="faults",
-        fix=f"did you mean: {', '.join(near)}" if near else "'sage-lab faults list' shows all",
+        fix=f"did you mean: {', '.join(similar)}" if similar else "'sage-lab faults list' shows all",
     )
 
 
-def _plain(name: str) -> str:
+def _normalise(name: str) -> str:
     return " ".join(name.lower().replace("_", " ").replace("-", " ").split())

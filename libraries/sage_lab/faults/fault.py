@@ -16,7 +16,7 @@ from sage_lab.errors import LabError, NodeStateError
 from sage_lab.faults import events, record
 from sage_lab.faults.catalogue import FaultKind, kind_of
 from sage_lab.faults.errors import FaultError, FaultNotEffectiveError, FaultNotHealedError, FaultOptionError
-from sage_lab.faults.kinds import Kind, Means
+from sage_lab.faults.kinds import Injector, Kind
 from sage_lab.faults.lease import end_lease, start_lease
 from sage_lab.faults.record import Record
 from sage_lab.lab import Lab
@@ -25,7 +25,7 @@ Result = TypeVar("Result")
 EFFECT_DEADLINE = 15.0
 FILL_BYTES_PER_SECOND = 100_000_000
 """Extends the timeout of faults that fill memory: a virtual machine is slow to touch a page for the first time."""
-_POLL = 0.05
+_POLL_SECONDS = 0.05
 
 
 class FaultState(StrEnum):
@@ -48,11 +48,11 @@ class Fault(FormerFault):
 
         set_up            inject             effect seen
         ------> PREPARED -------> INJECTED -------------> EFFECTIVE
-                   |                 | none in time:          |
+                   |                 | on timeout:            |
                    | heal            | it heals itself        | heal
                    v                 v                        v
-                HEALED <--------- undone, seen to be over, forgotten
-                                     | not seen in time: FaultNotHealedError,
+                HEALED <--------- undo, verify recovery, remove the record
+                                     | on timeout: FaultNotHealedError,
                                      v the state stays, so that heal can be tried again
 
     A fault that another process injected begins as INJECTED; once any process or a lease heals it, it is HEALED.
@@ -74,26 +74,26 @@ class Fault(FormerFault):
 
         Raises FaultOptionError, or FaultNotEffectiveError when a target does not meet the fault's needs.
         """
-        ident, means = secrets.token_hex(4), kind.means_in(lab)
+        fault_id, injector = secrets.token_hex(4), kind.means_in(lab)
         try:
-            plans = each(targets, lambda node: means.prepare(lab, node, ident, targets, options))
+            plans = in_parallel(targets, lambda node: injector.prepare(lab, node, fault_id, targets, options))
         except FaultOptionError:
             raise
         except LabError as error:
-            events.write(lab.directory, "ineffective", ident, kind.name, targets, reason=str(error))
+            events.write(lab.directory, "ineffective", fault_id, kind.name, targets, reason=str(error))
             raise FaultNotEffectiveError(
                 f"'{kind.name}' cannot be injected: {error.what}", where=error.where, fix=error.fix
             ) from error
         planned = dict(zip(targets, plans, strict=True))
-        what = Record(ident, FaultKind(kind.name), targets, dict(options), lease, planned)
-        record.write(lab.directory, what)
-        if not means.on_node:
+        fault_record = Record(fault_id, FaultKind(kind.name), targets, dict(options), lease, planned)
+        record.write(lab.directory, fault_record)
+        if not injector.on_node:
             try:
-                start_lease(lab.directory, ident, lease)
+                start_lease(lab.directory, fault_id, lease)
             except BaseException:
-                record.remove(lab.directory, ident)
+                record.remove(lab.directory, fault_id)
                 raise
-        return cls(lab, what, FaultState.PREPARED)
+        return cls(lab, fault_record, FaultState.PREPARED)
 
     @property
     def id(self) -> str:
@@ -123,10 +123,10 @@ class Fault(FormerFault):
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         try:
             self.heal()
-        except LabError as second:
+        except LabError as heal_error:
             if error is None:
                 raise
-            error.add_note(f"healing failed too: {second}")
+            error.add_note(f"healing failed too: {heal_error}")
 
     def inject(self) -> None:
         """Inject the fault into all targets, and wait until its effect is verified.
@@ -141,26 +141,26 @@ class Fault(FormerFault):
                 fix="inject another one",
             )
         began = self._event("inject")
-        means, plans, lease = self._means, self.record.plans, self.record.lease
+        injector, plans, lease = self._injector, self.record.plans, self.record.lease
         self._state = FaultState.INJECTED
         try:
-            times = each(self.targets, lambda node: means.inject(self.lab, node, self.id, plans[node], lease))
+            times = in_parallel(self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], lease))
             self.injected_at = dict(zip(self.targets, times, strict=True))
-            filling = max((plan.get("bytes", 0) for plan in plans.values()), default=0) / FILL_BYTES_PER_SECOND
-            deadline = Deadline((EFFECT_DEADLINE + filling) * self.lab.slowdown)
-            each(
+            fill_seconds = max((plan.get("bytes", 0) for plan in plans.values()), default=0) / FILL_BYTES_PER_SECOND
+            deadline = Deadline((EFFECT_DEADLINE + fill_seconds) * self.lab.slowdown)
+            in_parallel(
                 self.targets,
                 lambda node: wait(
-                    lambda: means.effective(self.lab, node, self.id, plans[node]),
+                    lambda: injector.effective(self.lab, node, self.id, plans[node]),
                     deadline,
-                    lambda seen: self._not_effective(node, seen),
+                    lambda seen: self._not_effective_error(node, seen),
                 ),
             )
         except BaseException as error:
             self._event("ineffective", seconds=time.monotonic() - began, reason=str(error))
             self.__exit__(type(error), error, None)
             if isinstance(error, LabError) and not isinstance(error, FaultNotEffectiveError):
-                raise self._not_effective(", ".join(self.targets), str(error)) from error
+                raise self._not_effective_error(", ".join(self.targets), str(error)) from error
             raise
         self._state = FaultState.EFFECTIVE
         self._event("effective", seconds=time.monotonic() - began, injected_at=self.injected_at, acted=self.injected_at)
@@ -175,7 +175,7 @@ class Fault(FormerFault):
             return 0.0
         began = self._event("heal")
         deadline = Deadline(timeout * self.lab.slowdown)
-        each(self.targets, lambda node: self._heal(node, deadline))
+        in_parallel(self.targets, lambda node: self._heal(node, deadline))
         seconds = time.monotonic() - began
         if self.active:
             self._event("healed", seconds=seconds)
@@ -185,10 +185,10 @@ class Fault(FormerFault):
 
     def undo(self) -> None:
         """Undo the fault on its targets without verifying recovery. Safe to repeat."""
-        each(self.targets, self._undo)
+        in_parallel(self.targets, self._undo)
 
     @property
-    def _means(self) -> Means:
+    def _injector(self) -> Injector:
         return kind_of(self.kind).means_in(self.lab)
 
     def _heal(self, node: str, deadline: Deadline) -> None:
@@ -196,25 +196,25 @@ class Fault(FormerFault):
             try:
                 if not self._undo(node):
                     return ""
-                return self._means.recovered(self.lab, node, self.id, self.record.plans[node])
+                return self._injector.recovered(self.lab, node, self.id, self.record.plans[node])
             except NodeStateError:
                 # A fault undone from outside is healed even if the node is off. A fault on the node's disk is not.
-                if self._means.on_node or self.lab.node(node).health().state != "stopped":
+                if self._injector.on_node or self.lab.node(node).health().state != "stopped":
                     raise
                 return ""
 
-        wait(attempt, deadline, lambda seen: self._not_healed(node, seen))
+        wait(attempt, deadline, lambda seen: self._not_healed_error(node, seen))
 
     def _undo(self, node: str) -> bool:
         """Undo the fault on a node. Returns False if powering the node off has already removed it."""
         if self._is_gone(node):
             return False
-        self._means.heal(self.lab, node, self.id, self.record.plans[node])
+        self._injector.heal(self.lab, node, self.id, self.record.plans[node])
         return True
 
     def _is_gone(self, node: str) -> bool:
         """Whether the node is off and the fault does not survive a power cut."""
-        if self._means.lasts:
+        if self._injector.lasts:
             return False
         try:
             self.lab.run(node, ["true"])
@@ -225,14 +225,14 @@ class Fault(FormerFault):
     def _event(self, event: events.Event, **more: object) -> float:
         return events.write(self.lab.directory, event, self.id, self.kind.value, self.targets, **more)
 
-    def _not_effective(self, where: str, seen: str) -> FaultNotEffectiveError:
+    def _not_effective_error(self, where: str, seen: str) -> FaultNotEffectiveError:
         return FaultNotEffectiveError(
             f"'{self.kind}' did not take effect: {seen}",
             where=where,
             fix="the test is inconclusive; check that the target meets the fault's requirements",
         )
 
-    def _not_healed(self, where: str, seen: str) -> FaultNotHealedError:
+    def _not_healed_error(self, where: str, seen: str) -> FaultNotHealedError:
         return FaultNotHealedError(
             f"'{self.kind}' ({self.id}) is not healed: {seen}",
             where=where,
@@ -240,21 +240,21 @@ class Fault(FormerFault):
         )
 
 
-def each(nodes: tuple[str, ...], work: Callable[[str], Result]) -> list[Result]:
+def in_parallel(nodes: tuple[str, ...], work: Callable[[str], Result]) -> list[Result]:
     """Call ``work`` for all nodes in parallel. Waits for every call before raising the first error."""
     with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
         futures = [pool.submit(work, node) for node in nodes]
     return [future.result() for future in futures]
 
 
-def wait(look: Callable[[], str], deadline: Deadline, otherwise: Callable[[str], FaultError]) -> None:
+def wait(probe: Callable[[], str], deadline: Deadline, make_error: Callable[[str], FaultError]) -> None:
     """Poll until the probe reports no problem. A LabError or OSError counts as a problem."""
 
     def seen() -> str:
         try:
-            return look()
+            return probe()
         except (LabError, OSError) as error:
             return str(error)
 
-    if left := wait_while(seen, deadline, every=_POLL):
-        raise otherwise(left)
+    if problem := wait_while(seen, deadline, every=_POLL_SECONDS):
+        raise make_error(problem)

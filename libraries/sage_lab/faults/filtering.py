@@ -17,7 +17,7 @@ Rules = Callable[[Lab, tuple[str, ...], Options], Filter]
 """Builds the filter from the lab, the targets and the options."""
 Queue = Callable[[Options], str]
 """Builds tc's arguments for a queueing discipline from the options."""
-SeenBy = Callable[[Lab, tuple[str, ...], Options], Plan]
+ProbePlan = Callable[[Lab, tuple[str, ...], Options], Plan]
 """Returns the extra plan entries that the probes need."""
 
 
@@ -28,33 +28,33 @@ class Filtering(OnNode):
     effect: type[Effect] = Filtered
     rules: Rules = lambda _lab, _targets, _options: Filter()
     queue: Queue = lambda _options: ""
-    seen_by: SeenBy = lambda _lab, _targets, _options: {}
+    probe_plan: ProbePlan = lambda _lab, _targets, _options: {}
 
-    def _more(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
+    def _extra_plan(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         del node
         name, rules = table_name(fault), self.rules(lab, targets, options)
         return {
             "table": name,
             "rules": rules.on_node(name) if any(rules) else "",
             "queue": self.queue(options).split(),
-            **self.seen_by(lab, targets, options),
+            **self.probe_plan(lab, targets, options),
         }
 
 
-def at_port(means: Filtering, rules: Rules) -> ByLab:
+def at_port(injector: Filtering, rules: Rules) -> ByLab:
     """Return an injector that applies the same fault outside the node, at its bridge port."""
 
     def table(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         name = f"{table_name(fault)}_{lab.node(node).number}"
         text = rules(lab, targets, options).at_port(name, lab.node(node).filtered_at)
-        return {"table": name, "rules": text, **means.seen_by(lab, targets, options)}
+        return {"table": name, "rules": text, **injector.probe_plan(lab, targets, options)}
 
     return ByLab(
         begin=lambda lab, _, plan: _nft(lab, plan["rules"]),
         # Declare the table first, so that the deletion succeeds even if it was missing.
         end=lambda lab, _, plan: _nft(lab, f"table bridge {plan['table']}\ndelete table bridge {plan['table']}\n"),
-        effective_probe=means.effective_probe,
-        recovered_probe=means.recovered_probe,
+        effective_probe=injector.effective_probe,
+        recovered_probe=injector.recovered_probe,
         before=table,
     )
 

@@ -40,16 +40,16 @@ def inject(
 
 def active(lab: Lab) -> list[Fault]:
     """All active faults, whichever process injected them, oldest first."""
-    return [Fault(lab, what) for what in record.read_all(lab.directory)]
+    return [Fault(lab, fault_record) for fault_record in record.read_all(lab.directory)]
 
 
 def find(lab: Lab, fault: str) -> Fault:
     """The active fault of that id; raises UnknownFaultError."""
-    found = active(lab)
-    for one in found:
-        if one.id == fault:
-            return one
-    known = ", ".join(one.id for one in found) or "none"
+    faults = active(lab)
+    for candidate in faults:
+        if candidate.id == fault:
+            return candidate
+    known = ", ".join(candidate.id for candidate in faults) or "none"
     raise UnknownFaultError(f"no fault {fault!r} is active", where=f"lab {lab.name}", fix=f"active: {known}")
 
 
@@ -60,7 +60,7 @@ def heal_all(lab: Lab, timeout: float = 30.0, *, only: Collection[str] = ()) -> 
     """
     healed: list[Fault] = []
     failed: list[LabError] = []
-    faults = [one for one in active(lab)[::-1] if not only or one.id in only]
+    faults = [candidate for candidate in active(lab)[::-1] if not only or candidate.id in only]
     if len(faults) > 1:  # undo all first: one fault can fail the recovery check of another on the same node
         for fault in faults:
             with suppress(LabError, OSError):  # heal() below retries and reports the error

@@ -56,7 +56,7 @@ class AtRandom:
 BRIEFLY = AtRandom(seconds=(2.0, 5.0))
 
 
-class Means(Protocol):
+class Injector(Protocol):
     """Injects, verifies and heals a fault on one node. Every method raises LabError on failure."""
 
     @property
@@ -86,7 +86,7 @@ class Means(Protocol):
         """Return why the node has not recovered, or an empty string if it has."""
 
 
-def anywhere(_: Lab) -> str:
+def no_requirement(_: Lab) -> str:
     """The default for ``Kind.besides``: no further requirement."""
     return ""
 
@@ -100,18 +100,18 @@ class Kind(FormerKind):
     """The name that users write, such as ``raylet killed``."""
     family: Family
     does: str
-    means: Means
+    means: Injector
     options: tuple[Option, ...] = ()
     needs: Capability | None = None
     """The capability that the machines need, besides running commands as root."""
-    besides: Callable[[Lab], str] = anywhere
+    besides: Callable[[Lab], str] = no_requirement
     """Checks further requirements, such as a kernel module. Returns the problem, or an empty string."""
-    at_port: Means | None = None
+    at_port: Injector | None = None
     """The injector for labs that filter at the bridge port; ``besides`` does not apply to it."""
 
     at_random: AtRandom | None = None
 
-    def means_in(self, lab: Lab) -> Means:
+    def means_in(self, lab: Lab) -> Injector:
         """The injector to use in this lab."""
         return self.at_port if self.at_port and lab.nodes[0].filtered_at else self.means
 

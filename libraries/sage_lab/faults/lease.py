@@ -23,7 +23,7 @@ from sage_lab.machine.namespaces import on_host
 LEDGER_KIND = "fault-watcher"
 LOG = "watcher.log"
 GO = "go\n"
-_END_DEADLINE = 5.0
+_EXIT_TIMEOUT = 5.0
 
 
 def start_lease(directory: Path, fault: str, seconds: float) -> None:
@@ -34,8 +34,8 @@ def start_lease(directory: Path, fault: str, seconds: float) -> None:
 def end_lease(directory: Path, fault: str) -> None:
     """Kill the fault's watcher, unless the caller is that watcher, which exits by itself."""
     for entry in Ledger(directory).entries():
-        mine = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
-        if mine and int(entry.target.split()[0]) != os.getpid():
+        is_its_watcher = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
+        if is_its_watcher and int(entry.target.split()[0]) != os.getpid():
             end_fault_watcher(entry.target)
 
 
@@ -43,9 +43,9 @@ def end_lease(directory: Path, fault: str) -> None:
 def end_fault_watcher(target: str) -> bool:
     """Kill the watcher identified by ``<pid> <start time> <fault>``."""
     pid, start = map(int, target.split()[:2])
-    found = processes.send(pid, start, signal.SIGKILL)
-    wait_while(lambda: processes.state(pid, start), Deadline(_END_DEADLINE))
-    return found
+    was_running = processes.send(pid, start, signal.SIGKILL)
+    wait_while(lambda: processes.state(pid, start), Deadline(_EXIT_TIMEOUT))
+    return was_running
 
 
 def _start(directory: Path, fault: str, seconds: float) -> None:

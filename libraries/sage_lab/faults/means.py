@@ -10,13 +10,13 @@ from sage_lab.faults.agent import Answer, call
 from sage_lab.faults.kinds import Options, Plan
 from sage_lab.faults.on_node import main
 from sage_lab.faults.on_node.effect import Effect
-from sage_lab.faults.on_node.protocol import EffectOrder
+from sage_lab.faults.on_node.protocol import EffectRequest
 from sage_lab.lab import Lab
 
 Probe = Callable[[Lab, str, Plan], str]
 """Checks a node from outside. Returns an empty string if it is as expected, otherwise what was observed."""
 Before = Callable[[Lab, str, str, tuple[str, ...], Options], Plan]
-"""Returns plan entries to collect before the injection. Takes the arguments of `Means.prepare`."""
+"""Returns plan entries to collect before the injection. Takes the arguments of `Injector.prepare`."""
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class OnNode:
     on_node: bool = True
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        plan = {**self.fixed, **options, **self._more(lab, node, fault, targets, options)}
+        plan = {**self.fixed, **options, **self._extra_plan(lab, node, fault, targets, options)}
         return self._call(lab, node, main.prepare, fault, plan)["plan"]
 
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
@@ -49,21 +49,26 @@ class OnNode:
         self._call(lab, node, main.heal, fault, plan)
 
     def effective(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
-        seen = self._call(lab, node, main.effective, fault, plan)["seen"]
-        return seen or self.effective_probe(lab, node, plan)
+        problem = self._call(lab, node, main.effective, fault, plan)["seen"]
+        return problem or self.effective_probe(lab, node, plan)
 
     def recovered(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
-        seen = self._call(lab, node, main.recovered, fault, plan)["seen"]
-        return seen or self.recovered_probe(lab, node, plan)
+        problem = self._call(lab, node, main.recovered, fault, plan)["seen"]
+        return problem or self.recovered_probe(lab, node, plan)
 
     def _call(
-        self, lab: Lab, node: str, work: Callable[[EffectOrder], Answer], fault: str, plan: Plan, lease: float = 0.0
+        self, lab: Lab, node: str, work: Callable[[EffectRequest], Answer], fault: str, plan: Plan, lease: float = 0.0
     ) -> Answer:
         module = self.effect.__module__
-        order: EffectOrder = {"effect": (module, self.effect.__name__), "fault": fault, "plan": plan, "lease": lease}
-        return call(lab, node, work, order, needs=module)
+        request: EffectRequest = {
+            "effect": (module, self.effect.__name__),
+            "fault": fault,
+            "plan": plan,
+            "lease": lease,
+        }
+        return call(lab, node, work, request, needs=module)
 
-    def _more(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
+    def _extra_plan(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         """Extra plan entries computed on the controller; subclasses override this."""
         del lab, node, fault, targets, options
         return {}

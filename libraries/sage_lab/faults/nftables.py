@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from sage_lab.faults.on_node.network_faults import LINK
 
-_ALL = 10_000
+_FULL_LOSS = 10_000
 
 
 def table_name(fault: str) -> str:
@@ -72,9 +72,9 @@ def rejecting() -> Filter:
 
 
 def lossy(percent: float) -> Filter:
-    of_10000 = round(percent * 100)
+    basis_points = round(percent * 100)
     # nftables refuses a comparison that is always true.
-    rule = f"numgen random mod 10000 < {of_10000} drop" if of_10000 < _ALL else "drop"
+    rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _FULL_LOSS else "drop"
     return Filter([rule], [rule])
 
 

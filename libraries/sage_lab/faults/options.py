@@ -26,7 +26,7 @@ def complete(kind: Kind, given: Mapping[str, Any]) -> dict[str, Any]:
             where=kind.name,
             fix=f"options: {', '.join(known) or 'none'}",
         )
-    return {name: _value(kind, option, given.get(name, option.default)) for name, option in known.items()}
+    return {name: _convert(kind, option, given.get(name, option.default)) for name, option in known.items()}
 
 
 def parse(texts: tuple[str, ...]) -> dict[str, str]:
@@ -61,24 +61,24 @@ def _positive(value: float, text: str) -> float:
     return value
 
 
-def _value(kind: Kind, option: Option, given: object) -> int | float | str:
+def _convert(kind: Kind, option: Option, given: object) -> int | float | str:
     wanted = type(option.default)
     try:
         value = wanted(str(given))
     except (TypeError, ValueError):
-        raise _wrong(kind, option, given, f"use {_named(wanted)}") from None
+        raise _option_error(kind, option, given, f"use {_type_name(wanted)}") from None
     if option.choices and value not in option.choices:
-        raise _wrong(kind, option, given, f"use {' or '.join(option.choices)}")
+        raise _option_error(kind, option, given, f"use {' or '.join(option.choices)}")
     if isinstance(value, int | float) and not (
         (option.least is None or value >= option.least) and (option.most is None or value <= option.most)
     ):
-        raise _wrong(kind, option, given, f"use {option.least:g} to {option.most:g}")
+        raise _option_error(kind, option, given, f"use {option.least:g} to {option.most:g}")
     return value
 
 
-def _wrong(kind: Kind, option: Option, given: object, fix: str) -> FaultOptionError:
+def _option_error(kind: Kind, option: Option, given: object, fix: str) -> FaultOptionError:
     return FaultOptionError(f"option {option.name} cannot be {given!r}", where=kind.name, fix=fix)
 
 
-def _named(wanted: type) -> str:
+def _type_name(wanted: type) -> str:
     return {"int": "an integer", "float": "a number"}.get(wanted.__name__, "text")

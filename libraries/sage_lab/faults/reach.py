@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from sage_lab.faults.agent import call
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.on_node import connection_probe, exchange
-from sage_lab.faults.on_node.protocol import ExchangeOrder, ProbeOrder
+from sage_lab.faults.on_node.protocol import ExchangeRequest, ProbeRequest
 from sage_lab.lab import Lab
 
 CONTROLLER_NAME = "controller"
 _SECONDS = 0.3
 _PORTS = range(20000, 32000)
-_PORT = threading.Lock()
+_PORT_LOCK = threading.Lock()
 """A given port can be used by only one exchange at a time."""
-_FOR_START = 0.6
+_START_MARGIN = 0.6
 """Extra seconds for the peer to run, so that both ends overlap even if the node starts late."""
 
 
@@ -48,28 +48,35 @@ def reach(
     Both ends use ``port``, or random ports if it is 0. Each sends ``burst`` datagrams of ``size`` bytes every 10 ms.
     Raises FaultError if the controller cannot send.
     """
-    there = (lab.node(node).cluster_address, port or random.choice(_PORTS))  # noqa: S311 - no secret
-    here = (_address(lab, witness), port or random.choice(_PORTS))  # noqa: S311
-    theirs: ExchangeOrder = {
-        "local": there,
-        "peer": here,
+    node_end = (lab.node(node).cluster_address, port or random.choice(_PORTS))  # noqa: S311 - no secret
+    peer_end = (_address(lab, witness), port or random.choice(_PORTS))  # noqa: S311
+    node_request: ExchangeRequest = {
+        "local": node_end,
+        "peer": peer_end,
         "token": secrets.token_hex(8),
         "size": size,
         "burst": burst,
         "seconds": seconds,
     }
-    ours: ExchangeOrder = {**theirs, "local": here, "peer": there, "seconds": seconds + _FOR_START}
-    with _PORT if port else contextlib.nullcontext(), ThreadPoolExecutor(max_workers=1) as pool:
-        remote = pool.submit(call, lab, node, exchange.answer, theirs)
+    peer_request: ExchangeRequest = {
+        **node_request,
+        "local": peer_end,
+        "peer": node_end,
+        "seconds": seconds + _START_MARGIN,
+    }
+    with _PORT_LOCK if port else contextlib.nullcontext(), ThreadPoolExecutor(max_workers=1) as pool:
+        remote = pool.submit(call, lab, node, exchange.answer, node_request)
         if witness == CONTROLLER_NAME:
             try:
-                own = lab.inside(lambda: exchange.exchange(ours, remote.done))
+                peer_counts = lab.inside(lambda: exchange.exchange(peer_request, remote.done))
             except OSError as error:
-                raise FaultError(f"{error}: nothing was sent to {node}", where=f"controller, UDP {here[1]}") from error
+                raise FaultError(
+                    f"{error}: nothing was sent to {node}", where=f"controller, UDP {peer_end[1]}"
+                ) from error
         else:
-            own = call(lab, witness, exchange.answer, ours)
-        seen = remote.result()
-    return Reach(into={**seen, "sent": own["sent"]}, out={**own, "sent": seen["sent"]})
+            peer_counts = call(lab, witness, exchange.answer, peer_request)
+        node_counts = remote.result()
+    return Reach(into={**node_counts, "sent": peer_counts["sent"]}, out={**peer_counts, "sent": node_counts["sent"]})
 
 
 def probe_connection(lab: Lab, node: str) -> dict[str, str]:
@@ -77,12 +84,12 @@ def probe_connection(lab: Lab, node: str) -> dict[str, str]:
 
     The first goes to the node's SSH server, and the second from the node to another node's SSH server.
     """
-    other = next(one for one in lab.nodes if one.name != node)
-    here = lab.node(node)
-    there: ProbeOrder = {"address": other.cluster_address, "port": other.port}
+    other = next(candidate for candidate in lab.nodes if candidate.name != node)
+    target = lab.node(node)
+    request: ProbeRequest = {"address": other.cluster_address, "port": other.port}
     return {
-        "at the node": lab.inside(lambda: connection_probe.probe(here.cluster_address, here.port)),
-        "from the node": call(lab, node, connection_probe.answer, there)["outcome"],
+        "at the node": lab.inside(lambda: connection_probe.probe(target.cluster_address, target.port)),
+        "from the node": call(lab, node, connection_probe.answer, request)["outcome"],
     }
 
 

@@ -49,11 +49,11 @@ def is_active(directory: Path, fault: str) -> bool:
 
 def read_all(directory: Path) -> list[Record]:
     """The records of all active faults, oldest first."""
-    found: list[Record] = []
+    records: list[Record] = []
     for entry in Ledger(directory).entries():
         if entry.kind == LEDGER_KIND and (record := _read(Path(entry.target))) is not None:
-            found.append(record)
-    return found
+            records.append(record)
+    return records
 
 
 def path_of(directory: Path, fault: str) -> Path:

@@ -54,11 +54,11 @@ _LISTS: dict[Literal["tables", "legacy_tables", "queues", "mounts", "stopped"], 
     "mounts": "mount",
     "stopped": "stopped process",
 }
-_BY_THE_LAB = re.compile(r"sage[-_](lab-)?fault| -I -S - ")  # names of faults, and the command of a node's agent
+_LAB_MARKER = re.compile(r"sage[-_](lab-)?fault| -I -S - ")  # names of faults, and the command of a node's agent
 
 
 @dataclass(frozen=True)
-class NodeLook:
+class NodeSnapshot:
     """A snapshot of one node. ``observed`` is set only if the node is running.
 
     ``clock`` is the minimum and maximum offset of its clock from this machine's, in seconds.
@@ -70,26 +70,26 @@ class NodeLook:
     clock: tuple[float, float] = (0.0, 0.0)
 
 
-class Residue(FormerResidue, dict[str, NodeLook]):
+class Residue(FormerResidue, dict[str, NodeSnapshot]):
     """The state of each node, by its name."""
 
 
 def snapshot(lab: Lab) -> Residue:
-    def look(node: NodeHealth) -> NodeLook:
+    def inspect_node(node: NodeHealth) -> NodeSnapshot:
         if node.state != "running":
-            return NodeLook(node.state, node.plugged)
+            return NodeSnapshot(node.state, node.plugged)
         began = time.time()
         try:
             observed = call(lab, node.name, observe.observe, {})
         except NodeStateError:
-            return NodeLook("stopped", node.plugged)
+            return NodeSnapshot("stopped", node.plugged)
         # The node read its clock at some point during the call, which can be slow on a busy machine.
         clock = (observed["clock"] - time.time(), observed["clock"] - began)
-        return NodeLook(node.state, node.plugged, observed, clock)
+        return NodeSnapshot(node.state, node.plugged, observed, clock)
 
     health = lab.status()
     with ThreadPoolExecutor(max_workers=len(health)) as pool:
-        return Residue(zip((node.name for node in health), pool.map(look, health), strict=True))
+        return Residue(zip((node.name for node in health), pool.map(inspect_node, health), strict=True))
 
 
 def compare(before: Residue, after: Residue, *, disk_usage: bool = True) -> list[Leak]:
@@ -97,47 +97,47 @@ def compare(before: Residue, after: Residue, *, disk_usage: bool = True) -> list
     leaks: list[Leak] = []
     for name, old in before.items():
         new = after.get(name)
-        found = _node(old, new, disk_usage) if new is not None else [("the node is gone", Origin.TEST)]
-        leaks += [Leak(name, text, origin) for text, origin in found]
+        changes = _compare_node(old, new, disk_usage) if new is not None else [("the node is gone", Origin.TEST)]
+        leaks += [Leak(name, text, origin) for text, origin in changes]
     return leaks
 
 
-def _node(before: NodeLook, after: NodeLook, disk_usage: bool) -> list[tuple[str, Origin]]:
+def _compare_node(before: NodeSnapshot, after: NodeSnapshot, disk_usage: bool) -> list[tuple[str, Origin]]:
     if after.state != before.state:
         return [(f"the node is {after.state}, it was {before.state}", Origin.TEST)]
-    found: list[tuple[str, Origin]] = []
+    changes: list[tuple[str, Origin]] = []
     if after.plugged != before.plugged:
-        found.append((f"the cluster link is {_plug(after)}, it was {_plug(before)}", Origin.TEST))
+        changes.append((f"the cluster link is {_link_state(after)}, it was {_link_state(before)}", Origin.TEST))
     old, new = before.observed, after.observed
     if old is None or new is None:
-        return found
-    for key, what in _LISTS.items():
-        found += [(f"{what} left: {thing}", _origin(thing)) for thing in new[key] if thing not in old[key]]
+        return changes
+    for key, label in _LISTS.items():
+        changes += [(f"{label} left: {item}", _origin(item)) for item in new[key] if item not in old[key]]
         if key in {"mounts", "queues"}:
-            found += [(f"{what} lost: {thing}", Origin.UNKNOWN) for thing in old[key] if thing not in new[key]]
-    found += [
+            changes += [(f"{label} lost: {item}", Origin.UNKNOWN) for item in old[key] if item not in new[key]]
+    changes += [
         (f"file of a fault left: {path}", Origin.LAB) for path in new["leftovers"] if path not in old["leftovers"]
     ]
-    found += [
+    changes += [
         (f"process left: {command}", _origin(command)) for command in _new_processes(old["foreign"], new["foreign"])
     ]
     if disk_usage and old["free"] - new["free"] > FREE_TOLERANCE:
-        found.append((f"{old['free'] - new['free']} bytes of the disk are not free any more", Origin.TEST))
+        changes.append((f"{old['free'] - new['free']} more bytes of the disk are in use", Origin.TEST))
     for path, digest in old["files"].items():
         if new["files"].get(path) != digest:
-            found.append((f"{path} is not as it was", Origin.TEST if path.startswith("/home/") else Origin.LAB))
+            changes.append((f"{path} has changed", Origin.TEST if path.startswith("/home/") else Origin.LAB))
     if old["process_limit"] != new["process_limit"]:
-        found.append((f"the limit of processes is {new['process_limit']}, it was {old['process_limit']}", Origin.LAB))
-    if abs(moved := _moved(before.clock, after.clock)) > CLOCK_TOLERANCE:
-        found.append((f"the clock moved by {moved:+.1f} s or more", Origin.LAB))
+        changes.append((f"the limit of processes is {new['process_limit']}, it was {old['process_limit']}", Origin.LAB))
+    if abs(moved := _clock_shift(before.clock, after.clock)) > CLOCK_TOLERANCE:
+        changes.append((f"the clock moved by {moved:+.1f} s or more", Origin.LAB))
     if old["sshd"] and not new["sshd"]:
-        found.append(("the SSH server does not listen", Origin.LAB))
-    return found
+        changes.append(("the SSH server does not listen", Origin.LAB))
+    return changes
 
 
-def _origin(thing: str) -> Origin:
+def _origin(item: str) -> Origin:
     """Attribute a leftover by its name: faults label theirs, and the cluster's user cannot create these kinds."""
-    return Origin.LAB if _BY_THE_LAB.search(thing) else Origin.UNKNOWN
+    return Origin.LAB if _LAB_MARKER.search(item) else Origin.UNKNOWN
 
 
 def _new_processes(old: dict[str, str], new: dict[str, str]) -> list[str]:
@@ -147,10 +147,10 @@ def _new_processes(old: dict[str, str], new: dict[str, str]) -> list[str]:
     return list((appeared - replaced).elements())
 
 
-def _moved(old: tuple[float, float], new: tuple[float, float]) -> float:
+def _clock_shift(old: tuple[float, float], new: tuple[float, float]) -> float:
     """The smallest clock shift, in seconds, that explains the old and new offset ranges."""
     return max(0.0, new[0] - old[1]) or min(0.0, new[1] - old[0])
 
 
-def _plug(node: NodeLook) -> str:
+def _link_state(node: NodeSnapshot) -> str:
     return "plugged" if node.plugged else "unplugged"

@@ -25,8 +25,8 @@ def discard_fault(target: str) -> bool | Left:
     if not path.exists():
         return False
     lab = path.parent.parent
-    stays = (read_description(lab) or {}).get("lifetime") == "own" and is_complete(lab.name)
-    left = _heal(path) if stays else None
+    outlives_lab = (read_description(lab) or {}).get("lifetime") == "own" and is_complete(lab.name)
+    left = _heal(path) if outlives_lab else None
     path.unlink(missing_ok=True)
     return left or True
 
@@ -34,18 +34,18 @@ def discard_fault(target: str) -> bool | Left:
 def _heal(path: Path) -> Left | None:
     """Heal the fault on its reachable targets. Raises SweepError if that fails."""
     try:
-        what = next(one for one in record.read_all(path.parent.parent) if one.id == path.stem)
+        fault = next(candidate for candidate in record.read_all(path.parent.parent) if candidate.id == path.stem)
         try:
             lab = Lab.attach(path.parent.parent.name)
         except MachineError as error:  # a machine's name no longer resolves
-            return Left(f"'{what.kind}' on {', '.join(what.targets)}: {error.where}: {error.what}")
-        gone = [node for node in what.targets if not _answers(lab, node)]
-        if rest := tuple(node for node in what.targets if node not in gone):
-            Fault(lab, replace(what, targets=rest)).heal()
-        end_lease(lab.directory, what.id)
+            return Left(f"'{fault.kind}' on {', '.join(fault.targets)}: {error.where}: {error.what}")
+        unreachable = [node for node in fault.targets if not _answers(lab, node)]
+        if reachable := tuple(node for node in fault.targets if node not in unreachable):
+            Fault(lab, replace(fault, targets=reachable)).heal()
+        end_lease(lab.directory, fault.id)
     except LabError as error:
         raise SweepError(f"the fault is not healed: {error}", where=str(path), fix="heal it by hand") from error
-    return Left(f"'{what.kind}' on {', '.join(gone)}: the machine does not answer") if gone else None
+    return Left(f"'{fault.kind}' on {', '.join(unreachable)}: the machine does not answer") if unreachable else None
 
 
 def _answers(lab: Lab, node: str) -> bool:

@@ -12,14 +12,14 @@ from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabNameError, SweepError
 from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import lock, user_namespace
-from sage_lab.waiting import once_free
+from sage_lab.waiting import retry_while_busy
 
 ROOT = "sage-lab"
-ONE_PROCESS = 1024
+PROCESS_SHARES = 1024
 """The kernel's CPU shares of a process of normal priority."""
-CPU_FILES = {"cpu.shares": ONE_PROCESS, "cpu.weight": 100}
+CPU_FILES = {"cpu.shares": PROCESS_SHARES, "cpu.weight": 100}
 """The CPU weight files of cgroup v1 and v2, each with the weight of one process."""
-MOST_SHARES = 100 * ONE_PROCESS
+MAX_SHARES = 100 * PROCESS_SHARES
 _DEADLINE = 10.0
 
 
@@ -31,13 +31,13 @@ def trees(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
     """
     if user_namespace.HOLDER.is_symlink():
         return []
-    found: dict[str, tuple[str, Path]] = {}
+    by_device: dict[str, tuple[str, Path]] = {}
     for line in mounts.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
         fields, _, rest = line.partition(" - ")
-        _, _, device, root, place, *_ = fields.split()
-        if rest.split()[0] in {"cgroup", "cgroup2"} and len(root) < len(found.get(device, (f"{root}/", None))[0]):
-            found[device] = root, Path(place)
-    return [place for _, place in found.values()]
+        _, _, device, root, mount_point, *_ = fields.split()
+        if rest.split()[0] in {"cgroup", "cgroup2"} and len(root) < len(by_device.get(device, (f"{root}/", None))[0]):
+            by_device[device] = root, Path(mount_point)
+    return [mount_point for _, mount_point in by_device.values()]
 
 
 def claim(name: str, ledger: Ledger) -> None:
@@ -76,12 +76,12 @@ def remove(name: str) -> bool:
 
     if processes := wait_while(kill, deadline):
         raise SweepError(f"processes {sorted(processes)} do not end", where=name, fix="see their state in ps")
-    for path in _all(groups):
+    for path in _with_descendants(groups):
         with contextlib.suppress(FileNotFoundError):
-            once_free(path.rmdir, deadline)  # briefly busy after its last process exits
+            retry_while_busy(path.rmdir, deadline)  # briefly busy after its last process exits
     with lock.machine():
         _remove_empty_root()
-        _share_with_machine()
+        _update_parent_shares()
     return bool(groups)
 
 
@@ -93,12 +93,12 @@ def kill_process_group(process: int, name: str) -> None:
             os.killpg(process, signal.SIGKILL)
 
 
-def limit_processes(name: str, most: int) -> None:
+def limit_processes(name: str, max_processes: int) -> None:
     """Limit the group's number of processes and threads. Existing ones keep running."""
     for tree in trees():
         limit = tree / name / "pids.max"
         if limit.exists():
-            limit.write_text(f"{most}\n", encoding="utf-8")
+            limit.write_text(f"{max_processes}\n", encoding="utf-8")
 
 
 def forbid_swap(name: str) -> None:
@@ -123,10 +123,10 @@ def share_cpu(name: str, shares: int) -> None:
     with lock.machine():
         for tree in trees():
             _set_shares(tree / name, shares)
-        _share_with_machine()
+        _update_parent_shares()
 
 
-def _share_with_machine() -> None:
+def _update_parent_shares() -> None:
     """Give all labs together only the shares of the largest lab, so that many labs cannot starve other programs."""
     for tree in trees():
         groups = [path for path in (tree / ROOT).glob("*") if path.is_dir()]
@@ -137,14 +137,14 @@ def _share_with_machine() -> None:
 def _shares(group: Path) -> int:
     for file, unit in CPU_FILES.items():
         with contextlib.suppress(OSError):  # the other cgroup version's file, or the lab was just removed
-            return int((group / file).read_text(encoding="utf-8")) * ONE_PROCESS // unit
+            return int((group / file).read_text(encoding="utf-8")) * PROCESS_SHARES // unit
     return 0
 
 
 def _set_shares(group: Path, shares: int) -> None:
     for file, unit in CPU_FILES.items():
         if (group / file).exists():
-            value = min(max(shares * unit // ONE_PROCESS, 2), MOST_SHARES * unit // ONE_PROCESS)
+            value = min(max(shares * unit // PROCESS_SHARES, 2), MAX_SHARES * unit // PROCESS_SHARES)
             (group / file).write_text(f"{value}\n", encoding="utf-8")
 
 
@@ -187,7 +187,7 @@ def starved_seconds(name: str) -> float:
     return 0.0
 
 
-def _all(groups: list[Path]) -> list[Path]:
+def _with_descendants(groups: list[Path]) -> list[Path]:
     """The groups and their descendants, deepest first."""
     return [Path(path) for group in groups for path, _, _ in os.walk(group, topdown=False)]
 
@@ -200,15 +200,15 @@ def _kill(process: int, name: str) -> None:
 
 
 def _processes(groups: list[Path]) -> set[int]:
-    found: set[int] = set()
-    for path in _all(groups):
+    pids: set[int] = set()
+    for path in _with_descendants(groups):
         with contextlib.suppress(FileNotFoundError):
-            found.update(int(line) for line in (path / "cgroup.procs").read_text().split())
-    return found
+            pids.update(int(line) for line in (path / "cgroup.procs").read_text().split())
+    return pids
 
 
 def _thaw(groups: list[Path]) -> None:
-    for path in _all(groups):
+    for path in _with_descendants(groups):
         for file, value in (("freezer.state", "THAWED"), ("cgroup.freeze", "0")):
             if (path / file).exists():
                 (path / file).write_text(value, encoding="utf-8")

@@ -40,7 +40,7 @@ MORE_PACKAGES = {
     "docker": "docker.io",
     "mke2fs": "e2fsprogs",
 }
-"""The programs that other labs need."""
+"""The extra programs that other providers need, and their Debian packages."""
 
 UMASK = 0o022
 """The umask for everything that the lab creates, which other users on the nodes must be able to read."""

@@ -39,7 +39,7 @@ def start(argv: Sequence[str], file: Path, output: Path = Path(os.devnull)) -> N
         )
 
 
-def process_of(file: Path) -> int:
+def pid_of(file: Path) -> int:
     """The pid of the process that was started with this file; 0 when it has ended."""
     # The file is locked but empty until the new process writes its pid.
     wait_while(lambda: lock.is_held(file) and not file.read_text(encoding="utf-8"), Deadline(_DEADLINE))
@@ -53,7 +53,7 @@ def end(file: str) -> bool:
     The children must die with their parent, as under ``unshare --kill-child``. Raises SweepError if any survives.
     """
     path = Path(file)
-    process = process_of(path)
+    process = pid_of(path)
     if process:
         with contextlib.suppress(ProcessLookupError):
             os.kill(process, signal.SIGKILL)

@@ -9,7 +9,7 @@ from pathlib import Path
 from sage_lab.errors import LabError
 from sage_lab.machine import other_ray
 
-_LONGEST_CHAIN = 40  # the kernel's own limit
+_MAX_SYMLINKS = 40  # the kernel's own limit
 
 
 def shared_directories() -> list[Path]:
@@ -44,7 +44,7 @@ def shared_directories() -> list[Path]:
 def _links(path: Path) -> list[Path]:
     """The path, followed by each target in its symlink chain."""
     chain = [path]
-    while path.is_symlink() and len(chain) < _LONGEST_CHAIN:
+    while path.is_symlink() and len(chain) < _MAX_SYMLINKS:
         path = path.parent / path.readlink()
         chain.append(path)
     resolved = path.resolve()

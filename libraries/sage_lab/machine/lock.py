@@ -38,7 +38,7 @@ def is_held(path: Path) -> bool:
 @contextlib.contextmanager
 def hold(path: Path, *, deadline: float = 60.0) -> Iterator[None]:
     """Hold the lock; wait at most ``deadline`` seconds, then raise LabBusyError naming the holder."""
-    if wait_while(lambda: not _take(path), Deadline(deadline)):
+    if wait_while(lambda: not _try_acquire(path), Deadline(deadline)):
         raise LabBusyError(
             f"{_holder(path)} is still working on this lab after {deadline:g} s",
             where=str(path),
@@ -63,7 +63,7 @@ def machine() -> Iterator[None]:
         os.close(descriptor)
 
 
-def _take(path: Path) -> bool:
+def _try_acquire(path: Path) -> bool:
     """Lock the file and keep it in ``_held``; False while another process holds it, or when it was just removed."""
     with contextlib.suppress(BlockingIOError, FileNotFoundError):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

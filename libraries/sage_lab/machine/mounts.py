@@ -7,7 +7,7 @@ from pathlib import Path
 from sage_cli.waiting import Deadline
 from sage_lab.ledger import undoes
 from sage_lab.machine import kernel
-from sage_lab.waiting import once_free
+from sage_lab.waiting import retry_while_busy
 
 _UNMOUNT_DEADLINE = 5.0
 
@@ -16,11 +16,11 @@ _UNMOUNT_DEADLINE = 5.0
 def unmount(target: str) -> bool:
     """Unmount every mount at the target; a busy one is given some seconds to become free."""
     point = Path(target)
-    found = point in kernel.mount_points()
+    was_mounted = point in kernel.mount_points()
 
     def unmount_all() -> None:
         while point in kernel.mount_points():
             kernel.umount(point)
 
-    once_free(unmount_all, Deadline(_UNMOUNT_DEADLINE))
-    return found
+    retry_while_busy(unmount_all, Deadline(_UNMOUNT_DEADLINE))
+    return was_mounted

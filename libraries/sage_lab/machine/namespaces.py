@@ -38,7 +38,7 @@ class _Entered:
     host: HostNamespaces | None = None
 
 
-def need_root(what: str) -> None:
+def require_root(what: str) -> None:
     """Raise NotRootError unless this process is root."""
     if os.geteuid() != 0:
         raise NotRootError(
@@ -54,7 +54,7 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
     Mounts below ``hidden`` are dropped from this process's view, so that it keeps no lab's disk alive.
     Raises LabError when this machine has no /etc/hosts, or the caller is not root.
     """
-    need_root("entering the lab's network")
+    require_root("entering the lab's network")
     if not Path("/etc/hosts").exists():
         raise LabError(
             "a lab replaces this machine's hosts file, but there is none",
@@ -63,7 +63,7 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
         )
     if network is not None and in_network(network):
         return
-    host = _host_of_entered() or _open_namespaces("thread-self")
+    host = _host_namespaces() or _open_namespaces("thread-self")
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     for point in reversed(kernel.mount_points()):
@@ -104,17 +104,17 @@ def sees_hosts(hosts: Path) -> bool:
 
 
 def in_network(network: Path) -> bool:
-    here = Path("/proc/thread-self/ns/net").stat()
+    current = Path("/proc/thread-self/ns/net").stat()
     try:
-        there = on_host(network.stat)
+        target = on_host(network.stat)
     except FileNotFoundError:
         return False
-    return os.path.samestat(here, there)
+    return os.path.samestat(current, target)
 
 
 def on_host(work: Callable[[], Result]) -> Result:
     """Call ``work`` in the host's namespaces, and return its result."""
-    host = _host_of_entered()
+    host = _host_namespaces()
     if host is None:
         return work()
 
@@ -188,13 +188,13 @@ def _open_namespaces(process: str) -> HostNamespaces:
         raise
 
 
-def _host_of_entered() -> HostNamespaces | None:
+def _host_namespaces() -> HostNamespaces | None:
     """The host's namespaces if this process has entered a lab or was started in one; otherwise None."""
     if _Entered.host is None and _is_in_a_lab("thread-self"):
         # Once a user's last lab is gone, the next one is created in this process's current namespaces.
         try:
             other = _ancestor_outside() if user_namespace.is_root() else "thread-self"
-            _Entered.host = _open_namespaces(str(detached.process_of(user_namespace.HOLDER) or other))
+            _Entered.host = _open_namespaces(str(detached.pid_of(user_namespace.HOLDER) or other))
         except OSError as error:
             raise LabError(
                 f"this process is in a lab's network, and cannot open the machine's namespaces: {error.strerror}",
@@ -208,7 +208,7 @@ def _host_of_entered() -> HostNamespaces | None:
 def _is_in_a_lab(process: str) -> bool:
     lines = Path(f"/proc/{process}/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
     fields = [line.split() for line in lines]
-    return any(one[4] == "/etc/hosts" and f"/{HOSTS}" in one[3] for one in fields)
+    return any(mount[4] == "/etc/hosts" and f"/{HOSTS}" in mount[3] for mount in fields)
 
 
 def _ancestor_outside() -> int:

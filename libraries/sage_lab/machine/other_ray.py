@@ -12,7 +12,7 @@ from sage_lab.errors import LabError
 from sage_lab.machine import commands, lock
 
 CACHE = Path("/var/cache/sage-lab")
-_MADE = "complete"
+_COMPLETE_MARKER = "complete"
 _TIMEOUT = 900.0
 
 
@@ -30,7 +30,7 @@ def install(release: str) -> None:
         return
     CACHE.mkdir(mode=0o755, parents=True, exist_ok=True)
     with lock.hold(directory.with_name(f"{directory.name}.lock"), deadline=_TIMEOUT):
-        if (directory / _MADE).exists():
+        if (directory / _COMPLETE_MARKER).exists():
             return
         commands.run([sys.executable, "-m", "venv", "--clear", str(directory)])
         argv = [f"{directory}/bin/pip", "install", "--quiet", "--disable-pip-version-check", f"ray[default]=={release}"]
@@ -40,6 +40,6 @@ def install(release: str) -> None:
             raise LabError(
                 f"Ray {release} cannot be installed: {ended.stderr.strip()[-1000:]}",
                 where="pip",
-                fix=f"choose a release that has a wheel for Python {platform.python_version()}, and see that pip works",
+                fix=f"choose a release with a wheel for Python {platform.python_version()}, and check that pip works",
             )
-        (directory / _MADE).touch()
+        (directory / _COMPLETE_MARKER).touch()

@@ -27,7 +27,7 @@ SETTINGS = {
 }
 """The sysctls that can forbid unprivileged user namespaces, as (forbidding value, allowing value)."""
 _SYSCTL_FILE = "/etc/sysctl.d/99-sage-lab.conf"
-_THREADS_END = 1.0
+_THREAD_EXIT_TIMEOUT = 1.0
 
 
 def is_root() -> bool:
@@ -45,13 +45,13 @@ def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> No
         return
     holder = _holder(home)
     with lock.hold(_lock(home)):
-        process = detached.process_of(holder)
+        process = detached.pid_of(holder)
         if os.geteuid() != 0:
             os.environ.setdefault("HOME", str(Path.home()))  # uid 0 would get root's home directory
-            _enter((lambda: _join(process)) if process else (lambda: _make(holder)))
+            _enter((lambda: _join(process)) if process else (lambda: _create_namespaces(holder)))
         elif process and not os.access(f"/proc/{process}/ns/user", os.R_OK):
             raise LabError(
-                "the user's labs are in other namespaces than this process, which has outlived its last lab",
+                "this process is still in the namespaces of a removed lab, and cannot join the user's current labs",
                 where=f"process {os.getpid()}",
                 fix="run the command again, from a shell outside of the lab",
             )
@@ -61,7 +61,7 @@ def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> No
 
 def shows(home: Path, path: Path) -> bool:
     """Check from outside whether the path exists in the namespaces of the user's labs in ``home``."""
-    process = detached.process_of(_holder(home))
+    process = detached.pid_of(_holder(home))
     return process != 0 and Path(f"/proc/{process}/root{path}").exists()
 
 
@@ -100,11 +100,11 @@ def _has_labs(home: Path) -> bool:
 
 def _enter(work: Callable[[], None]) -> None:
     """Call ``work`` to change namespaces. The kernel requires a single thread, so wait for exiting threads first."""
-    if wait_while(lambda: len(list(Path("/proc/self/task").iterdir())) > 1, Deadline(_THREADS_END)):
+    if wait_while(lambda: len(list(Path("/proc/self/task").iterdir())) > 1, Deadline(_THREAD_EXIT_TIMEOUT)):
         raise LabError(
             "a process that has threads cannot enter a user namespace",
             where=f"process {os.getpid()}",
-            fix="run 'sage-lab up', then start the program by 'sage-lab exec -- PROGRAM'",
+            fix="run 'sage-lab up', then start the program with 'sage-lab exec -- PROGRAM'",
         )
     try:
         work()
@@ -114,30 +114,30 @@ def _enter(work: Callable[[], None]) -> None:
         ) from error
 
 
-def _make(holder: Path) -> None:
+def _create_namespaces(holder: Path) -> None:
     user, group = os.geteuid(), os.getegid()
     kernel.unshare(kernel.CLONE_NEWUSER | kernel.CLONE_NEWNS)
     for file, content in (("setgroups", "deny"), ("uid_map", f"0 {user} 1"), ("gid_map", f"0 {group} 1")):
         Path("/proc/self", file).write_text(content, encoding="utf-8")
-    names = Path("/etc/resolv.conf").resolve()  # often a file below /run
-    servers = names.read_bytes() if names.exists() else b""
+    resolv_conf = Path("/etc/resolv.conf").resolve()  # often a file below /run
+    servers = resolv_conf.read_bytes() if resolv_conf.exists() else b""
     libvirt = os.open(LIBVIRT, os.O_PATH) if LIBVIRT.is_dir() else None
     kernel.mount("tmpfs", Path("/run"), "tmpfs", options="mode=755")
     if libvirt is not None:
         LIBVIRT.mkdir()
         kernel.mount(f"/proc/self/fd/{libvirt}", LIBVIRT, flags=kernel.MS_BIND | kernel.MS_REC)
         os.close(libvirt)
-    if servers and not names.exists():
-        names.parent.mkdir(parents=True, exist_ok=True)
-        names.write_bytes(servers)
+    if servers and not resolv_conf.exists():
+        resolv_conf.parent.mkdir(parents=True, exist_ok=True)
+        resolv_conf.write_bytes(servers)
     if SSH_SETTINGS.is_dir():
         kernel.mount("tmpfs", SSH_SETTINGS, "tmpfs")
     HOLDER.symlink_to(holder)
 
 
 def _join(process: int) -> None:
-    here = Path.cwd()
+    working_directory = Path.cwd()
     for kind, number in (("user", kernel.CLONE_NEWUSER), ("mnt", kernel.CLONE_NEWNS)):
         with Path(f"/proc/{process}/ns/{kind}").open("rb") as namespace:
             kernel.setns(namespace.fileno(), number)
-    os.chdir(here)
+    os.chdir(working_directory)

@@ -189,7 +189,7 @@ class Provider(ABC):
         """A timeout, multiplied by the lab's slowdown."""
         return seconds * slowdown.of(self.directory)
 
-    def banner_within(self) -> float:
+    def banner_timeout(self) -> float:
         """Seconds that the SSH server of a healthy machine may take to send its banner."""
         return self.scaled(_BANNER_SECONDS)
 
@@ -208,7 +208,7 @@ class Provider(ABC):
 
     def join(self) -> None:
         """Ensure that this process has the privileges to manage the machines. Raises NotRootError."""
-        namespaces.need_root("this kind of lab")
+        namespaces.require_root("this kind of lab")
 
     def enter(self) -> None:
         """Make the nodes reachable, by address and name, for the calling thread and anything that it starts later."""

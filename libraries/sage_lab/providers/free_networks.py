@@ -15,11 +15,11 @@ from sage_lab.machine import commands
 
 _POOL = ipaddress.IPv4Network("198.18.0.0/15")
 """Addresses reserved for tests of network devices (RFC 2544), which no real network has."""
-_KEPT = 2
+_RESERVED_SUBNETS = 2
 """The first two subnets are reserved for container labs."""
 FILE = "nodes.json"
 """The file in a lab's directory that records its chosen networks."""
-_HALF = 1
+_VPN_PREFIX_LENGTH = 1
 """The prefix length of a full-tunnel VPN's routes, 0.0.0.0/1 and 128.0.0.0/1, which override the default route."""
 
 
@@ -31,40 +31,40 @@ def choose(count: int, libvirt_networks: str = "", routes: str | None = None, *,
     choice is saved. Raises LabError if too few are free.
     """
     listed = commands.run(["ip", "-json", "route", "show", "table", "all"]).stdout if routes is None else routes
-    used = [*_of_routes(listed), *_of_libvirt(libvirt_networks), *(_of_labs(labs) if labs else ())]
+    used = [*_routed_networks(listed), *_libvirt_networks(libvirt_networks), *(_lab_networks(labs) if labs else ())]
     free: list[str] = []
-    for network in list(_POOL.subnets(new_prefix=24))[_KEPT:]:
+    for network in list(_POOL.subnets(new_prefix=24))[_RESERVED_SUBNETS:]:
         if not any(network.overlaps(other) for other in used):
             free.append(str(network.network_address).rpartition(".")[0])
         if len(free) == count:
             return free
-    raise LabError(f"no {count} networks below {_POOL} are free", where="this machine", fix="see 'ip route'")
+    raise LabError(f"fewer than {count} networks in {_POOL} are free", where="this machine", fix="see 'ip route'")
 
 
-def _of_routes(listed: str) -> Iterable[ipaddress.IPv4Network]:
+def _routed_networks(listed: str) -> Iterable[ipaddress.IPv4Network]:
     for route in json.loads(listed):
         target = route["dst"]
         if target != "default" and ":" not in target:
             network = ipaddress.IPv4Network(target, strict=False)
-            if network.prefixlen > _HALF:
+            if network.prefixlen > _VPN_PREFIX_LENGTH:
                 yield network
 
 
-def _of_libvirt(xml: str) -> Iterable[ipaddress.IPv4Network]:
+def _libvirt_networks(xml: str) -> Iterable[ipaddress.IPv4Network]:
     # Two attributes of one element do not need an XML parser.
     for address, mask in re.findall(r"<ip address='([\d.]+)' (?:netmask|prefix)='([\d.]+)'", xml):
         yield ipaddress.IPv4Network(f"{address}/{mask}", strict=False)
 
 
-def _of_labs(labs: Path) -> Iterable[ipaddress.IPv4Network]:
+def _lab_networks(labs: Path) -> Iterable[ipaddress.IPv4Network]:
     for path in labs.glob(f"*/{FILE}"):
         # The file may be mid-rewrite, in which case its networks already exist, or removed with its lab.
         with contextlib.suppress(ValueError, KeyError):
-            chosen = recall(path)
+            chosen = load_choices(path)
             yield from (ipaddress.IPv4Network(f"{chosen[link]}.0/24") for link in ("control", "cluster"))
 
 
-def recall(path: Path) -> dict[str, Any]:
+def load_choices(path: Path) -> dict[str, Any]:
     """Load the choices that a lab saved in this file; empty before the lab is built."""
     try:
         chosen: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))

@@ -37,7 +37,7 @@ class User(NamedTuple):
     def options(self) -> list[str]:
         """The options of runc and docker to run a command as this user."""
         known = {"HOME": self.home, "USER": self.name, "LOGNAME": self.name}
-        variables = [word for name, value in known.items() for word in ("--env", f"{name}={value}")]
+        variables = [argument for name, value in known.items() for argument in ("--env", f"{name}={value}")]
         return ["--user", f"{self.number}:{self.number}", *variables]
 
 
@@ -47,19 +47,19 @@ USERS = {user.name: user for user in (User("root", 0, "/root"), User("sage", 200
 class Runtime(Protocol):
     """Runs the containers of one lab, each identified by its node's name."""
 
-    def look(self, node: str) -> tuple[State, int]:
+    def inspect(self, node: str) -> tuple[State, int]:
         """The container's state and the host pid of its init process, which is 0 if it is stopped."""
 
     def execute(self, node: str, user: User, argv: Sequence[str], *, timeout: float, stdin: str | None) -> Completed:
         """Run a command in the container; raises CommandTimeoutError after the command was killed."""
 
     def pause(self, node: str) -> None:
-        """Stop every process of the container."""
+        """Suspend every process of the container."""
 
     def resume(self, node: str) -> None:
         """Resume a paused container."""
 
-    def limit_processes(self, node: str, most: int) -> None:
+    def limit_processes(self, node: str, limit: int) -> None:
         """Limit the container's number of processes."""
 
     def memory(self, node: str, process: int) -> tuple[int, int]:
@@ -70,14 +70,14 @@ class NamespacedProvider(Provider):
     """The common part of all container labs: their disks, the directories they share, and their limits."""
 
     reasons: ClassVar[Mapping[Capability, str]] = {
-        Capability.CLOCK: "containers share the clock of this machine; it takes a virtual machine per node",
-        Capability.RESET: "a container has no reset button; 'reboot' ends and starts it",
-        Capability.OWN_KERNEL: "containers share the kernel of this machine; it takes a virtual machine per node",
-        Capability.OWN_DISK: "containers share the disk of this machine; it takes a virtual machine per node",
-        Capability.SNAPSHOT: "containers cannot be kept as they are; it takes a virtual machine per node",
+        Capability.CLOCK: "containers share the clock of this machine; this needs a virtual machine per node",
+        Capability.RESET: "a container has no reset button; use 'reboot' to stop and start it",
+        Capability.OWN_KERNEL: "containers share the kernel of this machine; this needs a virtual machine per node",
+        Capability.OWN_DISK: "containers share the disk of this machine; this needs a virtual machine per node",
+        Capability.SNAPSHOT: "containers do not support snapshots; this needs a virtual machine per node",
     }
     runtime: Runtime
-    boots_within: ClassVar[float] = 30.0
+    boot_timeout: ClassVar[float] = 30.0
     """Seconds from power on until the SSH server answers."""
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
@@ -95,7 +95,7 @@ class NamespacedProvider(Provider):
         """Install the nodes' Ray, if it is missing, and make the directory for other releases; raises LabError."""
         other_ray.CACHE.mkdir(parents=True, exist_ok=True)
         if self.topology.ray:
-            with step(report, f"Ray {self.topology.ray} there"):
+            with step(report, f"Ray {self.topology.ray} installed"):
                 other_ray.install(self.topology.ray)
 
     def offer_ray(self, release: str) -> str:
@@ -135,17 +135,17 @@ class NamespacedMachine(Machine):
         except CommandTimeoutError as error:
             raise CommandTimeoutError.on(self.name, argv, timeout) from error
         if ended.returncode != 0:
-            self._need("running", "run a command")
+            self._require_state("running", "run a command")
         return Completed(tuple(argv), ended.returncode, ended.stdout, ended.stderr)
 
     @outside
     def health(self) -> NodeHealth:
         """The current state of the node's container, links, memory and disk."""
-        state, process = self.provider.runtime.look(self.name)
+        state, process = self.provider.runtime.inspect(self.name)
         return NodeHealth.of(
             self,
             state=state,
-            ssh=sshd.answers(self.provider.inside, self, timeout=self.provider.banner_within()),
+            ssh=sshd.answers(self.provider.inside, self, timeout=self.provider.banner_timeout()),
             plugged=self._plugged(process),
             memory=self.provider.runtime.memory(self.name, process) if process else (0, 0),
             disk=self._disk(),
@@ -155,7 +155,7 @@ class NamespacedMachine(Machine):
     def power_off(self) -> None:
         """Kill all of the node's processes without sending a packet to its peers. The disk is preserved."""
         with lock.hold(self.provider.directory.with_suffix(".lock")):
-            self._end()
+            self._kill_container()
 
     @outside
     def power_on(self) -> None:
@@ -163,19 +163,19 @@ class NamespacedMachine(Machine):
         with lock.hold(self.provider.directory.with_suffix(".lock")):
             if self._state() != "stopped":
                 return
-            self._begin()
-        sshd.wait(self.provider.inside, [self], deadline=self.provider.scaled(self.provider.boots_within))
+            self._start_container()
+        sshd.wait(self.provider.inside, [self], deadline=self.provider.scaled(self.provider.boot_timeout))
 
     @outside
     def freeze(self) -> None:
         if self._state() != "paused":
-            self._need("running", "freeze it")
+            self._require_state("running", "freeze it")
             self.provider.runtime.pause(self.name)
 
     @outside
     def thaw(self) -> None:
         if self._state() != "running":
-            self._need("paused", "thaw it")
+            self._require_state("paused", "thaw it")
             self.provider.runtime.resume(self.name)
 
     @outside
@@ -188,7 +188,7 @@ class NamespacedMachine(Machine):
 
         This runs from the host, because the container is not allowed to mount.
         """
-        process = self._need("running", "mount on it")
+        process = self._require_state("running", "mount on it")
         inside = ["nsenter", "--target", str(process), "--mount", "--pid", "--"]
         # Normalise the path to match mountinfo: no trailing slash and no symlinks.
         directory = commands.run([*inside, "realpath", "--", directory]).stdout.rstrip("\n")
@@ -202,11 +202,11 @@ class NamespacedMachine(Machine):
             commands.run([*inside, "umount", "--lazy", directory])
 
     @abstractmethod
-    def _begin(self) -> None:
+    def _start_container(self) -> None:
         """Start the stopped container."""
 
     @abstractmethod
-    def _end(self) -> None:
+    def _kill_container(self) -> None:
         """Kill the whole container, whatever its state."""
 
     @abstractmethod
@@ -218,14 +218,14 @@ class NamespacedMachine(Machine):
         return self.provider.layers.usage(self.name)
 
     def _state(self) -> State:
-        return self.provider.runtime.look(self.name)[0]
+        return self.provider.runtime.inspect(self.name)[0]
 
-    def _need(self, wanted: State, what: str) -> int:
+    def _require_state(self, wanted: State, action: str) -> int:
         """Return the pid of the node's init. Raises NodeStateError unless the node is in the ``wanted`` state."""
-        state, process = self.provider.runtime.look(self.name)
+        state, process = self.provider.runtime.inspect(self.name)
         if state != wanted:
             raise NodeStateError(
-                f"cannot {what}: the node is {state}, not {wanted}",
+                f"cannot {action}: the node is {state}, not {wanted}",
                 where=self.name,
                 fix="power it on, or thaw it, first",
             )

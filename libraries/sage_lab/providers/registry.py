@@ -27,8 +27,8 @@ def default_provider(name: str | None = None) -> str:
 
 
 def provider_class(name: str) -> type[Provider]:
-    found: type[Provider] = resolve_name(PROVIDERS[name])
-    return found
+    provider: type[Provider] = resolve_name(PROVIDERS[name])
+    return provider
 
 
 @dataclass(frozen=True)

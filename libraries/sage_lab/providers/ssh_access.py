@@ -32,7 +32,7 @@ _KILLED = 137
 _STATUS = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 """Passes on the command's status; the shell's own message about a signal is dropped."""
 _SIZES = "cat /proc/meminfo; df --block-size=1 --output=used,size /"
-_MOST_SESSIONS = 8  # OpenSSH's default limit is ten per connection
+_MAX_SESSIONS = 8  # OpenSSH's default limit is ten per connection
 
 # Without a handler, Python prints paramiko's traceback of each failed login, which is raised as an error anyway.
 _TRANSPORT_LOG = logging.getLogger("paramiko.transport.lab")
@@ -50,9 +50,9 @@ class Access:
     key: str
     known_hosts: str
     become: Become = "sudo"
-    patience: float = 10.0
+    timeout: float = 10.0
     """Seconds that each step of a login may take."""
-    started_by: tuple[str, ...] = ()
+    root_prefix: tuple[str, ...] = ()
     """A prefix, such as ``nice``, for every command that runs as root."""
 
 
@@ -63,7 +63,7 @@ class SshAccess:
         self.access = access
         self._lock = threading.Lock()
         self._opening_tunnel = threading.Lock()
-        self._sessions = threading.Semaphore(_MOST_SESSIONS)
+        self._sessions = threading.Semaphore(_MAX_SESSIONS)
         self._clients: dict[str, paramiko.SSHClient] = {}
 
     def run(
@@ -95,11 +95,11 @@ class SshAccess:
 
         def open_tunnel(transport: paramiko.Transport) -> paramiko.Channel | paramiko.ChannelException:
             try:
-                return transport.open_channel("direct-tcpip", (host, port), (LOOPBACK, 0), timeout=self.access.patience)
+                return transport.open_channel("direct-tcpip", (host, port), (LOOPBACK, 0), timeout=self.access.timeout)
             except paramiko.ChannelException as refusal:
                 return refusal  # the server answered, so keep the connection
 
-        # paramiko stores one refusal per connection, so a concurrent second one would look like a broken link.
+        # paramiko stores one refusal per connection, so a concurrent second one would inspect like a broken link.
         with self._opening_tunnel:
             opened = self._open(self.access.user, open_tunnel)
         if isinstance(opened, paramiko.Channel):
@@ -122,7 +122,7 @@ class SshAccess:
 
     def _command(self, argv: Sequence[str], *, root: bool, user: str, timeout: float) -> list[str]:
         # The machine itself enforces the timeout, even when the connection is gone.
-        program = [*self.access.started_by, *argv] if root else argv
+        program = [*self.access.root_prefix, *argv] if root else argv
         bounded = ["env", f"PATH={commands.PATH}", "timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *program]
         if root and user != "root":
             bounded = ["sudo", "-n", "-H", "--", *bounded]
@@ -131,7 +131,7 @@ class SshAccess:
 
     def _execute(self, user: str, line: str, argv: Sequence[str], timeout: float, stdin: str | None) -> Completed:
         started, deadline = time.monotonic(), Deadline(timeout + _GRACE)
-        channel = self._open(user, lambda transport: transport.open_session(timeout=self.access.patience))
+        channel = self._open(user, lambda transport: transport.open_session(timeout=self.access.timeout))
         try:
             with ThreadPoolExecutor(max_workers=2) as pool:
                 try:
@@ -139,8 +139,8 @@ class SshAccess:
                     pool.submit(channel.exec_command, line).result(max(0.1, deadline.left()))
                     out = pool.submit(channel.makefile("rb").read)
                     err = pool.submit(channel.makefile_stderr("rb").read)
-                    self._feed(channel, stdin, timeout + _GRACE)
-                    outputs = [self._text(one, deadline) for one in (out, err)]
+                    self._send_stdin(channel, stdin, timeout + _GRACE)
+                    outputs = [self._text(stream, deadline) for stream in (out, err)]
                     status = self._status(channel, deadline)
                 finally:
                     channel.close()  # unblocks the pool's threads
@@ -150,9 +150,9 @@ class SshAccess:
                 self.access.node, argv, timeout, unsure="; the machine did not confirm it"
             ) from error
         except (OSError, EOFError, paramiko.SSHException) as error:
-            raise self._silent(error) from error
+            raise self._no_answer_error(error) from error
         if status == -1:
-            raise self._silent(ConnectionError("the connection ended before the command"))
+            raise self._no_answer_error(ConnectionError("the connection closed before the command finished"))
         if status == _KILLED and time.monotonic() - started >= timeout:
             raise CommandTimeoutError.on(self.access.node, argv, timeout)
         return Completed(tuple(argv), status, outputs[0], outputs[1])
@@ -164,7 +164,7 @@ class SshAccess:
         return {"memory": (total - free, total), "disk": (int(fields[-2]), int(fields[-1]))}
 
     @staticmethod
-    def _feed(channel: paramiko.Channel, stdin: str | None, seconds: float) -> None:
+    def _send_stdin(channel: paramiko.Channel, stdin: str | None, seconds: float) -> None:
         """Send stdin, ignoring errors: the command need not read it, and the exit status reveals a dead connection."""
         channel.settimeout(seconds)
         with contextlib.suppress(OSError):
@@ -195,7 +195,7 @@ class SshAccess:
             with self._lock:
                 if self._clients.get(user) is client:
                     del self._clients[user]
-        raise self._silent(ConnectionError("two connections in a row broke before a command could be sent"))
+        raise self._no_answer_error(ConnectionError("two connections in a row broke before a command could be sent"))
 
     def _client(self, user: str) -> paramiko.SSHClient:
         with self._lock:
@@ -221,24 +221,24 @@ class SshAccess:
                 key_filename=access.key,
                 allow_agent=False,
                 look_for_keys=False,
-                timeout=access.patience,
-                banner_timeout=access.patience,
-                auth_timeout=access.patience,
+                timeout=access.timeout,
+                banner_timeout=access.timeout,
+                auth_timeout=access.timeout,
             )
             transport = client.get_transport()
             if transport is not None:
                 transport.set_keepalive(5)
         except (OSError, EOFError, paramiko.SSHException) as error:
             client.close()
-            raise self._refused(error, user) from error
+            raise self._login_error(error, user) from error
         return client
 
-    def _refused(self, error: Exception, user: str) -> LabError:
+    def _login_error(self, error: Exception, user: str) -> LabError:
         access = self.access
         where = f"{access.node}, {access.address}:{access.port}"
         if isinstance(error, paramiko.BadHostKeyException):
             return MachineError(
-                "its host key is not the known one",
+                "its host key differs from the one in known_hosts",
                 where=where,
                 fix=f"find out why; if the change is legitimate, correct {access.known_hosts}",
             )
@@ -246,7 +246,7 @@ class SshAccess:
             return MachineError(
                 f"user {user} is not accepted with {access.key}",
                 where=where,
-                fix=f"add its public key to ~{user}/.ssh/authorized_keys there, see that sshd allows {user} to log in "
+                fix=f"add its public key to ~{user}/.ssh/authorized_keys there, check that sshd lets {user} log in "
                 "(PermitRootLogin, AllowUsers), or correct the inventory",
             )
         if "not found in known_hosts" in str(error):
@@ -262,9 +262,9 @@ class SshAccess:
             return MachineError(
                 f"its name does not resolve: {error.strerror}", where=where, fix="give its address as 'host'"
             )
-        return self._silent(error)
+        return self._no_answer_error(error)
 
-    def _silent(self, error: Exception) -> NodeStateError:
+    def _no_answer_error(self, error: Exception) -> NodeStateError:
         return NodeStateError(
             f"does not answer over SSH: {str(error) or type(error).__name__}",
             where=f"{self.access.node}, {self.access.address}:{self.access.port}",

@@ -37,15 +37,15 @@ def wait(inside: Inside, nodes: Sequence[LabNode], *, deadline: float = 30.0) ->
     """Wait until every node sends its SSH banner. Raises NodeNotReadyError with the last connection error."""
     until = Deadline(deadline)
 
-    def silence(node: LabNode) -> OSError | None:
+    def banner_error(node: LabNode) -> OSError | None:
         try:
             banner(node.control_address, max(0.1, until.left()), node.port)
         except OSError as error:
             return error
         return None
 
-    def waits(node: LabNode) -> None:
-        if error := wait_while(lambda: silence(node), until):
+    def wait_for_node(node: LabNode) -> None:
+        if error := wait_while(lambda: banner_error(node), until):
             raise NodeNotReadyError(
                 f"no SSH over the control link after {deadline:g} s: {error}",
                 where=f"{node.name}, {node.control_address}:{node.port}",
@@ -54,6 +54,6 @@ def wait(inside: Inside, nodes: Sequence[LabNode], *, deadline: float = 30.0) ->
 
     def work() -> None:
         with ThreadPoolExecutor(max_workers=max(1, len(nodes))) as pool:
-            list(pool.map(waits, nodes))
+            list(pool.map(wait_for_node, nodes))
 
     inside(work)

@@ -13,23 +13,23 @@ from sage_lab.providers.ssh_access import Access, SshAccess
 LAB_PORT = 9922
 """The port of the lab's own SSH server. It avoids the common ports, on which suites start their servers."""
 _COMMAND_SECONDS = 120.0
-_LOGIN = 60.0
+_LOGIN_TIMEOUT = 60.0
 
 
 class VmAccess:
     """The connections to all machines of a lab.
 
     ``login`` has the ``user`` and ``key`` for root access. ``port`` is the port of the lab's own SSH server, if there
-    is one. ``started_by`` is passed to `Access`.
+    is one. ``root_prefix`` is passed to `Access`.
     """
 
     def __init__(
-        self, directory: Path, login: Mapping[str, str], port: int | None = None, started_by: tuple[str, ...] = ()
+        self, directory: Path, login: Mapping[str, str], port: int | None = None, root_prefix: tuple[str, ...] = ()
     ) -> None:
         self._directory = directory
         self._login = login
         self._port = port
-        self._started_by = started_by
+        self._started_by = root_prefix
         self._connections: dict[tuple[str, str], SshAccess] = {}
 
     def to(self, node: LabNode, user: str) -> SshAccess:
@@ -47,8 +47,8 @@ class VmAccess:
                     key=self._login["key"] if root else str(self._directory / "keys" / files.USER),
                     known_hosts=str(self._directory / "known_hosts"),
                     become="sudo" if root else "none",
-                    patience=_LOGIN,
-                    started_by=self._started_by,
+                    timeout=_LOGIN_TIMEOUT,
+                    root_prefix=self._started_by,
                 )
             )
         return self._connections[node.name, user]

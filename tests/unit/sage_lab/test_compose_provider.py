@@ -66,7 +66,7 @@ def test_a_node_gets_no_swap() -> None:
         (HERE, {"status": 1, "complains": "Cannot connect"}, "no container engine answers: Cannot connect"),
         (HERE, {"says": '{"ServerErrors": ["refused"]}'}, "no container engine answers: refused"),
         (HERE, {"says": '{"KernelVersion": "6.6.0-linuxkit"}'}, "its kernel is 6.6.0-linuxkit"),
-        ("tcp://elsewhere:2375", {"says": WELL}, "runs on another machine"),
+        ("tcp://elsewhere:2375", {"says": WELL}, "runs on another host"),
     ],
 )
 def test_an_engine_that_is_not_fit_is_refused(programs: Path, address: str, info: dict[str, object], why: str) -> None:
@@ -77,7 +77,7 @@ def test_an_engine_that_is_not_fit_is_refused(programs: Path, address: str, info
 
 def test_compose_has_to_be_there(programs: Path) -> None:
     replay(programs, "docker", [{"words": ["--host", HERE, "info"], "says": WELL}, {"words": ["compose"], "status": 1}])
-    with pytest.raises(MissingProgramError, match="no plug-in compose"):
+    with pytest.raises(MissingProgramError, match="plug-in is not installed"):
         Engine(HERE, "t-lab").check()
 
 
@@ -120,7 +120,7 @@ def test_the_image_has_places_for_the_programs_and_nothing_private(tmp_path: Pat
     assert not any((root / "root").iterdir())
     assert not any((root / "usr").iterdir())
     assert (root / "etc" / "passwd").is_file()
-    strange = {entry.name for entry in root.iterdir() if not base_layer.shows_through(entry.name)}
+    strange = {entry.name for entry in root.iterdir() if not base_layer.is_visible_to_nodes(entry.name)}
     assert strange == set(base_layer.EMPTY)
 
 
@@ -146,14 +146,14 @@ def test_the_state_of_a_container_and_its_first_process_are_the_engine_s(
     programs: Path, inspect: dict[str, object], seen: tuple[str, int]
 ) -> None:
     docker = replay(programs, "docker", [{"words": ["--host", HERE, "container", "inspect"], **inspect}])
-    assert Engine(HERE, "t-lab").look("head") == seen
+    assert Engine(HERE, "t-lab").inspect("head") == seen
     assert docker.words[0].endswith("{{.State.Status}} {{.State.Pid}} t-lab.head")
 
 
 def test_an_engine_that_does_not_answer_is_no_stopped_container(programs: Path) -> None:
     replay(programs, "docker", [{"words": [], "status": 1, "complains": "Cannot connect"}])
     with pytest.raises(HostCommandError, match="Cannot connect"):
-        Engine(HERE, "t-lab").look("head")
+        Engine(HERE, "t-lab").inspect("head")
 
 
 def made(directory: Path) -> Lab:

@@ -53,7 +53,7 @@ def test_a_runner_that_demands_kvm_fails_on_each_missing_requirement(monkeypatch
     monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
     monkeypatch.setattr(user_namespace, "is_root", lambda: False)
     monkeypatch.setattr(packages, "install_commands", lambda _: {})
-    for check in ("vagrant", "libvirt_plugin", "box", "kvm", "libvirtd", "user_namespaces", "memory", "_disk"):
+    for check in ("vagrant", "libvirt_plugin", "box", "kvm", "libvirtd", "user_namespaces", "memory", "_check_disk"):
         monkeypatch.setattr(vm, check, lambda *_, check=check: Finding("VM lab", check, check != broken, "checked"))
     result = CliRunner().invoke(main, ["doctor"])
     assert result.exit_code == (1 if broken else 0)

@@ -15,13 +15,13 @@ from sage_lab.faults import agent, catalogue
 from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.faults.means import OnNode
 from sage_lab.faults.on_node import connection_probe, effect, main, observe
-from sage_lab.faults.on_node.protocol import EffectOrder
+from sage_lab.faults.on_node.protocol import EffectRequest
 
 EFFECTS = sorted({kind.means.effect for kind in catalogue() if isinstance(kind.means, OnNode)}, key=str)
 PREFIX = f"{effect.__name__.rpartition('.')[0]}."
 
 
-def run(program: str, work: Callable[..., object], order: EffectOrder) -> subprocess.CompletedProcess[str]:
+def run(program: str, work: Callable[..., object], order: EffectRequest) -> subprocess.CompletedProcess[str]:
     argv = [sys.executable, "-I", "-S", "-", f"{work.__module__}.{work.__name__}", json.dumps(order)]
     return subprocess.run(argv, input=program, capture_output=True, text=True, check=False)
 
@@ -34,7 +34,7 @@ def modules(program: str) -> list[str]:
 def test_every_program_loads_by_itself(of: object) -> None:
     """The order names an effect that changes nothing: what is tried is that each module finds what it imports."""
     needs = getattr(of, "__module__", "") or getattr(of, "__name__", "")
-    order: EffectOrder = {"effect": (effect.__name__, "Effect"), "fault": "ab", "plan": {"x": 1}, "lease": 0}
+    order: EffectRequest = {"effect": (effect.__name__, "Effect"), "fault": "ab", "plan": {"x": 1}, "lease": 0}
     done = run(agent.program(main.__name__, needs), main.prepare, order)
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout.removeprefix(agent.ANSWER)) == {"plan": {"x": 1}}
@@ -71,7 +71,7 @@ class NodeHere(Lab):
 
 def test_what_a_node_cannot_do_is_reported_in_its_own_words() -> None:
     module = "sage_lab.faults.on_node.environment_faults"
-    order: EffectOrder = {
+    order: EffectRequest = {
         "effect": (module, "MovedAside"),
         "fault": "ab",
         "plan": {"path": "/no/such/file"},

@@ -14,12 +14,12 @@ def test_a_clock_that_a_boot_has_set_right_stays_as_it_is(
 ) -> None:
     """The hardware counter began anew: by the distance from before, the clock would be wrong."""
     changed: list[float] = []
-    monkeypatch.setattr(clock_faults, "_set", changed.append)
-    monkeypatch.setattr(clock_faults, "_adjust", lambda tick: tick or 10_000)
+    monkeypatch.setattr(clock_faults, "_set_clock", changed.append)
+    monkeypatch.setattr(clock_faults, "_adjust_tick", lambda tick: tick or 10_000)
     fault = kind("f1", kind("f1", {}).prepare())
     fault.heal()
     assert len(changed) == 1
-    monkeypatch.setattr(clock_faults, "_boot", lambda: "another")
+    monkeypatch.setattr(clock_faults, "_boot_id", lambda: "another")
     monkeypatch.setattr(clock_faults, "_counter", lambda: 5.0)
     fault.heal()
     assert len(changed) == 1

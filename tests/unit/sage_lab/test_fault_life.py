@@ -30,7 +30,7 @@ from sage_lab.faults.kinds import Options, Plan
 
 @dataclass
 class Noting:
-    """Means of a fault whose probes see what the test says."""
+    """A fault injector whose probes see what the test says."""
 
     on_node: bool = True
     lasts: bool = True

@@ -7,7 +7,7 @@ import pytest
 
 from sage_lab.faults import Origin, Residue, compare
 from sage_lab.faults.on_node.protocol import Observed
-from sage_lab.faults.residue import NodeLook
+from sage_lab.faults.residue import NodeSnapshot
 
 OBSERVED: Observed = {
     "tables": ["mine"],
@@ -23,7 +23,7 @@ OBSERVED: Observed = {
     "process_limit": "8192",
     "sshd": True,
 }
-NODE = NodeLook("running", plugged=True, observed=OBSERVED, clock=(-0.1, 0.1))
+NODE = NodeSnapshot("running", plugged=True, observed=OBSERVED, clock=(-0.1, 0.1))
 BEFORE = {"head": NODE, "worker-1": NODE}
 
 
@@ -50,8 +50,8 @@ def test_nothing_changed_is_no_residue() -> None:
         ({"mounts": ["/", "/proc", "/tmp"]}, "worker-1: mount left: /tmp"),
         ({"mounts": ["/"]}, "worker-1: mount lost: /proc"),
         ({"foreign": {"1.5": "tini", "1.9": "hog"}}, "worker-1: process left: hog"),
-        ({"free": 2**29}, "worker-1: 536870912 bytes of the disk are not free any more"),
-        ({"files": {"/opt/conda": "missing"}}, "worker-1: /opt/conda is not as it was"),
+        ({"free": 2**29}, "worker-1: 536870912 more bytes of the disk are in use"),
+        ({"files": {"/opt/conda": "missing"}}, "worker-1: /opt/conda has changed"),
         ({"leftovers": ["/run/x"]}, "worker-1: file of a fault left: /run/x"),
         ({"process_limit": "1"}, "worker-1: the limit of processes is 1, it was 8192"),
         ({"sshd": False}, "worker-1: the SSH server does not listen"),

@@ -3,7 +3,7 @@
 import pytest
 
 from sage_lab.faults import nftables
-from sage_lab.faults.on_node.exchange import account
+from sage_lab.faults.on_node.exchange import count_packets
 
 FILTERS = {
     "isolated": nftables.ISOLATED,
@@ -81,4 +81,4 @@ def test_refusals_may_leave() -> None:
     ],
 )
 def test_what_numbers_tell(seen: list[int], expected: tuple[int, ...]) -> None:
-    assert tuple(account(seen).values()) == expected
+    assert tuple(count_packets(seen).values()) == expected

@@ -23,10 +23,10 @@ def test_a_timer_tries_until_it_has_healed(tmp_path: Path, monkeypatch: pytest.M
                 raise error
 
     monkeypatch.setattr(lease, "DIRECTORY", tmp_path / "faults")
-    monkeypatch.setattr(lease, "_TRY_AGAIN", 0.0)
+    monkeypatch.setattr(lease, "_RETRY_SECONDS", 0.0)
     monkeypatch.setattr(lease, "_spare_from_oom", lambda: None)
     reader, writer = os.pipe()
-    lease._watch(Refused("f1", {}), 0.0, writer)
+    lease._run_timer(Refused("f1", {}), 0.0, writer)
     os.close(reader)
     assert not answers
     assert not list((tmp_path / "faults").iterdir())

@@ -51,16 +51,16 @@ def test_full_machines_need_more_memory_than_containers() -> None:
 
 def test_a_missing_program_is_reported_with_its_package(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sage_lab.machine.commands.PATH", "/nonexistent")
-    finding = container._program("runc", "runc")
+    finding = container._check_program("runc", "runc")
     assert not finding.good
     assert finding.fix == "apt-get install runc"
 
 
 def test_leftovers_are_named_with_their_sweep(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path))
-    assert container._leftovers().good
+    assert container._check_leftovers().good
     (tmp_path / "t-half").mkdir()
-    assert container._leftovers().fix == "sage-lab sweep --name t-half"
+    assert container._check_leftovers().fix == "sage-lab sweep --name t-half"
 
 
 @pytest.mark.parametrize(

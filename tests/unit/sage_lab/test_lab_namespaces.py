@@ -23,8 +23,8 @@ def test_labs_on_a_disk_of_their_own_are_still_seen_by_who_enters_one(
     """Its configuration and its keys lie there; the disks of the nodes are dropped."""
     disk = tmp_path / "t-lab" / "layers" / "head"
     dropped: list[Path] = []
-    monkeypatch.setattr(namespaces, "need_root", lambda _: None)
-    monkeypatch.setattr(namespaces, "_host_of_entered", lambda: namespaces.HostNamespaces(0, 0))
+    monkeypatch.setattr(namespaces, "require_root", lambda _: None)
+    monkeypatch.setattr(namespaces, "_host_namespaces", lambda: namespaces.HostNamespaces(0, 0))
     monkeypatch.setattr(namespaces, "_is_in_a_lab", lambda _: False)
     monkeypatch.setattr(namespaces._Entered, "host", None)
     monkeypatch.setattr(kernel, "unshare", lambda _: None)
@@ -46,7 +46,7 @@ def test_a_read_only_directory_is_found_again_however_it_was_written(
         return Completed(tuple(argv), 0, "/tmp/ray\n", "")
 
     provider = ContainerProvider("t-lab", tmp_path, Topology.of())
-    monkeypatch.setattr(provider.runtime, "look", lambda _: ("running", os.getpid()))
+    monkeypatch.setattr(provider.runtime, "inspect", lambda _: ("running", os.getpid()))
     monkeypatch.setattr(commands, "run", run)
     monkeypatch.setattr(Path, "read_text", lambda *_, **__: READ_ONLY)
     provider.machines[0].write_protect("/tmp/ray/", protect=False)
@@ -61,7 +61,7 @@ def test_an_orphan_that_cannot_open_the_namespaces_of_init_is_told_what_to_do(mo
     monkeypatch.setattr(namespaces, "_is_in_a_lab", lambda process: process == "thread-self")
     monkeypatch.setattr(namespaces, "_open_namespaces", denied)
     monkeypatch.setattr(namespaces.user_namespace, "is_root", lambda: True)
-    monkeypatch.setattr(namespaces.detached, "process_of", lambda _: None)
+    monkeypatch.setattr(namespaces.detached, "pid_of", lambda _: None)
     monkeypatch.setattr(os, "getppid", lambda: 1)
     with pytest.raises(LabError, match=r"/proc/1/ns/mnt: .*Permission denied") as caught:
         namespaces.on_host(os.getpid)

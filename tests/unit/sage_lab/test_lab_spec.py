@@ -87,12 +87,12 @@ def test_the_template_is_not_changed(spec: dict[str, Any]) -> None:
 
 @pytest.mark.parametrize("name", ["usr", "bin", "sbin", "lib", "lib64", "libx32"])
 def test_programs_show_through(name: str) -> None:
-    assert base_layer.shows_through(name)
+    assert base_layer.is_visible_to_nodes(name)
 
 
 @pytest.mark.parametrize("name", ["root", "home", "etc", "var", "work", "opt", "data", "swapfile", "tmp"])
 def test_everything_else_is_hidden(name: str) -> None:
-    assert not base_layer.shows_through(name)
+    assert not base_layer.is_visible_to_nodes(name)
 
 
 @pytest.mark.parametrize(

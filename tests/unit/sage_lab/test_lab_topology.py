@@ -6,7 +6,7 @@ import pytest
 
 from sage_lab import Topology, TopologyError
 from sage_lab.model import nodes_of
-from sage_lab.topology import GIB, LARGEST_LAB, MIB
+from sage_lab.topology import GIB, MAX_NODES, MIB
 
 SHIPPED = sorted((Path(__file__).parents[3] / "resources" / "topologies").glob("*.yaml"))
 
@@ -40,7 +40,7 @@ def test_the_shipped_default_is_the_default() -> None:
         ("workers: two", ["workers is 'two'", "integer of at least 0"]),
         ("workers: true", ["workers is True"]),
         ("workers: -1", ["workers is -1"]),
-        (f"workers: {LARGEST_LAB}", ["too many", f"at most {LARGEST_LAB}"]),
+        (f"workers: {MAX_NODES}", ["too many", f"at most {MAX_NODES}"]),
         ("spares: extra", ["spares is 'extra'", "list of names"]),
         ("spares: [Extra]", ["'Extra' cannot be a node's name"]),
         ("spares: ['a b']", ["'a b' cannot be a node's name"]),
@@ -90,6 +90,6 @@ def test_nodes_are_the_head_then_workers_then_spares_with_two_addresses_each() -
 
 
 def test_the_largest_lab_fits_into_its_networks() -> None:
-    nodes = nodes_of(Topology.of(workers=LARGEST_LAB - 1))
-    assert len({node.number for node in nodes}) == LARGEST_LAB
+    nodes = nodes_of(Topology.of(workers=MAX_NODES - 1))
+    assert len({node.number for node in nodes}) == MAX_NODES
     assert max(node.number for node in nodes) < 255

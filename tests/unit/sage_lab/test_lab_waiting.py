@@ -8,7 +8,7 @@ import time
 import pytest
 
 from sage_cli.waiting import Deadline, wait_while
-from sage_lab.waiting import once_free
+from sage_lab.waiting import retry_while_busy
 
 
 def test_what_is_over_already_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -47,10 +47,10 @@ def test_what_is_busy_is_done_once_it_is_free_and_told_at_the_deadline() -> None
         if len(tried) < free_after:
             raise OSError(error, "no")
 
-    once_free(lambda: work(3, errno.EBUSY), Deadline(60))
+    retry_while_busy(lambda: work(3, errno.EBUSY), Deadline(60))
     assert len(tried) == 3
     for error, seconds in ((errno.EBUSY, 0), (errno.EPERM, 60)):
         tried.clear()
         with pytest.raises(OSError, match="no"):
-            once_free(lambda given=error: work(3, given), Deadline(seconds))
+            retry_while_busy(lambda given=error: work(3, given), Deadline(seconds))
         assert len(tried) == 1

@@ -12,7 +12,7 @@ import pytest
 from sage_lab.faults import Kind, catalogue
 from sage_lab.faults.means import OnNode
 from sage_lab.faults.on_node import ssh_faults, sshd
-from sage_lab.faults.on_node.observe import PLACES, WATCHED, bytes_below, bytes_deleted, is_of_the_system
+from sage_lab.faults.on_node.observe import PLACES, WATCHED, bytes_below, bytes_deleted, is_system_process
 
 
 @pytest.mark.parametrize(
@@ -27,11 +27,11 @@ from sage_lab.faults.on_node.observe import PLACES, WATCHED, bytes_below, bytes_
     ],
 )
 def test_what_systemd_runs_is_the_system_s(line: str) -> None:
-    assert is_of_the_system(["5:cpu:/", line], ["/usr/bin/sh"])
+    assert is_system_process(["5:cpu:/", line], ["/usr/bin/sh"])
 
 
 def test_what_cron_runs_without_systemd_is_the_system_s() -> None:
-    assert is_of_the_system(["0::/"], ["/usr/bin/find", "/usr/bin/dash", "/usr/sbin/cron", "/usr/bin/tini"])
+    assert is_system_process(["0::/"], ["/usr/bin/find", "/usr/bin/dash", "/usr/sbin/cron", "/usr/bin/tini"])
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_what_cron_runs_without_systemd_is_the_system_s() -> None:
     ],
 )
 def test_what_others_run_is_not(line: str) -> None:
-    assert not is_of_the_system([line], ["/usr/bin/sleep", "/usr/bin/tini"])
+    assert not is_system_process([line], ["/usr/bin/sleep", "/usr/bin/tini"])
 
 
 @pytest.mark.parametrize("name", ["sshd-session", "sshd-auth", "session-by-any-other-name"])

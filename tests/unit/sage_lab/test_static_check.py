@@ -35,7 +35,7 @@ def test_silent_machines_cost_one_reading_and_a_line_each(
         known.write_text(f"[127.0.0.1]:{port} {KEY}\n")
         machines = tuple(ListedMachine(f"m{number}", "worker", "127.0.0.1", "me", key, port) for number in range(20))
         connections = {
-            one.name: SshAccess(Access(one.name, one.host, port, "me", key, str(known), patience=0.3))
+            one.name: SshAccess(Access(one.name, one.host, port, "me", key, str(known), timeout=0.3))
             for one in machines
         }
         with pytest.raises(MachineError) as caught:

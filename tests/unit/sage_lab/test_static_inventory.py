@@ -109,7 +109,7 @@ def test_a_file_that_is_not_there_is_reported(tmp_path: Path) -> None:
 
 def test_too_few_machines_for_what_is_wanted_are_reported(tmp_path: Path) -> None:
     path = write(tmp_path, TOP + MACHINES)
-    with pytest.raises(InventoryError, match="has 1 workers and the spares none; wanted are 2 workers"):
+    with pytest.raises(InventoryError, match="has 1 workers and the spares none; the lab needs 2 workers"):
         Choice.of(Topology.of(workers=2), "static", path)
 
 
@@ -172,7 +172,7 @@ def test_a_user_s_lab_of_existing_machines_needs_no_root_and_leaves_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Nobody listens at the machines: the lab says so, by name, and is gone."""
-    monkeypatch.setattr("sage_lab.machine.namespaces.need_root", lambda _: pytest.fail("root was needed"))
+    monkeypatch.setattr("sage_lab.machine.namespaces.require_root", lambda _: pytest.fail("root was needed"))
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path / "home"))
     text = TOP + MACHINES.replace("127.0.0.1}", "127.0.0.1, port: 1}").replace("2222", "1")
     (tmp_path / "known").touch()

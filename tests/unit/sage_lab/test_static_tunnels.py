@@ -165,4 +165,4 @@ def test_attaching_warns_while_the_configuration_opens_the_dashboard(
 )
 def test_a_closed_dashboard_or_a_broken_configuration_gives_no_warning(tmp_path: Path, text: str) -> None:
     (tmp_path / "config.yaml").write_text(text)
-    assert exposure.of_configuration(tmp_path / "config.yaml") == []
+    assert exposure.config_warnings(tmp_path / "config.yaml") == []

@@ -97,7 +97,7 @@ def test_a_kernel_that_hangs_does_not_boot(provider: UmlProvider, monkeypatch: p
 
 def test_many_machines_have_longer_to_boot(provider: UmlProvider, tmp_path: Path) -> None:
     many = UmlProvider("t-uml", tmp_path / "lab", Topology.of(workers=29))
-    assert (provider.all_boot_within, many.all_boot_within) == (180, 450)
+    assert (provider.lab_boot_timeout, many.lab_boot_timeout) == (180, 450)
 
 
 def test_another_user_can_run_the_kernel_whatever_the_umask_of_who_made_its_directory(tmp_path: Path) -> None:
@@ -174,5 +174,5 @@ def test_the_console_is_kept_over_power_cuts(provider: UmlProvider, monkeypatch:
     last.write_text("Kernel panic\n")
     monkeypatch.setattr(type(node), "forget", lambda _: None)
     monkeypatch.setattr(provider, "start", lambda _: last.write_text("Linux version\n"))
-    node._begin()
+    node._start_container()
     assert node.console() == "Kernel panic\nLinux version\n"

@@ -29,14 +29,14 @@ CLOSED = {"kernel.ostype": ("Linux", "open")}
 
 def test_a_detached_process_outlives_its_starter_and_is_known_by_its_file(tmp_path: Path) -> None:
     file, output = tmp_path / "process", tmp_path / "output"
-    assert not detached.process_of(file)
+    assert not detached.pid_of(file)
     subprocess.run([sys.executable, "-c", STARTS, str(file), str(output)], check=True)
     try:
-        assert os.getsid(detached.process_of(file)) != os.getsid(0)
+        assert os.getsid(detached.pid_of(file)) != os.getsid(0)
     finally:
         assert detached.end(str(file))
     assert output.read_text() in {"well\n", ""}
-    assert not detached.process_of(file)
+    assert not detached.pid_of(file)
     assert not detached.end(str(file))
 
 
@@ -62,7 +62,7 @@ def test_the_setting_that_refuses_user_namespaces_is_named(monkeypatch: pytest.M
 @pytest.mark.parametrize("refused", [False, True])
 def test_the_doctor_tells_a_user_what_refuses_his_lab(refused: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(user_namespace, "SETTINGS", CLOSED)
-    monkeypatch.setattr(vm, "tun_refused", lambda: "sudo chmod 666 /dev/net/tun" if refused else "")
+    monkeypatch.setattr(vm, "tun_access_fix", lambda: "sudo chmod 666 /dev/net/tun" if refused else "")
     monkeypatch.setattr(vm.commands, "try_run", lambda argv: Completed(tuple(argv), int(refused), "", "no"))
     monkeypatch.setenv("SAGE_UML_KERNEL", "linux")
     monkeypatch.setattr(vm, "user_mode_linux", lambda: Finding("VM lab", "User Mode Linux", True, "boots"))

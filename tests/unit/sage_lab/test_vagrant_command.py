@@ -86,7 +86,7 @@ def test_a_command_that_ignores_ctrl_c_is_ended_in_a_second_way(
         "while true; do sleep 0.1; done\n"
     )
     (programs / "vagrant").chmod(0o755)
-    monkeypatch.setattr(vagrant_command, "_END", 3.0)
+    monkeypatch.setattr(vagrant_command, "_EXIT_TIMEOUT", 3.0)
     with pytest.raises(CommandTimeoutError, match="Waiting"):
         command(tmp_path).up_together(["head"], timeout=3)
     assert ended.read_text() == "terminated\n"

@@ -55,7 +55,7 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
     session_log = replay(programs, "vagrant", session)
     kept = [(words, "") for words in ("undefine", "destroy", "vol-delete", "net-undefine", "net-destroy")]
     player = virsh(programs, ("net-dumpxml", DEFAULT_NET), *LEFT, *kept)
-    monkeypatch.setattr(libvirt, "need_free_names", lambda *_: None)  # the played virsh has them from the beginning
+    monkeypatch.setattr(libvirt, "require_free_names", lambda *_: None)  # the played virsh has them from the beginning
     with pytest.raises(LabError, match="extra does not boot") as raised:
         Lab.up(Topology.of(workers=1, spares=("extra",)), "t-vm", provider="vagrant")
     assert [call["words"] for call in session_log.calls] == [
@@ -86,4 +86,4 @@ def test_timeouts_under_kvm_grow_with_the_slowdown(tmp_path, monkeypatch, driver
     monkeypatch.setattr(provider.sshd, "wait", lambda *_, deadline: deadlines.append(deadline))
     lab = provider.VagrantProvider("t-vm", tmp_path, Topology.of(workers=1))
     lab.wait(lab.machines)
-    assert (deadlines, lab.banner_within()) == ([boot], banner)
+    assert (deadlines, lab.banner_timeout()) == ([boot], banner)

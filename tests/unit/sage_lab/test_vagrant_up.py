@@ -222,7 +222,7 @@ def test_neither_up_nor_down_removes_a_machine(up, programs):
 
 def test_another_provider_gets_a_lab_of_its_own(up, monkeypatch):
     assert default_name("container") != up.lab_name == default_name()
-    with pytest.raises(LabExistsError, match="made of Vagrant's machines"):
+    with pytest.raises(LabExistsError, match="created by 'vagrant up'"):
         Lab.up(Topology.of(2), up.lab_name, provider="container")
     monkeypatch.setenv("SAGE_LAB_PROVIDER", "container")
     assert default_name() != up.lab_name

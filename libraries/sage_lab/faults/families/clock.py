@@ -10,16 +10,16 @@ from sage_lab.faults.on_node.clock_faults import DriftingClock, JumpedClock
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
-_HALF = 0.5
+_MIN_FRACTION = 0.5
 
 
-def _tells_another_time(lab: Lab, node: str, plan: Plan) -> str:
+def _check_clock_offset(lab: Lab, node: str, plan: Plan) -> str:
     """Compare the node's clock with this machine's."""
     began = time.time()
     done = lab.run(node, ["date", "+%s.%N"])
-    away = float(done.stdout) - (began + time.time()) / 2
-    enough = away / plan["seconds"] >= _HALF
-    return "" if enough else f"its clock is {away:+.1f} s from this machine's"
+    offset = float(done.stdout) - (began + time.time()) / 2
+    enough = offset / plan["seconds"] >= _MIN_FRACTION
+    return "" if enough else f"its clock is {offset:+.1f} s from this machine's"
 
 
 KINDS = (
@@ -27,7 +27,7 @@ KINDS = (
         "clock jumped",
         Family.CLOCK,
         "Sets the node's clock forward or back.",
-        OnNode(JumpedClock, effective_probe=_tells_another_time),
+        OnNode(JumpedClock, effective_probe=_check_clock_offset),
         (Option("seconds", 600.0, "the offset; negative sets it back", least=-1e6, most=1e6),),
         needs=Capability.CLOCK,
     ),

@@ -14,14 +14,14 @@ from sage_lab.model import Completed
 from sage_lab.providers import Capability
 
 
-def _takes_no_file(lab: Lab, node: str, plan: Plan) -> str:
+def _check_read_only(lab: Lab, node: str, plan: Plan) -> str:
     done = _touch(lab, node, plan)
     return (
         "" if "Read-only file system" in done.stderr else f"touch ended with {done.returncode}: {done.stderr.strip()}"
     )
 
 
-def _is_writable(lab: Lab, node: str, plan: Plan) -> str:
+def _check_writable(lab: Lab, node: str, plan: Plan) -> str:
     error = _touch(lab, node, plan).stderr
     return error.strip() if "Read-only file system" in error else ""
 
@@ -34,7 +34,7 @@ def _touch(lab: Lab, node: str, plan: Plan) -> Completed:
     return done
 
 
-def _is_slow(lab: Lab, node: str, plan: Plan) -> str:
+def _check_throttled(lab: Lab, node: str, plan: Plan) -> str:
     """Check that direct writes are at most twice as fast as the limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
     limit = int(plan["kilobytes"]) * 1024
@@ -48,22 +48,22 @@ def _is_slow(lab: Lab, node: str, plan: Plan) -> str:
     return "" if speed <= 2 * limit else f"{speed / 1024:.0f} kilobytes were written in a second"
 
 
-def _is_quick(lab: Lab, node: str, plan: Plan) -> str:
-    return "the disk is still slow" if not _is_slow(lab, node, plan) else ""
+def _check_not_throttled(lab: Lab, node: str, plan: Plan) -> str:
+    return "the disk is still slow" if not _check_throttled(lab, node, plan) else ""
 
 
-def _broken(name: str, how: str, does: str) -> Kind:
+def _broken_disk_kind(name: str, how: str, description: str) -> Kind:
     return Kind(
         name,
         Family.DISK,
-        f"{does}. Healing kills processes with open files there, checks the file system and remounts it.",
+        f"{description}. Healing kills processes with open files there, checks the file system and remounts it.",
         OnNode(BrokenDisk, {"how": how}),
-        (_OWN_DISK,),
+        (_MOUNT_POINT,),
         Capability.OWN_DISK,
     )
 
 
-_OWN_DISK = Option("directory", TEMP_DIRECTORY, "the mount point")
+_MOUNT_POINT = Option("directory", TEMP_DIRECTORY, "the mount point")
 KINDS = (
     Kind(
         "disk slow",
@@ -72,15 +72,17 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, plan: lab.node(node).slow_disk(int(plan["kilobytes"]) * 1024),
             end=lambda lab, node, _: lab.node(node).slow_disk(None),
-            effective_probe=_is_slow,
-            recovered_probe=_is_quick,
+            effective_probe=_check_throttled,
+            recovered_probe=_check_not_throttled,
             before=lambda *_: {"directory": TEMP_DIRECTORY},
         ),
         (Option("kilobytes", 256, "the limit per second", least=64, most=4096),),
         needs=Capability.OWN_DISK,
     ),
-    _broken("disk failed", "failed", "Fails every access to the disk of Ray's temp dir with an I/O error"),
-    _broken("disk read-only", "read-only", "Makes the disk of Ray's temp dir read-only, as after a disk error"),
+    _broken_disk_kind("disk failed", "failed", "Fails every access to the disk of Ray's temp dir with an I/O error"),
+    _broken_disk_kind(
+        "disk read-only", "read-only", "Makes the disk of Ray's temp dir read-only, as after a disk error"
+    ),
     Kind(
         "disk full",
         Family.DISK,
@@ -99,8 +101,8 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=True),
             end=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
-            effective_probe=_takes_no_file,
-            recovered_probe=_is_writable,
+            effective_probe=_check_read_only,
+            recovered_probe=_check_writable,
             lasts=False,
         ),
         (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node

@@ -21,12 +21,12 @@ CONDA = "/opt/conda"
 CONDA_RAY = f"{CONDA}/envs/sage/bin/ray"
 
 
-def _accepts(lab: Lab, node: str, plan: Plan) -> str:
+def _check_port_open(lab: Lab, node: str, plan: Plan) -> str:
     address = (lab.node(node).control_address, int(plan["port"]))
     try:
         lab.inside(lambda: socket.create_connection(address, timeout=1).close())
     except OSError as error:
-        return f"no process accepts at {address[0]}:{address[1]}: {error}"
+        return f"nothing accepts connections at {address[0]}:{address[1]}: {error}"
     return ""
 
 
@@ -37,7 +37,7 @@ KINDS = (
         "port taken",
         Family.ENVIRONMENT,
         "Starts another process that listens on a port that Ray needs.",
-        OnNode(TakenPort, effective_probe=_accepts),
+        OnNode(TakenPort, effective_probe=_check_port_open),
         (Option("port", 6379, "the TCP port", least=1, most=65535, of_cluster="gcs port"),),
     ),
     Kind(

@@ -15,29 +15,29 @@ from sage_lab.faults.reach import CONTROLLER_NAME, Reach, reach
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
-_LOOK = 1.0
-_PACKET = 1000
-_TIMES_THE_LIMIT = 5
-_BUCKET = 16
+_MEASURE_SECONDS = 1.0
+_PACKET_BYTES = 1000
+_OVERLOAD_FACTOR = 5
+_BUCKET_KILOBYTES = 16
 _HALF = 0.5
 _TRIES = 3
-_PATIENCE = 2.0
+_CONNECT_TIMEOUT = 2.0
 
 
-def _seen(lab: Lab, node: str, *, burst: int = 4) -> Reach:
-    return reach(lab, node, CONTROLLER_NAME, seconds=_LOOK, size=_PACKET, burst=burst)
+def _measure_traffic(lab: Lab, node: str, *, burst: int = 4) -> Reach:
+    return reach(lab, node, CONTROLLER_NAME, seconds=_MEASURE_SECONDS, size=_PACKET_BYTES, burst=burst)
 
 
-def _loses_packets(lab: Lab, node: str, plan: Plan) -> str:
-    seen = _seen(lab, node)
-    return _loses(seen.into, plan) or _loses(seen.out, plan)
+def _check_loss_both_ways(lab: Lab, node: str, plan: Plan) -> str:
+    traffic = _measure_traffic(lab, node)
+    return _check_loss(traffic.into, plan) or _check_loss(traffic.out, plan)
 
 
-def _loses_out(lab: Lab, node: str, plan: Plan) -> str:
-    return _loses(_seen(lab, node).out, plan)
+def _check_outgoing_loss(lab: Lab, node: str, plan: Plan) -> str:
+    return _check_loss(_measure_traffic(lab, node).out, plan)
 
 
-def _loses(direction: dict[str, int], plan: Plan) -> str:
+def _check_loss(direction: dict[str, int], plan: Plan) -> str:
     """Check that packets are lost, at no less than half the requested rate."""
     total = direction["missing"] + direction["received"]
     if not total:
@@ -47,36 +47,36 @@ def _loses(direction: dict[str, int], plan: Plan) -> str:
     return "" if enough else f"{direction['missing']} of {total} packets are missing"
 
 
-def _is_whole(lab: Lab, node: str, _: Plan) -> str:
-    seen = _seen(lab, node)
-    bad = {key: seen.into[key] + seen.out[key] for key in ("missing", "duplicates", "disordered")}
-    intact = all(seen.passes) and not any(bad.values())
-    return "" if intact else f"{seen}; {', '.join(f'{count} {key}' for key, count in bad.items())}"
+def _check_link_healthy(lab: Lab, node: str, _: Plan) -> str:
+    traffic = _measure_traffic(lab, node)
+    bad = {key: traffic.into[key] + traffic.out[key] for key in ("missing", "duplicates", "disordered")}
+    intact = all(traffic.passes) and not any(bad.values())
+    return "" if intact else f"{traffic}; {', '.join(f'{count} {key}' for key, count in bad.items())}"
 
 
-def _duplicates(lab: Lab, node: str, _: Plan) -> str:
-    seen = _seen(lab, node)
-    return "" if seen.out["duplicates"] else f"{seen}, none comes twice"
+def _check_duplicates(lab: Lab, node: str, _: Plan) -> str:
+    traffic = _measure_traffic(lab, node)
+    return "" if traffic.out["duplicates"] else f"{traffic}, none is duplicated"
 
 
-def _disorders(lab: Lab, node: str, _: Plan) -> str:
-    seen = _seen(lab, node)
-    return "" if seen.out["disordered"] else f"{seen}, all in order"
+def _check_reordering(lab: Lab, node: str, _: Plan) -> str:
+    traffic = _measure_traffic(lab, node)
+    return "" if traffic.out["disordered"] else f"{traffic}, all in order"
 
 
-def _limits(lab: Lab, node: str, plan: Plan) -> str:
+def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
     """Send far more than the limit, and check that less than half arrives in each direction."""
-    seen = _seen(lab, node, burst=_burst(plan))
-    through = max(direction["received"] / max(1, direction["sent"]) for direction in (seen.into, seen.out))
-    return "" if through < _HALF else f"{through:.0%} came through"
+    traffic = _measure_traffic(lab, node, burst=_burst(plan))
+    delivered = max(direction["received"] / max(1, direction["sent"]) for direction in (traffic.into, traffic.out))
+    return "" if delivered < _HALF else f"{delivered:.0%} came through"
 
 
 def _burst(plan: Plan) -> int:
     """The number of packets to send every 10 ms to exceed the limit several times over."""
-    return max(4, _TIMES_THE_LIMIT * int(plan["kilobytes"]) // (100 * _PACKET // 1000))
+    return max(4, _OVERLOAD_FACTOR * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
 
 
-def _connecting(lab: Lab, node: str) -> float:
+def _round_trip_seconds(lab: Lab, node: str) -> float:
     """The round-trip time of the cluster link in seconds, measured as the fastest of several TCP connects."""
     address = (lab.node(node).cluster_address, lab.node(node).port)
 
@@ -88,54 +88,54 @@ def _connecting(lab: Lab, node: str) -> float:
     return lab.inside(lambda: min(connect() for _ in range(_TRIES)))
 
 
-def _is_late(lab: Lab, node: str, plan: Plan) -> str:
-    took = _connecting(lab, node)
-    late = max(1.0, float(plan["milliseconds"]) - float(plan["jitter"]))
-    return "" if took * 1000 >= late else f"a round trip took {took * 1000:.1f} ms"
+def _check_delayed(lab: Lab, node: str, plan: Plan) -> str:
+    took = _round_trip_seconds(lab, node)
+    min_delay = max(1.0, float(plan["milliseconds"]) - float(plan["jitter"]))
+    return "" if took * 1000 >= min_delay else f"a round trip took {took * 1000:.1f} ms"
 
 
-def _is_prompt(lab: Lab, node: str, plan: Plan) -> str:
-    return "a round trip is still late" if not _is_late(lab, node, plan) else ""
+def _check_not_delayed(lab: Lab, node: str, plan: Plan) -> str:
+    return "round trips are still delayed" if not _check_delayed(lab, node, plan) else ""
 
 
 def _percent(default: float) -> Option:
     return Option("percent", default, "the share of packets affected", least=0.1, most=100)
 
 
-def _unplugged(lab: Lab, node: str, _: Plan) -> str:
-    seen = reach(lab, node, CONTROLLER_NAME)
-    return str(seen) if any(seen.passes) else ""
+def _check_unplugged(lab: Lab, node: str, _: Plan) -> str:
+    traffic = reach(lab, node, CONTROLLER_NAME)
+    return str(traffic) if any(traffic.passes) else ""
 
 
-def _plugged(lab: Lab, node: str, _: Plan) -> str:
-    seen = reach(lab, node, CONTROLLER_NAME)
-    return "" if all(seen.passes) else str(seen)
+def _check_plugged(lab: Lab, node: str, _: Plan) -> str:
+    traffic = reach(lab, node, CONTROLLER_NAME)
+    return "" if all(traffic.passes) else str(traffic)
 
 
-def _connects(lab: Lab, node: str, _: Plan) -> str:
+def _check_reachable(lab: Lab, node: str, _: Plan) -> str:
     """Check TCP from the controller to the node, which may have no source address while its interface is down."""
     target = lab.node(node)
     address = (target.cluster_address, target.port)
     try:
-        lab.inside(lambda: socket.create_connection(address, timeout=_PATIENCE).close())
+        lab.inside(lambda: socket.create_connection(address, timeout=_CONNECT_TIMEOUT).close())
     except OSError as error:
         return f"no connection over the cluster link: {error}"
     return ""
 
 
-def _refuses(lab: Lab, node: str, plan: Plan) -> str:
-    return "" if _connects(lab, node, plan) else "a connection over the cluster link succeeds"
+def _check_unreachable(lab: Lab, node: str, plan: Plan) -> str:
+    return "" if _check_reachable(lab, node, plan) else "a connection over the cluster link succeeds"
 
 
 _LOSSY = Filtering(
-    effective_probe=_loses_packets,
-    recovered_probe=_is_whole,
+    effective_probe=_check_loss_both_ways,
+    recovered_probe=_check_link_healthy,
     rules=lambda _lab, _targets, options: nftables.lossy(float(options["percent"])),
 )
 _LIMITED = Filtering(
-    effective_probe=_limits,
-    recovered_probe=_is_whole,
-    queue=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BUCKET}kb latency 50ms",
+    effective_probe=_check_rate_limited,
+    recovered_probe=_check_link_healthy,
+    queue=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BUCKET_KILOBYTES}kb latency 50ms",
     rules=lambda _lab, _targets, options: nftables.Filter(into=nftables.limited(int(options["kilobytes"]))),
 )
 
@@ -145,29 +145,31 @@ def _limited_filter(_lab: Lab, _targets: tuple[str, ...], options: Options) -> n
     return nftables.Filter(rules, rules)
 
 
-def _by_netem(
+def _netem_kind(
     name: str,
-    does: str,
+    description: str,
     queue: Queue,
-    seen: Probe,
+    probe: Probe,
     *options: Option,
-    healed: Probe = _is_whole,
+    healed: Probe = _check_link_healthy,
     at_random: AtRandom | None = None,
 ) -> Kind:
     """Define a fault that applies netem to outgoing packets."""
-    means = Filtering(effective_probe=seen, recovered_probe=healed, queue=queue)
-    return Kind(name, Family.LINK, does, means, options, Capability.CLUSTER_LINK, needs_netem, at_random=at_random)
+    injector = Filtering(effective_probe=probe, recovered_probe=healed, queue=queue)
+    return Kind(
+        name, Family.LINK, description, injector, options, Capability.CLUSTER_LINK, needs_netem, at_random=at_random
+    )
 
 
 KINDS = (
-    _by_netem(
+    _netem_kind(
         "delayed",
         "Delays the targets' outgoing packets.",
         lambda options: f"netem delay {options['milliseconds']:g}ms {options['jitter']:g}ms",
-        _is_late,
+        _check_delayed,
         Option("milliseconds", 100.0, "the delay", least=5, most=10_000),
         Option("jitter", 0.0, "the random variation in milliseconds", least=0, most=10_000),
-        healed=_is_prompt,
+        healed=_check_not_delayed,
         at_random=BRIEFLY,
     ),
     Kind(
@@ -181,25 +183,25 @@ KINDS = (
         needs=Capability.CLUSTER_LINK,
         at_random=BRIEFLY,
     ),
-    _by_netem(
+    _netem_kind(
         "corrupting",
         "Flips bits in the targets' outgoing packets.",
         lambda options: f"netem corrupt {options['percent']:g}%",
-        _loses_out,
+        _check_outgoing_loss,
         _percent(10.0),
     ),
-    _by_netem(
+    _netem_kind(
         "duplicating",
         "Duplicates the targets' outgoing packets.",
         lambda options: f"netem duplicate {options['percent']:g}%",
-        _duplicates,
+        _check_duplicates,
         _percent(10.0),
     ),
-    _by_netem(
+    _netem_kind(
         "reordering",
         "Reorders the targets' outgoing packets.",
         lambda options: f"netem delay 20ms reorder {options['percent']:g}%",
-        _disorders,
+        _check_reordering,
         _percent(25.0),
     ),
     Kind(
@@ -219,8 +221,8 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, _: lab.node(node).unplug(),
             end=lambda lab, node, _: lab.node(node).plug(),
-            effective_probe=_unplugged,
-            recovered_probe=_plugged,
+            effective_probe=_check_unplugged,
+            recovered_probe=_check_plugged,
         ),
         needs=Capability.UNPLUG,
         at_random=BRIEFLY,
@@ -229,7 +231,7 @@ KINDS = (
         "interface down",
         Family.LINK,
         "Takes the cluster network interface down on the targets.",
-        OnNode(LinkDown, effective_probe=_refuses, recovered_probe=_connects),
+        OnNode(LinkDown, effective_probe=_check_unreachable, recovered_probe=_check_reachable),
         needs=Capability.CLUSTER_LINK,
     ),
 )

@@ -9,49 +9,49 @@ from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import banner
 
-_SILENCE = 0.5
-_PANIC = "Kernel panic"
-_LET_IT_PANIC = """
+_BANNER_TIMEOUT = 0.5
+_PANIC_MESSAGE = "Kernel panic"
+_PANIC_SCRIPT = """
 echo 1 > /proc/sys/kernel/sysrq
 (sleep 0.5; echo c > /proc/sysrq-trigger) </dev/null >/dev/null 2>&1 &
 """
 """The delay lets the command return before the kernel panics."""
 
 
-def _sends_banner(lab: Lab, node: str) -> None:
+def _read_banner(lab: Lab, node: str) -> None:
     """Check that the node's SSH server answers over the control link. Raises OSError."""
     target = lab.node(node)
-    lab.inside(lambda: banner(target.control_address, _SILENCE * lab.slowdown, target.port))
+    lab.inside(lambda: banner(target.control_address, _BANNER_TIMEOUT * lab.slowdown, target.port))
 
 
-def _runs(lab: Lab, node: str, _: Plan) -> str:
-    """Check that the node runs commands and answers SSH over the control link."""
+def _check_running(lab: Lab, node: str, _: Plan) -> str:
+    """Check that the node still runs commands and answers SSH over the control link."""
     try:
         lab.run(node, ["true"])
-        _sends_banner(lab, node)
+        _read_banner(lab, node)
     except (NodeStateError, OSError) as error:
         return str(error)
     return ""
 
 
-def _is_dead(lab: Lab, node: str, _: Plan) -> str:
+def _check_down(lab: Lab, node: str, _: Plan) -> str:
     """Check that the node neither runs commands nor answers SSH over the control link."""
     try:
         lab.run(node, ["true"])
     except NodeStateError:
         try:
-            _sends_banner(lab, node)
+            _read_banner(lab, node)
         except OSError:
             return ""
         return "the SSH server answers"
-    return "the node runs commands"
+    return "the node still runs commands"
 
 
-def _boot(lab: Lab, node: str, *_: object) -> Plan:
-    return {"boot": _first_process(lab, node)}
+def _record_boot(lab: Lab, node: str, *_: object) -> Plan:
+    return {"boot": _boot_identity(lab, node)}
 
 
-def _first_process(lab: Lab, node: str) -> str:
+def _boot_identity(lab: Lab, node: str) -> str:
     """Identify the current boot by the kernel's boot id and the start time of pid 1."""
     done = lab.run(node, ["cat", "/proc/sys/kernel/random/boot_id", "/proc/1/stat"])
     if done.returncode != 0:
@@ -59,20 +59,20 @@ def _first_process(lab: Lab, node: str) -> str:
     return f"{done.stdout.splitlines()[0]} {done.stdout.rpartition(')')[2].split()[19]}"
 
 
-def _console(lab: Lab, node: str, *_: object) -> Plan:
+def _record_console_length(lab: Lab, node: str, *_: object) -> Plan:
     return {"console": len(lab.node(node).console())}
 
 
 def _panic(lab: Lab, node: str, _: Plan) -> None:
-    lab.run(node, ["sh", "-c", _LET_IT_PANIC])
+    lab.run(node, ["sh", "-c", _PANIC_SCRIPT])
 
 
-def _panicked(lab: Lab, node: str, plan: Plan) -> str:
+def _check_panicked(lab: Lab, node: str, plan: Plan) -> str:
     """Check that the console shows a kernel panic and that the SSH server does not answer."""
-    if _PANIC not in lab.node(node).console()[plan["console"] :]:
+    if _PANIC_MESSAGE not in lab.node(node).console()[plan["console"] :]:
         return "the console has no panic message"
     try:
-        _sends_banner(lab, node)
+        _read_banner(lab, node)
     except OSError:
         return ""
     return "the SSH server answers"
@@ -86,13 +86,13 @@ def _reboot(lab: Lab, node: str, _: Plan) -> None:
 def _revive(lab: Lab, node: str, plan: Plan) -> None:
     """Power-cycle the node unless its SSH server answers."""
     try:
-        _sends_banner(lab, node)
+        _read_banner(lab, node)
     except OSError:
         _reboot(lab, node, plan)
 
 
-def _rebooted(lab: Lab, node: str, plan: Plan) -> str:
-    return "the node has not booted again" if _first_process(lab, node) == plan["boot"] else ""
+def _check_rebooted(lab: Lab, node: str, plan: Plan) -> str:
+    return "the node has not booted again" if _boot_identity(lab, node) == plan["boot"] else ""
 
 
 KINDS = (
@@ -103,8 +103,8 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, _: lab.node(node).power_off(),
             end=lambda lab, node, _: lab.node(node).power_on(),
-            effective_probe=_is_dead,
-            recovered_probe=_runs,
+            effective_probe=_check_down,
+            recovered_probe=_check_running,
         ),
         needs=Capability.POWER,
         at_random=BRIEFLY,
@@ -116,9 +116,9 @@ KINDS = (
         ByLab(
             begin=_reboot,
             end=lambda lab, node, _: lab.node(node).power_on(),
-            effective_probe=_rebooted,
-            recovered_probe=_runs,
-            before=_boot,
+            effective_probe=_check_rebooted,
+            recovered_probe=_check_running,
+            before=_record_boot,
         ),
         needs=Capability.POWER,
         at_random=AtRandom(),
@@ -130,9 +130,9 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, _: lab.node(node).reset(),
             end=_revive,
-            effective_probe=_rebooted,
-            recovered_probe=_runs,
-            before=_boot,
+            effective_probe=_check_rebooted,
+            recovered_probe=_check_running,
+            before=_record_boot,
         ),
         needs=Capability.RESET,
     ),
@@ -143,9 +143,9 @@ KINDS = (
         ByLab(
             begin=_panic,
             end=_revive,
-            effective_probe=_panicked,
-            recovered_probe=_runs,
-            before=_console,
+            effective_probe=_check_panicked,
+            recovered_probe=_check_running,
+            before=_record_console_length,
         ),
         needs=Capability.OWN_KERNEL,
     ),
@@ -156,8 +156,8 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, _: lab.node(node).freeze(),
             end=lambda lab, node, _: lab.node(node).thaw(),
-            effective_probe=_is_dead,
-            recovered_probe=_runs,
+            effective_probe=_check_down,
+            recovered_probe=_check_running,
         ),
         needs=Capability.FREEZE,
         at_random=BRIEFLY,

@@ -13,48 +13,48 @@ from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
 
-def _cut(lab: Lab, node: str, plan: Plan) -> str:
+def _check_partitioned(lab: Lab, node: str, plan: Plan) -> str:
     seen = reach(lab, node, plan["witness"], port=int(plan.get("port", 0)))
     return "" if list(seen.passes) == plan["passes"] else f"{seen}, seen with {plan['witness']}"
 
 
-def _refused(lab: Lab, node: str, plan: Plan) -> str:
+def _check_refused(lab: Lab, node: str, plan: Plan) -> str:
     """Check that no packets get through, and that connections in both directions are refused immediately."""
-    if passes := _cut(lab, node, plan):
+    if passes := _check_partitioned(lab, node, plan):
         return passes
     answers = probe_connection(lab, node).items()
     return next((f"a connection {where} {result}" for where, result in answers if result != "was refused at once"), "")
 
 
-def _whole(lab: Lab, node: str, plan: Plan) -> str:
+def _check_connected(lab: Lab, node: str, plan: Plan) -> str:
     seen = reach(lab, node, plan["witness"], port=int(plan.get("port", 0)))
     return "" if all(seen.passes) else f"{seen}, seen with {plan['witness']}"
 
 
-def _cutting(rules: Rules, passes: tuple[bool, bool] = (False, False), seen: Probe = _cut) -> Filtering:
+def _partition(rules: Rules, passes: tuple[bool, bool] = (False, False), seen: Probe = _check_partitioned) -> Filtering:
     """Build a partition's injector. ``passes`` says which directions (in, out) must still carry packets."""
 
-    def seen_by(lab: Lab, targets: tuple[str, ...], options: Options) -> Plan:
-        return {"passes": list(passes), "witness": _witness(lab, targets, options)}
+    def probe_plan(lab: Lab, targets: tuple[str, ...], options: Options) -> Plan:
+        return {"passes": list(passes), "witness": _probe_peer(lab, targets, options)}
 
-    return Filtering(effective_probe=seen, recovered_probe=_whole, rules=rules, seen_by=seen_by)
+    return Filtering(effective_probe=seen, recovered_probe=_check_connected, rules=rules, probe_plan=probe_plan)
 
 
-def _always(rules: nftables.Filter) -> Rules:
+def _fixed_rules(rules: nftables.Filter) -> Rules:
     return lambda _lab, _targets, _options: rules
 
 
-def _rest(lab: Lab, targets: tuple[str, ...]) -> list[str]:
+def _other_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
     return [node.name for node in lab.nodes if node.name not in targets]
 
 
-def _witness(lab: Lab, targets: tuple[str, ...], options: Options) -> str:
+def _probe_peer(lab: Lab, targets: tuple[str, ...], options: Options) -> str:
     """Pick a machine across the partition to probe from: the controller, unless it reaches both halves."""
-    return _rest(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
+    return _other_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 
 
 def _halves(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.Filter:
-    rest = _rest(lab, targets)
+    rest = _other_nodes(lab, targets)
     if not rest:
         raise FaultOptionError("all nodes are on one side", where="halves", fix="name some of the nodes as targets")
     addresses = [lab.node(name).cluster_address for name in rest]
@@ -69,14 +69,16 @@ _PORT = Option(
 _SIDE = Option("controller", "rest", "whom the controller reaches, 'rest' or 'both'", choices=("rest", "both"))
 
 
-def _kind(name: str, does: str, means: Filtering, *options: Option, at_random: AtRandom | None = None) -> Kind:
+def _kind(
+    name: str, description: str, injector: Filtering, *options: Option, at_random: AtRandom | None = None
+) -> Kind:
     # Only some kernels support reject rules on a bridge.
-    by_lab = None if name == "rejecting" else at_port(means, means.rules)
+    by_lab = None if name == "rejecting" else at_port(injector, injector.rules)
     return Kind(
         name,
         Family.PARTITION,
-        does,
-        means,
+        description,
+        injector,
         options,
         needs=Capability.CLUSTER_LINK,
         besides=needs_nftables,
@@ -89,36 +91,36 @@ KINDS = (
     _kind(
         "isolated",
         "Silently drops all cluster network traffic to and from each target.",
-        _cutting(_always(nftables.ISOLATED)),
+        _partition(_fixed_rules(nftables.ISOLATED)),
         at_random=BRIEFLY,
     ),
     _kind(
         "one way in",
         "Drops the targets' incoming packets; outgoing ones still arrive.",
-        _cutting(_always(nftables.NOTHING_IN), (False, True)),
+        _partition(_fixed_rules(nftables.NOTHING_IN), (False, True)),
         at_random=BRIEFLY,
     ),
     _kind(
         "one way out",
         "Drops the targets' outgoing packets; incoming ones still arrive.",
-        _cutting(_always(nftables.NOTHING_OUT), (True, False)),
+        _partition(_fixed_rules(nftables.NOTHING_OUT), (True, False)),
         at_random=BRIEFLY,
     ),
     _kind(
         "halves",
         "Splits the cluster network in two: the targets and the rest.",
-        _cutting(_halves),
+        _partition(_halves),
         _SIDE,
     ),
     _kind(
         "port cut",
         "Drops the targets' traffic on one port, in both directions.",
-        _cutting(lambda _lab, _targets, options: nftables.port_cut(int(options["port"]))),
+        _partition(lambda _lab, _targets, options: nftables.port_cut(int(options["port"]))),
         _PORT,
     ),
     _kind(
         "rejecting",
         "Cuts the targets off so that connections are refused at once instead of timing out.",
-        _cutting(_always(nftables.rejecting()), seen=_refused),
+        _partition(_fixed_rules(nftables.rejecting()), seen=_check_refused),
     ),
 )

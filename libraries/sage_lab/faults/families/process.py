@@ -7,9 +7,9 @@ from sage_lab.faults.means import OnNode
 from sage_lab.faults.on_node.process_faults import CrashLoop, Signalled
 
 
-def _signalled(name: str, role: str, signal: str, does: str, at_random: AtRandom | None = None) -> Kind:
-    means = OnNode(Signalled, {"role": role, "signal": signal})
-    return Kind(name, Family.PROCESS, does, means, at_random=at_random)
+def _signalled(name: str, role: str, signal: str, description: str, at_random: AtRandom | None = None) -> Kind:
+    injector = OnNode(Signalled, {"role": role, "signal": signal})
+    return Kind(name, Family.PROCESS, description, injector, at_random=at_random)
 
 
 KINDS = (

@@ -7,38 +7,38 @@ from dataclasses import dataclass
 
 from sage_lab.faults.kinds import BRIEFLY, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import ByLab, OnNode
-from sage_lab.faults.on_node.descriptor_faults import FewDescriptors
+from sage_lab.faults.on_node.descriptor_faults import ExhaustedDescriptors
 from sage_lab.faults.on_node.resource_faults import CpuHog, MemoryHog
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import banner
 
-_SILENCE = 0.5
+_BANNER_TIMEOUT = 0.5
 
 
 @dataclass(frozen=True)
-class Hogging(OnNode):
+class MemoryHogInjector(OnNode):
     """Adds ``whole`` to the plan: whether the node has its own kernel, and so owns all the memory that it sees."""
 
-    def _more(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
+    def _extra_plan(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         del node, fault, targets, options
         return {"whole": not lab.unsupported_reason(Capability.OWN_KERNEL)}
 
 
-def _starts_nothing(lab: Lab, node: str, _: Plan) -> str:
+def _check_cannot_fork(lab: Lab, node: str, _: Plan) -> str:
     """Check that neither a shell nor the SSH server can fork. ``Lab.run`` still works: it does not fork on the node."""
     if lab.run(node, ["sh", "-c", "true & wait"]).returncode == 0:
-        return "the node starts processes"
+        return "the node can still start processes"
     try:
-        text = lab.inside(lambda: banner(lab.node(node).control_address, _SILENCE))
+        text = lab.inside(lambda: banner(lab.node(node).control_address, _BANNER_TIMEOUT))
     except OSError:
         return ""
     return f"the SSH server sends its banner: {text}"
 
 
-def _starts_again(lab: Lab, node: str, _: Plan) -> str:
+def _check_can_fork(lab: Lab, node: str, _: Plan) -> str:
     done = lab.run(node, ["sh", "-c", "true & wait"])
-    return "" if done.returncode == 0 else f"the node starts no process: {done.stderr.strip()}"
+    return "" if done.returncode == 0 else f"the node cannot start processes: {done.stderr.strip()}"
 
 
 KINDS = (
@@ -54,7 +54,7 @@ KINDS = (
         "memory hog",
         Family.RESOURCE,
         "Fills the node's memory. Above 100 percent, the kernel kills processes.",
-        Hogging(MemoryHog),
+        MemoryHogInjector(MemoryHog),
         (Option("percent", 90, "the total use to reach, relative to the node's limit", least=1, most=110),),
     ),
     Kind(
@@ -64,8 +64,8 @@ KINDS = (
         ByLab(
             begin=lambda lab, node, _: lab.node(node).limit_processes(1),
             end=lambda lab, node, _: lab.node(node).limit_processes(None),
-            effective_probe=_starts_nothing,
-            recovered_probe=_starts_again,
+            effective_probe=_check_cannot_fork,
+            recovered_probe=_check_can_fork,
             lasts=False,
         ),
         needs=Capability.PROCESS_LIMIT,
@@ -74,6 +74,6 @@ KINDS = (
         "file descriptors exhausted",
         Family.RESOURCE,
         "Prevents the raylet from opening more files or connections.",
-        OnNode(FewDescriptors, {"role": "raylet"}),
+        OnNode(ExhaustedDescriptors, {"role": "raylet"}),
     ),
 )

@@ -8,36 +8,41 @@ import time
 from sage_lab.faults.kinds import BRIEFLY, AtRandom, Family, Kind, Option, Plan
 from sage_lab.faults.means import OnNode, Probe
 from sage_lab.faults.on_node.environment_faults import MovedAside
-from sage_lab.faults.on_node.ssh_faults import ChangedHostKey, FullSshd, NoSshd, StrangeSshd
+from sage_lab.faults.on_node.ssh_faults import ChangedHostKey, FullSshd, MisbehavingSshd, NoSshd
 from sage_lab.lab import Lab
 from sage_lab.machine import commands
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import banner
 
 AUTHORIZED_KEYS = "/home/sage/.ssh/authorized_keys"
-_PATIENCE = 1.0
-_LOGIN = 10.0
+_BANNER_TIMEOUT = 1.0
+_LOGIN_TIMEOUT = 10.0
 _TRIES = 2
-_TURNED_AWAY = ("Connection closed by", "Connection reset by", "Not allowed at this time", "Exceeded MaxStartups")
+_SERVER_FULL_ERRORS = (
+    "Connection closed by",
+    "Connection reset by",
+    "Not allowed at this time",
+    "Exceeded MaxStartups",
+)
 """The errors that different OpenSSH clients print when the server has no free login slot."""
 
 
-def _fails_by(expected: type[OSError]) -> Probe:
+def _expect_banner_error(expected: type[OSError]) -> Probe:
     """Return a probe that expects this error when it reads the SSH banner over the control link."""
 
-    def look(lab: Lab, node: str, _: Plan) -> str:
+    def probe(lab: Lab, node: str, _: Plan) -> str:
         try:
-            lab.inside(lambda: banner(lab.node(node).control_address, _PATIENCE))
+            lab.inside(lambda: banner(lab.node(node).control_address, _BANNER_TIMEOUT))
         except expected:
             return ""
         except OSError as error:
-            return f"the SSH server fails otherwise: {error!r}"
+            return f"the SSH server fails with a different error: {error!r}"
         return "the SSH server sends its banner"
 
-    return look
+    return probe
 
 
-def _login(lab: Lab, node: str, timeout: float = _LOGIN) -> tuple[int, str]:
+def _login(lab: Lab, node: str, timeout: float = _LOGIN_TIMEOUT) -> tuple[int, str]:
     """Log in as the cluster's user with the lab's key, and return ssh's exit status and stderr."""
     options = ["-o", "BatchMode=yes", "-o", f"ConnectTimeout={math.ceil(timeout)}"]
     argv = ["ssh", "-F", str(lab.ssh_config_path), *options, node, "true"]
@@ -45,40 +50,40 @@ def _login(lab: Lab, node: str, timeout: float = _LOGIN) -> tuple[int, str]:
     return done.returncode, done.stderr.strip()
 
 
-def _login_fails(text: str) -> Probe:
-    def look(lab: Lab, node: str, _: Plan) -> str:
+def _expect_login_error(text: str) -> Probe:
+    def probe(lab: Lab, node: str, _: Plan) -> str:
         code, output = _login(lab, node)
         return "" if code != 0 and text in output else f"a login ended with {code}: {output or 'no output'}"
 
-    return look
+    return probe
 
 
-def _login_works(lab: Lab, node: str, _: Plan) -> str:
+def _check_login(lab: Lab, node: str, _: Plan) -> str:
     code, output = _login(lab, node)
     return "" if code == 0 else f"a login ended with {code}: {output}"
 
 
-def _login_is_slow(lab: Lab, node: str, plan: Plan) -> str:
+def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
     """Check that a login succeeds, but only after the requested delay."""
     began = time.monotonic()
-    code, output = _login(lab, node, float(plan["seconds"]) + _LOGIN)
+    code, output = _login(lab, node, float(plan["seconds"]) + _LOGIN_TIMEOUT)
     took = time.monotonic() - began
     if code != 0:
         return f"a login ended with {code}: {output}"
     return "" if took >= float(plan["seconds"]) else f"a login took {took:.1f} s"
 
 
-def _turns_away(lab: Lab, node: str, _: Plan) -> str:
+def _check_server_full(lab: Lab, node: str, _: Plan) -> str:
     """Check that the server listens, but closes every connection before authentication."""
     for _try in range(_TRIES):
         code, output = _login(lab, node)
-        if code == 0 or not any(text in output for text in _TURNED_AWAY):
+        if code == 0 or not any(text in output for text in _SERVER_FULL_ERRORS):
             return f"a login ended with {code}: {output or 'no output'}"
     return ""
 
 
-def _kind(name: str, does: str, means: OnNode, *options: Option, at_random: AtRandom | None = None) -> Kind:
-    return Kind(name, Family.SSH, does, means, options, Capability.SSH_SERVER, at_random=at_random)
+def _kind(name: str, description: str, injector: OnNode, *options: Option, at_random: AtRandom | None = None) -> Kind:
+    return Kind(name, Family.SSH, description, injector, options, Capability.SSH_SERVER, at_random=at_random)
 
 
 KINDS = (
@@ -87,8 +92,8 @@ KINDS = (
         "Stops the SSH server; open connections stay up.",
         OnNode(
             NoSshd,
-            effective_probe=_fails_by(ConnectionRefusedError),
-            recovered_probe=_login_works,
+            effective_probe=_expect_banner_error(ConnectionRefusedError),
+            recovered_probe=_check_login,
         ),
         at_random=BRIEFLY,
     ),
@@ -98,8 +103,8 @@ KINDS = (
         OnNode(
             MovedAside,
             {"path": AUTHORIZED_KEYS},
-            effective_probe=_login_fails("Permission denied"),
-            recovered_probe=_login_works,
+            effective_probe=_expect_login_error("Permission denied"),
+            recovered_probe=_check_login,
             lasts=True,
         ),
     ),
@@ -108,8 +113,8 @@ KINDS = (
         "Replaces the SSH server's host key.",
         OnNode(
             ChangedHostKey,
-            effective_probe=_login_fails("Host key verification failed"),
-            recovered_probe=_login_works,
+            effective_probe=_expect_login_error("Host key verification failed"),
+            recovered_probe=_check_login,
             lasts=True,
         ),
     ),
@@ -117,27 +122,27 @@ KINDS = (
         "banner silent",
         "Accepts SSH connections but never sends a banner.",
         OnNode(
-            StrangeSshd,
+            MisbehavingSshd,
             {"manner": "silent"},
-            effective_probe=_fails_by(TimeoutError),
-            recovered_probe=_login_works,
+            effective_probe=_expect_banner_error(TimeoutError),
+            recovered_probe=_check_login,
         ),
     ),
     _kind(
         "connections reset",
         "Resets SSH connections as soon as they are established.",
         OnNode(
-            StrangeSshd,
+            MisbehavingSshd,
             {"manner": "reset"},
-            effective_probe=_fails_by(ConnectionResetError),
-            recovered_probe=_login_works,
+            effective_probe=_expect_banner_error(ConnectionResetError),
+            recovered_probe=_check_login,
         ),
         at_random=BRIEFLY,
     ),
     _kind(
         "slow login",
         "Delays the SSH server's banner.",
-        OnNode(StrangeSshd, {"manner": "slow"}, effective_probe=_login_is_slow, recovered_probe=_login_works),
+        OnNode(MisbehavingSshd, {"manner": "slow"}, effective_probe=_check_slow_login, recovered_probe=_check_login),
         Option("seconds", 5.0, "the delay", least=0.1, most=600),
     ),
     _kind(
@@ -145,8 +150,8 @@ KINDS = (
         "Occupies all login slots, so that the SSH server refuses new connections.",
         OnNode(
             FullSshd,
-            effective_probe=_turns_away,
-            recovered_probe=_login_works,
+            effective_probe=_check_server_full,
+            recovered_probe=_check_login,
             lasts=True,
         ),
     ),

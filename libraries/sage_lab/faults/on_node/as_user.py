@@ -10,14 +10,14 @@ from pathlib import Path
 
 from sage_lab.faults.on_node.processes import USER
 
-_OTHERWISE = 255
+_UNKNOWN_ERROR = 255
 
 
 def as_user(work: Callable[[], object]) -> int:
     """Call ``work`` in a child process as the cluster's user. Returns 0, or the errno if it raised OSError."""
     child = os.fork()
     if child == 0:
-        code = _OTHERWISE
+        code = _UNKNOWN_ERROR
         try:
             user = pwd.getpwnam(USER)
             os.setgroups([])
@@ -26,7 +26,7 @@ def as_user(work: Callable[[], object]) -> int:
             work()
             code = 0
         except OSError as error:
-            code = error.errno or _OTHERWISE
+            code = error.errno or _UNKNOWN_ERROR
         finally:
             os._exit(code)
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
@@ -40,4 +40,4 @@ def give_to_user(path: Path) -> None:
 
 def describe(code: int) -> str:
     """Describe 0 or an errno as the end of a sentence, such as "failed with EIO"."""
-    return "went well" if code == 0 else f"failed with {errno.errorcode.get(code, code)}"
+    return "succeeded" if code == 0 else f"failed with {errno.errorcode.get(code, code)}"

@@ -10,11 +10,11 @@ from typing import Any
 
 from sage_lab.faults.on_node.effect import CannotError, Effect
 
-_EXACT = 1.0
+_TOLERANCE_SECONDS = 1.0
 _TICK = 10_000
 _ADJ_TICK = 0x4000
-_WATCHED = 2.0
-_HALF = 0.5
+_MEASURE_SECONDS = 2.0
+_MIN_FRACTION = 0.5
 
 
 class JumpedClock(Effect):
@@ -22,24 +22,28 @@ class JumpedClock(Effect):
 
     def prepare(self) -> dict[str, Any]:
         """Record the clock's offset from the hardware counter, which is valid until the next boot."""
-        return {"right": time.time() - _counter(), "boot": _boot()}
+        return {"right": time.time() - _counter(), "boot": _boot_id()}
 
     def begin(self) -> None:
-        _set(self.plan["right"] + self.plan["seconds"])
+        _set_clock(self.plan["right"] + self.plan["seconds"])
 
     def heal(self) -> None:
-        if self.plan["boot"] == _boot():  # a reboot corrects the clock and resets the counter
-            _set(self.plan["right"])
+        if self.plan["boot"] == _boot_id():  # a reboot corrects the clock and resets the counter
+            _set_clock(self.plan["right"])
 
     def effective(self) -> str:
-        away = self._away()
-        return "" if abs(away - self.plan["seconds"]) <= _EXACT else f"the clock is {away:+.1f} s from where it was"
+        offset = self._offset()
+        return (
+            ""
+            if abs(offset - self.plan["seconds"]) <= _TOLERANCE_SECONDS
+            else f"the clock is {offset:+.1f} s from where it was"
+        )
 
     def recovered(self) -> str:
-        away = self._away() if self.plan["boot"] == _boot() else 0.0
-        return "" if abs(away) <= _EXACT else f"the clock is {away:+.1f} s from where it should be"
+        offset = self._offset() if self.plan["boot"] == _boot_id() else 0.0
+        return "" if abs(offset) <= _TOLERANCE_SECONDS else f"the clock is {offset:+.1f} s from where it should be"
 
-    def _away(self) -> float:
+    def _offset(self) -> float:
         return float(time.time() - _counter() - self.plan["right"])
 
 
@@ -48,29 +52,29 @@ class DriftingClock(Effect):
 
     def prepare(self) -> dict[str, Any]:
         """Record the clock's tick length and its offset from the hardware counter."""
-        return {"right": time.time() - _counter(), "tick": _adjust(None), "boot": _boot()}
+        return {"right": time.time() - _counter(), "tick": _adjust_tick(None), "boot": _boot_id()}
 
     def begin(self) -> None:
-        _adjust(round(_TICK * (1 + self.plan["percent"] / 100)))
+        _adjust_tick(round(_TICK * (1 + self.plan["percent"] / 100)))
 
     def heal(self) -> None:
-        if self.plan["boot"] == _boot():  # a reboot corrects the clock
-            _adjust(self.plan["tick"])
-            _set(self.plan["right"])
+        if self.plan["boot"] == _boot_id():  # a reboot corrects the clock
+            _adjust_tick(self.plan["tick"])
+            _set_clock(self.plan["right"])
 
     def effective(self) -> str:
         drift = _drift()
         wanted = float(self.plan["percent"]) / 100
-        return "" if drift / wanted >= _HALF else f"the clock runs {drift * 100:+.2f} % too fast"
+        return "" if drift / wanted >= _MIN_FRACTION else f"the clock runs {drift * 100:+.2f} % too fast"
 
     def recovered(self) -> str:
-        if self.plan["boot"] != _boot():
+        if self.plan["boot"] != _boot_id():
             return ""
-        away = time.time() - _counter() - self.plan["right"]
-        tick = _adjust(None)
+        offset = time.time() - _counter() - self.plan["right"]
+        tick = _adjust_tick(None)
         if tick != self.plan["tick"]:
             return f"the clock's tick is {tick} microseconds, it was {self.plan['tick']}"
-        return "" if abs(away) <= _EXACT else f"the clock is {away:+.1f} s from where it should be"
+        return "" if abs(offset) <= _TOLERANCE_SECONDS else f"the clock is {offset:+.1f} s from where it should be"
 
 
 class _Timex(ctypes.Structure):
@@ -85,7 +89,7 @@ class _Timex(ctypes.Structure):
     )
 
 
-def _adjust(tick: int | None) -> int:
+def _adjust_tick(tick: int | None) -> int:
     """Set the tick length unless ``tick`` is None, and return it. The unit is microseconds, at 100 ticks a second."""
     state = _Timex(modes=0 if tick is None else _ADJ_TICK, tick=tick or 0)
     if ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.byref(state)) < 0:
@@ -96,11 +100,11 @@ def _adjust(tick: int | None) -> int:
 def _drift() -> float:
     """Measure the fraction by which the clock runs faster than the hardware counter."""
     began, counted = time.time(), _counter()
-    time.sleep(_WATCHED)  # the measurement interval
+    time.sleep(_MEASURE_SECONDS)  # the measurement interval
     return (time.time() - began) / (_counter() - counted) - 1
 
 
-def _boot() -> str:
+def _boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="utf-8")
 
 
@@ -109,5 +113,5 @@ def _counter() -> float:
     return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 
-def _set(distance: float) -> None:
-    time.clock_settime(time.CLOCK_REALTIME, _counter() + distance)
+def _set_clock(offset: float) -> None:
+    time.clock_settime(time.CLOCK_REALTIME, _counter() + offset)

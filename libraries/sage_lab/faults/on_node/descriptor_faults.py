@@ -13,19 +13,19 @@ from sage_lab.faults.on_node.as_user import as_user
 from sage_lab.faults.on_node.effect import CannotError, Effect
 from sage_lab.faults.on_node.sockets import ports
 
-_PATIENCE = 0.5
+_TIMEOUT = 0.5
 
 
-class FewDescriptors(Effect):
+class ExhaustedDescriptors(Effect):
     """Prevents the processes of ``role`` from opening any more files or connections."""
 
     def prepare(self) -> dict[str, Any]:
         """Record the processes, their limits, and the responsive ports on which to verify the effect."""
-        found = processes.find(self.plan["role"])
-        if not found:
+        matching = processes.find(self.plan["role"])
+        if not matching:
             raise CannotError(f"no {self.plan['role']} process of user {processes.USER} runs here")
         victims = []
-        for pid, start in found:
+        for pid, start in matching:
             answering = [port for port in ports(pid) if _answers(port)]
             if not answering:
                 raise CannotError(
@@ -51,7 +51,7 @@ class FewDescriptors(Effect):
             return "the processes have ended"
         free = [pid for pid, *_ in self._running() if _limit(pid)[0] > _first_free(pid)]
         if free:
-            return f"processes {free} can open more"
+            return f"processes {free} can still open files"
         answering = [port for *_, answered in self._running() for port in answered if _answers(port)]
         return f"connections to ports {answering} are accepted" if answering else ""
 
@@ -59,7 +59,7 @@ class FewDescriptors(Effect):
         running = self._running()
         low = [pid for pid, _, soft, _, _ in running if _limit(pid)[0] != soft]
         if low:
-            return f"processes {low} have another limit than before"
+            return f"processes {low} do not have their original limit"
         silent = [port for *_, answered in running for port in answered if not _answers(port)]
         return f"no answer at ports {silent}" if silent else ""
 
@@ -69,7 +69,7 @@ class FewDescriptors(Effect):
 
 def _answers(port: int) -> bool:
     """Whether the port sends a byte. Connecting is not enough: the kernel completes the handshake by itself."""
-    with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=_PATIENCE) as connection:
+    with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=_TIMEOUT) as connection:
         return bool(connection.recv(1))
     return False
 

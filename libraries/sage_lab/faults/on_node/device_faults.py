@@ -23,7 +23,7 @@ class BrokenDisk(Effect):
 
     def prepare(self) -> dict[str, Any]:
         """Check that the directory is the mount point of an ext4 disk, and record its device and options."""
-        mounted = _mounted(self.plan["directory"])
+        mounted = _mount_at(self.plan["directory"])
         if mounted is None:
             raise CannotError(f"{self.plan['directory']} is not a mount point: the node has no disk of its own there")
         kind, device, options = mounted
@@ -40,7 +40,7 @@ class BrokenDisk(Effect):
             finally:
                 os.close(handle)
             return
-        _tool("mount", "-o", "remount,errors=remount-ro", self.plan["directory"])
+        _run("mount", "-o", "remount,errors=remount-ro", self.plan["directory"])
         trigger = Path("/sys/fs/ext4") / Path(self.plan["device"]).name / "trigger_fs_error"
         trigger.write_text(f"sage-fault-{self.fault}", encoding="utf-8")
 
@@ -51,27 +51,27 @@ class BrokenDisk(Effect):
         """
         if not self.recovered():
             return
-        if _mounted(self.plan["directory"]):
+        if _mount_at(self.plan["directory"]):
             # fuser exits with 1 if no process uses the disk.
             subprocess.run(["fuser", "-k", "-M", "-m", self.plan["directory"]], capture_output=True, check=False)
-            _tool("umount", self.plan["directory"])
+            _run("umount", self.plan["directory"])
         checked = subprocess.run(["e2fsck", "-fy", self.plan["device"]], capture_output=True, text=True, check=False)
         if checked.returncode > 1:  # 1 means that errors were corrected
             raise CannotError(f"e2fsck ended with {checked.returncode}: {checked.stdout.strip()[-500:]}")
-        _tool("mount", self.plan["device"], self.plan["directory"], "-o", self.plan["options"])
+        _run("mount", self.plan["device"], self.plan["directory"], "-o", self.plan["options"])
 
     def effective(self) -> str:
-        code = self._try()
+        code = self._try_write()
         return "" if code == _CODES[self.plan["how"]] else f"a new file {describe(code)}"
 
     def recovered(self) -> str:
-        mounted = _mounted(self.plan["directory"])
+        mounted = _mount_at(self.plan["directory"])
         if mounted is None:
             return f"nothing is mounted at {self.plan['directory']}"
-        code = self._try()
+        code = self._try_write()
         return f"a new file {describe(code)}" if code else ""
 
-    def _try(self) -> int:
+    def _try_write(self) -> int:
         probe = Path(self.plan["directory"]) / f".sage-fault-{self.fault}"
         try:
             probe.touch()
@@ -81,18 +81,18 @@ class BrokenDisk(Effect):
         return 0
 
 
-def _mounted(directory: str) -> tuple[str, str, str] | None:
+def _mount_at(directory: str) -> tuple[str, str, str] | None:
     """The file system type, device and options of the topmost mount on the directory, or None."""
-    found = None
+    mount = None
     for line in Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines():
         fields, _, rest = line.partition(" - ")
         if fields.split()[4] == directory:
             kind, device = rest.split()[:2]
-            found = (kind, device, fields.split()[5])
-    return found
+            mount = (kind, device, fields.split()[5])
+    return mount
 
 
-def _tool(*argv: str) -> None:
+def _run(*argv: str) -> None:
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     if done.returncode:
         raise CannotError(f"{' '.join(argv)} ended with {done.returncode}: {done.stderr.strip()}")

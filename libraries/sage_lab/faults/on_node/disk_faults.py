@@ -12,7 +12,7 @@ from sage_lab.faults.on_node.effect import CannotError, Effect
 from sage_lab.faults.on_node.processes import USER
 
 _BLOCK = 4096
-_LARGEST = 1 << 26
+_MAX_STEP = 1 << 26
 _SLACK = 64 * 1024
 
 
@@ -40,9 +40,9 @@ class FullDisk(Effect):
         leave = int(self.plan["leave"])
         for path in self._files:
             with path.open("wb") as file:
-                step = _LARGEST
+                step = _MAX_STEP
                 while step >= _BLOCK:
-                    if (leave and _free(path.parent) - step < leave) or not _grow(file.fileno(), step):
+                    if (leave and _free_bytes(path.parent) - step < leave) or not _grow(file.fileno(), step):
                         step //= 2
 
     def heal(self) -> None:
@@ -51,14 +51,14 @@ class FullDisk(Effect):
 
     def effective(self) -> str:
         """Check that about ``leave`` bytes are free and, if that is 0, that the cluster's user cannot write."""
-        return next(filter(None, map(self._room, self._files)), "")
+        return next(filter(None, map(self._why_not_full, self._files)), "")
 
     def recovered(self) -> str:
         return next((f"{path} is still there" for path in self._files if path.exists()), "")
 
-    def _room(self, file: Path) -> str:
+    def _why_not_full(self, file: Path) -> str:
         """Return why the file's disk does not count as full, or an empty string if it does."""
-        free = _free(file.parent)
+        free = _free_bytes(file.parent)
         if free > int(self.plan["leave"]) + _SLACK:
             return f"{free} bytes are free in {file.parent}"
         code = errno.ENOSPC if self.plan["leave"] else _write(file.with_name(f"{file.name}-probe"))
@@ -117,7 +117,7 @@ def _device(path: Path) -> int:
     return path.stat().st_dev
 
 
-def _free(directory: Path) -> int:
+def _free_bytes(directory: Path) -> int:
     disk = os.statvfs(directory)
     return disk.f_bavail * disk.f_frsize
 

@@ -24,7 +24,7 @@ def wait(condition: Callable[[], Any], otherwise: str, deadline: float = WAIT_SE
         time.sleep(POLL_SECONDS)
 
 
-def check_not_aside(path: Path) -> None:
+def check_not_moved(path: Path) -> None:
     """Raise CannotError if another fault has moved the path aside: healing could then restore the wrong file."""
     if others := list(path.parent.glob(f"{path.name}.sage-fault-*")):
         raise CannotError(f"{others[0]} is there already")

@@ -12,7 +12,7 @@ from typing import Any
 
 from sage_lab.faults.on_node import lease, processes
 from sage_lab.faults.on_node.as_user import give_to_user
-from sage_lab.faults.on_node.effect import CannotError, Effect, check_not_aside
+from sage_lab.faults.on_node.effect import CannotError, Effect, check_not_moved
 from sage_lab.faults.on_node.sockets import listeners
 
 STALE = "session_2020-01-01_00-00-00_000000_1"
@@ -40,8 +40,8 @@ class TakenPort(Effect):
 
     def effective(self) -> str:
         held = lease.holder(self.fault)
-        who = [pid for pid, _ in listeners(int(self.plan["port"]))]
-        return "" if held and who == [held[0]] else f"port {self.plan['port']} is held by {who or 'no process'}"
+        pids = [pid for pid, _ in listeners(int(self.plan["port"]))]
+        return "" if held and pids == [held[0]] else f"port {self.plan['port']} is held by {pids or 'no process'}"
 
     def recovered(self) -> str:
         return "the holder of the port still runs" if lease.holder(self.fault) else ""
@@ -68,7 +68,7 @@ class StaleSession(Effect):
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as channel:
                 channel.bind(str(session / "sockets" / name))
         (session / "node_ip_address.json").write_text('{"node_ip_address": "192.0.2.1"}', encoding="utf-8")
-        self._point(str(session))
+        self._link_latest(str(session))
         for path in [session, *session.rglob("*"), *([self._root] if self.plan["made"] else [])]:
             give_to_user(path)
 
@@ -80,7 +80,7 @@ class StaleSession(Effect):
         if link.is_symlink() and str(link.readlink()) == str(session):
             link.unlink()
             if self.plan["latest"]:
-                self._point(self.plan["latest"])
+                self._link_latest(self.plan["latest"])
         if self.plan["made"] and self._root.is_dir() and not any(self._root.iterdir()):
             self._root.rmdir()
 
@@ -92,7 +92,7 @@ class StaleSession(Effect):
     def recovered(self) -> str:
         return f"{self._root / STALE} is still there" if (self._root / STALE).exists() else ""
 
-    def _point(self, target: str) -> None:
+    def _link_latest(self, target: str) -> None:
         scratch = self._root / f"{LATEST}.{self.fault}"
         scratch.symlink_to(target)
         give_to_user(scratch)  # like Ray's own links; a stop leaves other users' links alone
@@ -144,38 +144,38 @@ class MovedAside(Effect):
     """Renames ``path``, so that it appears to be missing."""
 
     @property
-    def _aside(self) -> Path:
+    def _backup_path(self) -> Path:
         path = Path(self.plan["path"])
         return path.with_name(f"{path.name}.sage-fault-{self.fault}")
 
     def prepare(self) -> dict[str, Any]:
         if not Path(self.plan["path"]).exists():
             raise CannotError(f"{self.plan['path']} is not there")
-        check_not_aside(Path(self.plan["path"]))
+        check_not_moved(Path(self.plan["path"]))
         return {}
 
     def begin(self) -> None:
-        _move(Path(self.plan["path"]), self._aside)
+        _move(Path(self.plan["path"]), self._backup_path)
 
     def heal(self) -> None:
         """Move the original back, replacing anything at its path. Discard an incomplete copy."""
-        if _part(self._aside).exists():
-            shutil.rmtree(_part(self._aside))
-        if not self._aside.exists():
+        if _partial_path(self._backup_path).exists():
+            shutil.rmtree(_partial_path(self._backup_path))
+        if not self._backup_path.exists():
             return
         path = Path(self.plan["path"])
         if path.is_dir():
             shutil.rmtree(path)
         else:
             path.unlink(missing_ok=True)
-        _move(self._aside, path)
+        _move(self._backup_path, path)
 
     def effective(self) -> str:
         return f"{self.plan['path']} is there" if Path(self.plan["path"]).exists() else ""
 
     def recovered(self) -> str:
-        there = Path(self.plan["path"]).exists() and not self._aside.exists()
-        return "" if there else f"{self.plan['path']} is not back"
+        restored = Path(self.plan["path"]).exists() and not self._backup_path.exists()
+        return "" if restored else f"{self.plan['path']} has not been restored"
 
 
 class WrongRayVersion(MovedAside):
@@ -213,14 +213,14 @@ def _move(source: Path, target: Path) -> None:
             raise CannotError(f"{source} cannot be moved: {error.strerror}") from error
     else:
         return
-    copy = ["cp", "--archive", "-T", "--", str(source), str(_part(target))]
+    copy = ["cp", "--archive", "-T", "--", str(source), str(_partial_path(target))]
     done = subprocess.run(copy, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise CannotError(f"{source} cannot be moved: {done.stderr.strip()}")
-    _part(target).rename(target)
+    _partial_path(target).rename(target)
     shutil.rmtree(source)
 
 
-def _part(target: Path) -> Path:
+def _partial_path(target: Path) -> Path:
     """The temporary path of an incomplete copy."""
     return target.with_name(f"{target.name}.part")

@@ -9,38 +9,38 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from sage_lab.faults.on_node.protocol import ExchangeOrder
+    from sage_lab.faults.on_node.protocol import ExchangeRequest
 
-_FORM = struct.Struct("!16sI")
+_HEADER = struct.Struct("!16sI")
 _INTERVAL = 0.01
-_WAIT = 0.002
+_RECEIVE_TIMEOUT = 0.002
 
 
-def exchange(order: ExchangeOrder, finished: Callable[[], bool]) -> dict[str, int]:
+def exchange(request: ExchangeRequest, finished: Callable[[], bool]) -> dict[str, int]:
     """Send datagrams to the peer and receive the peer's, until ``finished`` returns true.
 
     Returns the counts ``sent``, ``received`` (distinct), ``missing`` (between the first and last received),
     ``duplicates`` and ``disordered``. Raises OSError if the port is taken.
     """
-    local, peer = (tuple(end) for end in (order["local"], order["peer"]))  # JSON turns tuples into lists
-    mark = order["token"].encode().ljust(16)[:16]
+    local, peer = (tuple(end) for end in (request["local"], request["peer"]))  # JSON turns tuples into lists
+    mark = request["token"].encode().ljust(16)[:16]
     seen: list[int] = []
     sent, due = 0, time.monotonic()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as channel:
         channel.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
         channel.bind(local)
-        channel.settimeout(_WAIT)
+        channel.settimeout(_RECEIVE_TIMEOUT)
         while not finished():
             if time.monotonic() >= due:
                 due += _INTERVAL
-                for _ in range(order["burst"]):
+                for _ in range(request["burst"]):
                     sent += 1
-                    _send(channel, _FORM.pack(mark, sent).ljust(order["size"], b"\0"), peer)
+                    _send(channel, _HEADER.pack(mark, sent).ljust(request["size"], b"\0"), peer)
             _receive(channel, mark, seen)
-        return {"sent": sent, **account(seen)}
+        return {"sent": sent, **count_packets(seen)}
 
 
-def account(seen: Sequence[int]) -> dict[str, int]:
+def count_packets(seen: Sequence[int]) -> dict[str, int]:
     """Count the received, missing, duplicate and out-of-order sequence numbers."""
     distinct = set(seen)
     span = max(distinct) - min(distinct) + 1 if distinct else 0
@@ -53,10 +53,10 @@ def account(seen: Sequence[int]) -> dict[str, int]:
     }
 
 
-def answer(order: ExchangeOrder) -> dict[str, int]:
+def answer(request: ExchangeRequest) -> dict[str, int]:
     """Run the node's end of an exchange for ``seconds``."""
-    until = time.monotonic() + order["seconds"]
-    return exchange(order, lambda: time.monotonic() >= until)
+    until = time.monotonic() + request["seconds"]
+    return exchange(request, lambda: time.monotonic() >= until)
 
 
 def _send(channel: socket.socket, datagram: bytes, peer: tuple[object, ...]) -> None:
@@ -74,7 +74,7 @@ def _receive(channel: socket.socket, mark: bytes, seen: list[int]) -> None:
         while True:
             datagram = channel.recv(65535)
             if datagram[:16] == mark:
-                seen.append(_FORM.unpack(datagram[: _FORM.size])[1])
+                seen.append(_HEADER.unpack(datagram[: _HEADER.size])[1])
     except (TimeoutError, ConnectionError):
         return
 

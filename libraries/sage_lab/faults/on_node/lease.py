@@ -18,10 +18,10 @@ from sage_lab.faults.on_node import processes
 from sage_lab.faults.on_node.effect import CannotError, Effect, wait
 
 DIRECTORY = Path("/run/sage-lab-faults")
-_WAIT_FOR_END = 5.0
-_TRY_AGAIN = 1.0
+_EXIT_TIMEOUT = 5.0
+_RETRY_SECONDS = 1.0
 _READY = "ready"
-_SCORE = Path("/proc/self/oom_score_adj")
+_OOM_SCORE = Path("/proc/self/oom_score_adj")
 
 
 def arm(effect: Effect, seconds: float) -> None:
@@ -32,7 +32,7 @@ def arm(effect: Effect, seconds: float) -> None:
     until = time.monotonic() + seconds
     reader, writer = os.pipe()
     if os.fork() == 0:
-        _detached(lambda: _watch(effect, until, writer))
+        _detached(lambda: _run_timer(effect, until, writer))
     os.close(writer)
     with os.fdopen(reader, "r", encoding="utf-8") as pipe:
         answer = pipe.read()
@@ -60,16 +60,16 @@ def holder(fault: str) -> tuple[int, int] | None:
     path = DIRECTORY / f"{fault}.json"
     if not path.exists():
         return None
-    found = json.loads(path.read_text(encoding="utf-8"))["holder"]
-    return (found[0], found[1]) if found and processes.state(*found) else None
+    process = json.loads(path.read_text(encoding="utf-8"))["holder"]
+    return (process[0], process[1]) if process and processes.state(*process) else None
 
 
-def _watch(effect: Effect, until: float, writer: int) -> None:
+def _run_timer(effect: Effect, until: float, writer: int) -> None:
     try:
         _spare_from_oom()
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # so that a dead holder leaves no zombie
         held = _start_holder(effect, writer) if effect.holds else None
-        _write_down(effect.fault, held)
+        _record_pids(effect.fault, held)
         os.write(writer, _READY.encode())
     except OSError as error:
         os.write(writer, str(error).encode())
@@ -86,7 +86,7 @@ def _watch(effect: Effect, until: float, writer: int) -> None:
             effect.heal()
             disarm(effect.fault)
         except (CannotError, OSError, subprocess.SubprocessError):  # busy, or another fault prevents forking
-            time.sleep(_TRY_AGAIN)
+            time.sleep(_RETRY_SECONDS)
 
 
 def _start_holder(effect: Effect, writer: int) -> list[int]:
@@ -95,7 +95,7 @@ def _start_holder(effect: Effect, writer: int) -> list[int]:
         os.close(writer)
         os.setpgid(0, 0)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        _SCORE.write_text("0", encoding="utf-8")
+        _OOM_SCORE.write_text("0", encoding="utf-8")
         _exit_after(effect.hold)
     with contextlib.suppress(PermissionError, ProcessLookupError):  # the child already did it, or has exited
         os.setpgid(pid, pid)
@@ -104,10 +104,10 @@ def _start_holder(effect: Effect, writer: int) -> list[int]:
 
 def _end_holder(leader: int, start: int) -> None:
     """Kill the holder's process group and wait until nothing of it is left."""
-    wait(lambda: not processes.end_group(leader, start), f"process group {leader} does not end", _WAIT_FOR_END)
+    wait(lambda: not processes.end_group(leader, start), f"process group {leader} does not end", _EXIT_TIMEOUT)
 
 
-def _write_down(fault: str, held: list[int] | None) -> None:
+def _record_pids(fault: str, held: list[int] | None) -> None:
     DIRECTORY.mkdir(mode=0o700, exist_ok=True)
     path = DIRECTORY / f"{fault}.json"
     scratch = path.with_suffix(".new")
@@ -119,7 +119,7 @@ def _write_down(fault: str, held: list[int] | None) -> None:
 def _spare_from_oom() -> None:
     """Exempt the timer from the OOM killer if permitted, since it must also heal memory faults."""
     with contextlib.suppress(PermissionError):
-        _SCORE.write_text("-1000", encoding="utf-8")
+        _OOM_SCORE.write_text("-1000", encoding="utf-8")
 
 
 def _detached(work: Callable[[], None]) -> None:

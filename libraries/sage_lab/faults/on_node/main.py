@@ -12,50 +12,50 @@ from sage_lab.faults.on_node import lease
 from sage_lab.faults.on_node.effect import CannotError, Effect
 
 if TYPE_CHECKING:
-    from sage_lab.faults.on_node.protocol import EffectOrder
+    from sage_lab.faults.on_node.protocol import EffectRequest
 
 
-def run(work: Callable[[Any], object], order: str) -> str:
+def run(work: Callable[[Any], object], request: str) -> str:
     """Call the function; a CannotError becomes ``{"problem": text}``, any other error is raised."""
     try:
-        return json.dumps(work(json.loads(order)))
+        return json.dumps(work(json.loads(request)))
     except CannotError as error:
         return json.dumps({"problem": str(error)})
 
 
-def prepare(order: EffectOrder) -> dict[str, dict[str, Any]]:
+def prepare(request: EffectRequest) -> dict[str, dict[str, Any]]:
     """Return the ``plan``: the options plus the effect's own entries."""
-    return {"plan": {**order["plan"], **_effect(order).prepare()}}
+    return {"plan": {**request["plan"], **_effect(request).prepare()}}
 
 
-def inject(order: EffectOrder) -> dict[str, float]:
+def inject(request: EffectRequest) -> dict[str, float]:
     """Arm the lease and apply the effect. Returns ``injected_at``, on this node's monotonic clock."""
-    effect = _effect(order)
-    lease.arm(effect, order["lease"])
+    effect = _effect(request)
+    lease.arm(effect, request["lease"])
     injected_at = time.monotonic()
     effect.begin()
     return {"injected_at": injected_at}
 
 
-def heal(order: EffectOrder) -> dict[str, str]:
+def heal(request: EffectRequest) -> dict[str, str]:
     """Disarm the lease and undo the effect."""
-    lease.disarm(order["fault"])
-    _effect(order).heal()
+    lease.disarm(request["fault"])
+    _effect(request).heal()
     return {}
 
 
-def effective(order: EffectOrder) -> dict[str, str]:
+def effective(request: EffectRequest) -> dict[str, str]:
     """Return as ``seen`` why the fault is not in effect; empty if it is."""
-    return {"seen": _effect(order).effective()}
+    return {"seen": _effect(request).effective()}
 
 
-def recovered(order: EffectOrder) -> dict[str, str]:
+def recovered(request: EffectRequest) -> dict[str, str]:
     """Return as ``seen`` why the node has not recovered; empty if it has."""
-    return {"seen": _effect(order).recovered()}
+    return {"seen": _effect(request).recovered()}
 
 
-def _effect(order: EffectOrder) -> Effect:
+def _effect(request: EffectRequest) -> Effect:
     """Instantiate the requested effect class."""
-    module, name = order["effect"]
+    module, name = request["effect"]
     kind: type[Effect] = getattr(sys.modules[module], name)
-    return kind(order["fault"], order["plan"])
+    return kind(request["fault"], request["plan"])

@@ -9,7 +9,7 @@ from typing import Any
 from sage_lab.faults.on_node.effect import CannotError, Effect
 
 LINK = "cluster0"
-_TRIES = {
+_FEATURE_TESTS = {
     "netem": (
         ["tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "0ms"],
         ["tc", "qdisc", "delete", "dev", "lo", "root"],
@@ -37,15 +37,15 @@ class Filtered(Effect):
 
     def begin(self) -> None:
         if self.plan.get("queue"):
-            _tool(["tc", "qdisc", "add", "dev", LINK, "root", *self.plan["queue"]])
+            _run(["tc", "qdisc", "add", "dev", LINK, "root", *self.plan["queue"]])
         if self.plan.get("rules"):
-            _tool(["nft", "-f", "-"], self.plan["rules"])
+            _run(["nft", "-f", "-"], self.plan["rules"])
 
     def heal(self) -> None:
         if self.plan.get("rules") and self.plan["table"] in tables():
-            _tool(["nft", "delete", "table", "inet", self.plan["table"]])
+            _run(["nft", "delete", "table", "inet", self.plan["table"]])
         if self.plan.get("queue") and self.plan["queue"][0] in queues(LINK):
-            _tool(["tc", "qdisc", "delete", "dev", LINK, "root"])
+            _run(["tc", "qdisc", "delete", "dev", LINK, "root"])
 
 
 class LinkDown(Effect):
@@ -53,17 +53,17 @@ class LinkDown(Effect):
 
     def prepare(self) -> dict[str, Any]:
         """Record the interface's routes, except those that the kernel adds by itself."""
-        routes = json.loads(_tool(["ip", "-json", "route", "show", "dev", LINK]) or "[]")
+        routes = json.loads(_run(["ip", "-json", "route", "show", "dev", LINK]) or "[]")
         return {"routes": [route for route in routes if route.get("protocol") != "kernel"]}
 
     def begin(self) -> None:
-        _tool(["ip", "link", "set", "dev", LINK, "down"])
+        _run(["ip", "link", "set", "dev", LINK, "down"])
 
     def heal(self) -> None:
-        _tool(["ip", "link", "set", "dev", LINK, "up"])
+        _run(["ip", "link", "set", "dev", LINK, "up"])
         for route in self.plan["routes"]:
             via = ["via", route["gateway"]] if "gateway" in route else []
-            _tool(["ip", "route", "replace", route["dst"], *via, "dev", LINK])
+            _run(["ip", "route", "replace", route["dst"], *via, "dev", LINK])
 
     def effective(self) -> str:
         return f"{LINK} is up" if _is_up() else ""
@@ -73,38 +73,38 @@ class LinkDown(Effect):
 
 
 def _is_up() -> bool:
-    return "UP" in json.loads(_tool(["ip", "-json", "link", "show", "dev", LINK]))[0]["flags"]
+    return "UP" in json.loads(_run(["ip", "-json", "link", "show", "dev", LINK]))[0]["flags"]
 
 
 def tables() -> list[str]:
-    listed = json.loads(_tool(["nft", "--json", "list", "tables"]) or "{}").get("nftables", [])
+    listed = json.loads(_run(["nft", "--json", "list", "tables"]) or "{}").get("nftables", [])
     return sorted(entry["table"]["name"] for entry in listed if "table" in entry)
 
 
 def queues(link: str) -> list[str]:
     """The link's queueing disciplines, except the kernel's defaults."""
-    listed = json.loads(_tool(["tc", "-json", "qdisc", "show", "dev", link]) or "[]")
+    listed = json.loads(_run(["tc", "-json", "qdisc", "show", "dev", link]) or "[]")
     return [entry["kind"] for entry in listed if entry["handle"] != "0:"]
 
 
 def all_queues() -> list[str]:
     """Every queueing discipline of this node, as ``<link> <kind>``."""
-    listed = json.loads(_tool(["tc", "-json", "qdisc", "show"]) or "[]")
+    listed = json.loads(_run(["tc", "-json", "qdisc", "show"]) or "[]")
     return sorted(f"{entry['dev']} {entry['kind']}" for entry in listed)
 
 
-def try_kernel(order: dict[str, str]) -> dict[str, str]:
-    """Test a kernel feature of _TRIES harmlessly. Returns the error as ``refused``; empty if the feature works."""
-    add, delete = _TRIES[order["what"]]
+def try_kernel(request: dict[str, str]) -> dict[str, str]:
+    """Run one of the harmless _FEATURE_TESTS. Returns the error as ``refused``; empty if the feature works."""
+    add, delete = _FEATURE_TESTS[request["what"]]
     try:
-        _tool(add)
-        _tool(delete)
+        _run(add)
+        _run(delete)
     except CannotError as error:
         return {"refused": str(error)}
     return {"refused": ""}
 
 
-def _tool(argv: list[str], text: str | None = None) -> str:
+def _run(argv: list[str], text: str | None = None) -> str:
     done = subprocess.run(argv, input=text, capture_output=True, text=True, check=False, timeout=20)
     if done.returncode != 0:
         raise CannotError(f"{' '.join(argv)}: {done.stderr.strip() or done.returncode}")

@@ -40,9 +40,9 @@ PLACES = (
 """Directories where a fault may leave files of its own."""
 GROWING = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")  # noqa: S108 - on the node
 """Directories that grow normally: Ray's sessions, the managers' saved logs, and system logs (about 16 MB per boot)."""
-_OURS = "sage-fault-"
-_STARTS_JOBS = {"cron", "crond", "atd"}
-_OF_A_SERVICE = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
+_FAULT_FILE_MARKER = "sage-fault-"
+_JOB_SCHEDULERS = {"cron", "crond", "atd"}
+_SERVICE_CGROUP = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
 
 def observe(_: object) -> Observed:
@@ -54,8 +54,8 @@ def observe(_: object) -> Observed:
     place = "/var/tmp"  # noqa: S108 - on the node, where / may be read-only
     disk = os.statvfs(place)
     user = pwd.getpwnam(processes.USER).pw_uid
-    own = [pid for pid in processes.everyone() if processes.owner(pid) == user]
-    taken = sum(bytes_below(directory, place) for directory in GROWING) + bytes_deleted(own, place)
+    user_pids = [pid for pid in processes.all_pids() if processes.owner(pid) == user]
+    used = sum(bytes_below(directory, place) for directory in GROWING) + bytes_deleted(user_pids, place)
     return {
         "tables": network_faults.tables(),
         "legacy_tables": _legacy_tables(),
@@ -63,7 +63,7 @@ def observe(_: object) -> Observed:
         "mounts": sorted(line.split()[4] for line in _lines("/proc/self/mountinfo")),
         "stopped": _stopped(),
         "foreign": _foreign(),
-        "free": disk.f_bavail * disk.f_frsize + taken,
+        "free": disk.f_bavail * disk.f_frsize + used,
         "clock": time.time(),
         "files": {path: _digest(Path(path)) for path in WATCHED},
         "leftovers": _leftovers(),
@@ -77,82 +77,82 @@ def _legacy_tables() -> list[str]:
 
 
 def _stopped() -> list[str]:
-    found = []
-    for pid in processes.everyone():
+    stopped = []
+    for pid in processes.all_pids():
         if processes.state(pid, processes.start_time(pid)) == "T":
-            found.append(f"{pid} {' '.join(processes.arguments(pid))[:80]}")
-    return sorted(found)
+            stopped.append(f"{pid} {' '.join(processes.arguments(pid))[:80]}")
+    return sorted(stopped)
 
 
 def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
     """List the pid and name of each process of the cluster's user, except SSH's and the caller."""
     user = pwd.getpwnam(processes.USER).pw_uid
     others = sshd.own_processes() | set(processes.ancestors(os.getpid()))
-    found = [
-        (pid, _line(f"/proc/{pid}/comm"))
-        for pid in processes.everyone()
+    running = [
+        (pid, _first_line(f"/proc/{pid}/comm"))
+        for pid in processes.all_pids()
         if pid not in others and processes.owner(pid) == user and processes.state(pid, processes.start_time(pid))
     ]
-    return {"processes": sorted(found)}
+    return {"processes": sorted(running)}
 
 
 def _foreign() -> dict[str, str]:
     """Command lines by pid and start time, excluding the cluster's user, the system and this process."""
     user = pwd.getpwnam(processes.USER).pw_uid
     known = sshd.own_processes() | set(processes.ancestors(os.getpid()))
-    found = {}
-    for pid in processes.everyone():
+    commands = {}
+    for pid in processes.all_pids():
         start, argv = processes.start_time(pid), processes.arguments(pid)
-        kernels = argv == [""]
-        if pid in known or kernels or processes.owner(pid) == user or not processes.state(pid, start):
+        is_kernel_thread = argv == [""]
+        if pid in known or is_kernel_thread or processes.owner(pid) == user or not processes.state(pid, start):
             continue
-        if not is_of_the_system(_lines(f"/proc/{pid}/cgroup"), map(processes.executable, processes.ancestors(pid))):
-            found[f"{pid}.{start}"] = " ".join(argv)[:80]
-    return found
+        if not is_system_process(_lines(f"/proc/{pid}/cgroup"), map(processes.executable, processes.ancestors(pid))):
+            commands[f"{pid}.{start}"] = " ".join(argv)[:80]
+    return commands
 
 
 def bytes_below(directory: str, disk: str) -> int:
     """The bytes used by the files in a directory tree; 0 if it is missing or not on the same device as ``disk``."""
     if not Path(directory).is_dir() or Path(directory).stat().st_dev != Path(disk).stat().st_dev:
         return 0
-    taken = 0
+    used = 0
     for place, _, files in os.walk(directory):
         for name in files:
             with contextlib.suppress(FileNotFoundError):  # Ray writes and deletes meanwhile
-                taken += os.lstat(f"{place}/{name}").st_blocks * 512  # 512-byte blocks, see stat(2)
-    return taken
+                used += os.lstat(f"{place}/{name}").st_blocks * 512  # 512-byte blocks, see stat(2)
+    return used
 
 
 def bytes_deleted(pids: Iterable[int], disk: str) -> int:
     """The bytes used on the device of ``disk`` by deleted files that these processes hold open."""
     device = Path(disk).stat().st_dev
-    taken = {}
+    used = {}
     for pid in pids:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the process may exit meanwhile
             for descriptor in Path(f"/proc/{pid}/fd").iterdir():
                 with contextlib.suppress(FileNotFoundError):
                     file = descriptor.stat()
                     if file.st_nlink == 0 and file.st_dev == device:
-                        taken[file.st_ino] = file.st_blocks * 512
-    return sum(taken.values())
+                        used[file.st_ino] = file.st_blocks * 512
+    return sum(used.values())
 
 
-def is_of_the_system(control_groups: Iterable[str], programs: Iterable[str]) -> bool:
+def is_system_process(control_groups: Iterable[str], programs: Iterable[str]) -> bool:
     """Whether a process is a system process, such as one of systemd, udev or cron.
 
     ``control_groups`` are the lines of its /proc/PID/cgroup, and ``programs`` are its own and its ancestors'
     executables. The SSH service does not count: without PAM, processes left by sessions stay in its control group.
     """
-    by_systemd = any(_OF_A_SERVICE.search(line) for line in control_groups)
-    return by_systemd or any(program.rpartition("/")[2] in _STARTS_JOBS for program in programs)
+    by_systemd = any(_SERVICE_CGROUP.search(line) for line in control_groups)
+    return by_systemd or any(program.rpartition("/")[2] in _JOB_SCHEDULERS for program in programs)
 
 
 def _leftovers() -> list[str]:
-    found = list(lease.DIRECTORY.iterdir()) if lease.DIRECTORY.is_dir() else []
+    paths = list(lease.DIRECTORY.iterdir()) if lease.DIRECTORY.is_dir() else []
     for place in map(Path, PLACES):
         if place.is_dir():
-            found += [entry for entry in place.iterdir() if _OURS in entry.name or entry.name == STALE]
-    return sorted(str(path) for path in found)
+            paths += [entry for entry in place.iterdir() if _FAULT_FILE_MARKER in entry.name or entry.name == STALE]
+    return sorted(str(path) for path in paths)
 
 
 def _process_limit() -> str:
@@ -169,7 +169,7 @@ def _digest(path: Path) -> str:
         return "missing"
 
 
-def _line(path: str) -> str:
+def _first_line(path: str) -> str:
     return next(iter(_lines(path)), "")
 
 

@@ -10,14 +10,14 @@ from typing import Any
 from sage_lab.faults.on_node import lease, processes
 from sage_lab.faults.on_node.effect import CannotError, Effect
 
-_LOOK_AGAIN = 0.05
+_POLL_SECONDS = 0.05
 
 
 class Signalled(Effect):
     """Sends ``signal`` to the processes of ``role``. KILL and TERM end them; STOP suspends them until healed."""
 
     def prepare(self) -> dict[str, Any]:
-        return {"processes": _some(self.plan["role"])}
+        return {"processes": _require_processes(self.plan["role"])}
 
     def begin(self) -> None:
         self._send(signal.Signals[f"SIG{self.plan['signal']}"])
@@ -29,19 +29,21 @@ class Signalled(Effect):
 
     def effective(self) -> str:
         wanted = "T" if self.plan["signal"] == "STOP" else ""
-        return self._others(lambda letter: letter == wanted)
+        return self._unexpected_states(lambda letter: letter == wanted)
 
     def recovered(self) -> str:
-        return self._others(lambda letter: letter != "T")
+        return self._unexpected_states(lambda letter: letter != "T")
 
     def _send(self, number: signal.Signals) -> None:
         for pid, start in self.plan["processes"]:
             processes.send(pid, start, number)
 
-    def _others(self, fits: Callable[[str], bool]) -> str:
+    def _unexpected_states(self, is_expected: Callable[[str], bool]) -> str:
         states = {pid: processes.state(pid, start) for pid, start in self.plan["processes"]}
         return ", ".join(
-            f"process {pid} is in state {letter or 'ended'}" for pid, letter in states.items() if not fits(letter)
+            f"process {pid} is in state {letter or 'ended'}"
+            for pid, letter in states.items()
+            if not is_expected(letter)
         )
 
 
@@ -51,23 +53,23 @@ class CrashLoop(Effect):
     holds = True
 
     def prepare(self) -> dict[str, Any]:
-        return {"processes": _some(self.plan["role"])}
+        return {"processes": _require_processes(self.plan["role"])}
 
     def hold(self) -> None:
         while True:
             for pid, start in processes.find(self.plan["role"]):
                 processes.send(pid, start, signal.SIGKILL)
-            time.sleep(_LOOK_AGAIN)
+            time.sleep(_POLL_SECONDS)
 
     def effective(self) -> str:
         if not lease.holder(self.fault):
-            return "new ones are not killed"
+            return "the process that kills new instances is not running"
         left = [pid for pid, start in self.plan["processes"] if processes.state(pid, start)]
         return f"processes {left} still run" if left else ""
 
 
-def _some(role: str) -> list[list[int]]:
-    found = processes.find(role)
-    if not found:
+def _require_processes(role: str) -> list[list[int]]:
+    matching = processes.find(role)
+    if not matching:
         raise CannotError(f"no {role} process of user {processes.USER} runs here")
-    return found
+    return matching

@@ -24,7 +24,7 @@ def arguments(pid: int) -> list[str]:
 
 def state(pid: int, start: int) -> str:
     """The ps state letter of the process with this pid and start time; empty if it has exited."""
-    fields = _fields(pid)
+    fields = _stat_fields(pid)
     if not fields or int(fields[19]) != start or fields[0] in {"Z", "X"}:
         return ""
     return fields[0]
@@ -32,21 +32,21 @@ def state(pid: int, start: int) -> str:
 
 def start_time(pid: int) -> int:
     """When the process started, in the kernel's ticks; 0 when it is gone."""
-    fields = _fields(pid)
+    fields = _stat_fields(pid)
     return int(fields[19]) if fields else 0
 
 
 def processor_seconds(pid: int) -> float:
     """The processor time that the process has used; 0 when it is gone."""
-    fields = _fields(pid)
+    fields = _stat_fields(pid)
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") if fields else 0.0
 
 
 def group_members(group: int) -> list[int]:
-    return [pid for pid in everyone() if (fields := _fields(pid)) and int(fields[2]) == group]
+    return [pid for pid in all_pids() if (fields := _stat_fields(pid)) and int(fields[2]) == group]
 
 
-def everyone() -> Iterator[int]:
+def all_pids() -> Iterator[int]:
     return (int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit())
 
 
@@ -73,19 +73,19 @@ def ancestors(pid: int) -> Iterator[int]:
     """The process itself, its parent and so on, up to the node's first process."""
     while pid > 0:
         yield pid
-        fields = _fields(pid)
+        fields = _stat_fields(pid)
         pid = int(fields[1]) if fields else 0
 
 
 def find(role: str) -> list[list[int]]:
     """The cluster user's processes of a role (raylet, gcs, dashboard, agent, worker), as ``[pid, start time]`` each."""
     uid = pwd.getpwnam(USER).pw_uid
-    found = []
-    for pid in everyone():
+    matching = []
+    for pid in all_pids():
         start = start_time(pid)
         if owner(pid) == uid and has_role(role, arguments(pid)) and state(pid, start):
-            found.append([pid, start])
-    return sorted(found)
+            matching.append([pid, start])
+    return sorted(matching)
 
 
 def has_role(role: str, argv: list[str]) -> bool:
@@ -128,7 +128,7 @@ def end_group(leader: int, start: int) -> bool:
     return bool(left)
 
 
-def _fields(pid: int) -> list[str]:
+def _stat_fields(pid: int) -> list[str]:
     try:
         return Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()
     except _GONE:

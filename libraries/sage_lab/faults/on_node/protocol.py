@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, TypedDict
 
 
-class EffectOrder(TypedDict):
+class EffectRequest(TypedDict):
     """A request for an effect: its module and class, the fault's id, and the plan.
 
     An injected fault heals itself after ``lease`` seconds.
@@ -17,7 +17,7 @@ class EffectOrder(TypedDict):
     lease: float
 
 
-class ExchangeOrder(TypedDict):
+class ExchangeRequest(TypedDict):
     """The settings for one end of a datagram exchange.
 
     For ``seconds``, ``local`` sends ``burst`` datagrams of ``size`` bytes to ``peer`` every 10 ms, marked with
@@ -32,7 +32,7 @@ class ExchangeOrder(TypedDict):
     seconds: float
 
 
-class ProbeOrder(TypedDict):
+class ProbeRequest(TypedDict):
     """The TCP endpoint to probe."""
 
     address: str

@@ -14,7 +14,7 @@ from sage_lab.faults.on_node.effect import CannotError, Effect
 _CHUNK = 1 << 24
 _PRIVATE = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
 _POPULATE = getattr(mmap, "MAP_POPULATE", 0)  # new in Python 3.10
-_LOOK_AGAIN = 0.05
+_POLL_SECONDS = 0.05
 _NO_LIMIT = 1 << 60
 
 
@@ -35,7 +35,7 @@ class CpuHog(Effect):
         members = processes.group_members(held[0]) if held else []
         busy = [pid for pid in members if processes.processor_seconds(pid) > 0]
         wanted = int(self.plan["processes"])
-        return "" if len(busy) >= wanted else f"{len(busy)} of {wanted} processes have computed"
+        return "" if len(busy) >= wanted else f"{len(busy)} of {wanted} processes have used CPU time"
 
     def recovered(self) -> str:
         return "the hog still runs" if lease.holder(self.fault) else ""
@@ -52,8 +52,8 @@ class MemoryHog(Effect):
     def prepare(self) -> dict[str, Any]:
         limit = self._memory()[1]
         if not limit:
-            raise CannotError("this node has no memory limit: a hog would hit the whole machine")
-        return {"bytes": limit * int(self.plan["percent"]) // 100, "limit": limit, "killed": self._killed()}
+            raise CannotError("this node has no memory limit, so the fault would exhaust the host's memory")
+        return {"bytes": limit * int(self.plan["percent"]) // 100, "limit": limit, "killed": self._oom_kills()}
 
     def hold(self) -> None:
         held: list[mmap.mmap] = []
@@ -61,16 +61,16 @@ class MemoryHog(Effect):
             missing = self.plan["bytes"] - self._memory()[0]
             # If the host swaps, usage may never reach the target. Cap the allocation to avoid filling the swap space.
             if missing >= _CHUNK and len(held) * _CHUNK < self.plan["bytes"]:
-                held.append(_take_chunk())
+                held.append(_allocate_chunk())
             else:
-                time.sleep(_LOOK_AGAIN)
+                time.sleep(_POLL_SECONDS)
 
     def effective(self) -> str:
         """Check that the hog holds the memory or, above 100 percent, that the OOM killer has killed a process."""
         if self.plan["bytes"] > self.plan["limit"]:
-            return "" if self._killed() > self.plan["killed"] else "the kernel has killed no process for memory"
+            return "" if self._oom_kills() > self.plan["killed"] else "the OOM killer has not killed any process"
         if not lease.holder(self.fault):
-            return "no hog runs"
+            return "the memory hog is not running"
         used = self._memory()[0]
         return "" if used >= self.plan["bytes"] - 2 * _CHUNK else f"{used} of {self.plan['bytes']} bytes are in use"
 
@@ -80,11 +80,11 @@ class MemoryHog(Effect):
     def _memory(self) -> tuple[int, int]:
         return memory_of_machine() if self.plan["whole"] else memory()
 
-    def _killed(self) -> int:
-        return _numbers(Path("/proc/vmstat"))["oom_kill"] if self.plan["whole"] else killed()
+    def _oom_kills(self) -> int:
+        return _read_counters(Path("/proc/vmstat"))["oom_kill"] if self.plan["whole"] else killed()
 
 
-def _take_chunk() -> mmap.mmap:
+def _allocate_chunk() -> mmap.mmap:
     """Allocate resident memory. Without MAP_POPULATE, page faults make this 17 times slower on User Mode Linux."""
     chunk = mmap.mmap(-1, _CHUNK, flags=_PRIVATE | _POPULATE)
     chunk[:: mmap.PAGESIZE] = b"x" * (_CHUNK // mmap.PAGESIZE)  # the kernel may reclaim zero-filled pages
@@ -93,11 +93,11 @@ def _take_chunk() -> mmap.mmap:
 
 def memory_of_machine() -> tuple[int, int]:
     """Used and total bytes from /proc/meminfo, since the root control group does not track them."""
-    sizes = _numbers(Path("/proc/meminfo"))
+    sizes = _read_counters(Path("/proc/meminfo"))
     return (sizes["MemTotal:"] - sizes["MemAvailable:"]) * 1024, sizes["MemTotal:"] * 1024
 
 
-def _numbers(file: Path) -> dict[str, int]:
+def _read_counters(file: Path) -> dict[str, int]:
     lines = file.read_text(encoding="utf-8").splitlines()
     return {fields[0]: int(fields[1]) for fields in map(str.split, lines)}
 
@@ -121,5 +121,5 @@ def killed() -> int:
     for path in ("memory/memory.oom_control", "memory.events"):
         counts = Path("/sys/fs/cgroup") / path
         if counts.exists():
-            return _numbers(counts).get("oom_kill", 0)
+            return _read_counters(counts).get("oom_kill", 0)
     return 0

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from sage_lab.faults.on_node import lease, sshd
-from sage_lab.faults.on_node.effect import Effect, check_not_aside, wait
+from sage_lab.faults.on_node.effect import Effect, check_not_moved, wait
 from sage_lab.faults.on_node.sockets import listeners
 
 HOST_KEY = Path("/etc/ssh/ssh_host_ed25519_key")
 SETTINGS = Path("/etc/ssh/sshd_config.d")
-_TAKE_AGAIN = 0.2
+_RECONNECT_SECONDS = 0.2
 
 
 class NoSshd(Effect):
@@ -35,7 +35,7 @@ class NoSshd(Effect):
         return f"process {running[0][0]} listens for SSH" if running else ""
 
 
-class StrangeSshd(Effect):
+class MisbehavingSshd(Effect):
     """Replaces the SSH server with one that stays silent, resets connections, or delays them by ``seconds``."""
 
     holds = True
@@ -47,7 +47,7 @@ class StrangeSshd(Effect):
         """Accept connections and handle them according to ``manner``: ``silent``, ``reset`` or ``slow``."""
         channel = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         channel.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        wait(lambda: _bound(channel), "the SSH server's port does not become free", deadline=30.0)
+        wait(lambda: _try_bind(channel), "the SSH server's port does not become free", deadline=30.0)
         channel.listen(256)
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)
         kept: list[socket.socket] = []
@@ -83,28 +83,28 @@ class ChangedHostKey(Effect):
     """Replaces the SSH server's host key."""
 
     def prepare(self) -> dict[str, Any]:
-        check_not_aside(HOST_KEY)
+        check_not_moved(HOST_KEY)
         return {}
 
     def begin(self) -> None:
         for path in _key_files():
-            if path.exists() and not self._aside(path).exists():
-                shutil.copy2(path, self._aside(path))
+            if path.exists() and not self._backup_path(path).exists():
+                shutil.copy2(path, self._backup_path(path))
                 path.unlink()
-        made = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(HOST_KEY)]
-        subprocess.run(made, check=True, capture_output=True, stdin=subprocess.DEVNULL)
+        keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(HOST_KEY)]
+        subprocess.run(keygen, check=True, capture_output=True, stdin=subprocess.DEVNULL)
         sshd.reload()
 
     def heal(self) -> None:
         changed = False
         for path in _key_files():
-            if self._aside(path).exists():
-                self._aside(path).replace(path)
+            if self._backup_path(path).exists():
+                self._backup_path(path).replace(path)
                 changed = True
         if changed:
             sshd.reload()
 
-    def _aside(self, path: Path) -> Path:
+    def _backup_path(self, path: Path) -> Path:
         return path.with_name(f"{path.name}.sage-fault-{self.fault}")
 
 
@@ -127,23 +127,23 @@ class FullSshd(Effect):
         """Stay connected without logging in; try repeatedly, since a reloaded server forgets connections."""
         kept: list[socket.socket] = []
         while True:
-            connection = _connected()
+            connection = _take_login_slot()
             if connection is not None:
                 kept.append(connection)
-            time.sleep(_TAKE_AGAIN)
+            time.sleep(_RECONNECT_SECONDS)
 
     def heal(self) -> None:
-        there = [path for path in self._settings if path.exists()]
-        for path in there:
+        existing = [path for path in self._settings if path.exists()]
+        for path in existing:
             path.unlink()
-        if there:
+        if existing:
             sshd.reload()
 
     def effective(self) -> str:
         return "" if lease.holder(self.fault) else "the holder of the login slots does not run"
 
 
-def _connected() -> socket.socket | None:
+def _take_login_slot() -> socket.socket | None:
     """Open a connection that occupies a login slot. Returns None if the server refuses it."""
     connection = None
     try:
@@ -161,7 +161,7 @@ def _key_files() -> list[Path]:
     return [HOST_KEY, HOST_KEY.with_name(f"{HOST_KEY.name}.pub")]
 
 
-def _bound(channel: socket.socket) -> bool:
+def _try_bind(channel: socket.socket) -> bool:
     try:
         channel.bind(("0.0.0.0", sshd.PORT))  # noqa: S104 - as the server itself did
     except OSError:

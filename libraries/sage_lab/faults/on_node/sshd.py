@@ -50,7 +50,7 @@ def own_processes() -> set[int]:
     They are identified by executable, not by title, so sessions that outlive their server are found too. Since OpenSSH
     9.8 the handler is not ``sshd`` but a program in the directory of ``sftp-server``.
     """
-    return {pid for pid in processes.everyone() if serves_ssh(processes.executable(pid))}
+    return {pid for pid in processes.all_pids() if serves_ssh(processes.executable(pid))}
 
 
 def serves_ssh(program: str) -> bool:

@@ -57,12 +57,12 @@ class Engine:
         kernel = info.get("KernelVersion", "")
         if not self.address.startswith(_LOCAL) or kernel != os.uname().release:
             raise LabError(
-                f"the container engine runs on another machine, or in one (its kernel is {kernel})",
+                f"the container engine runs on another host or in a virtual machine (its kernel is {kernel})",
                 where=self.address,
                 fix="use an engine that runs directly on this machine: the nodes share its programs",
             )
         if _try_docker(["compose", "version"]).returncode != 0:
-            raise MissingProgramError("docker has no plug-in compose", where="this machine", fix=_INSTALL)
+            raise MissingProgramError("the Docker Compose plug-in is not installed", where="this machine", fix=_INSTALL)
 
     def run(self, *argv: str, timeout: float = 60.0) -> str:
         """The output of ``docker ARGV``; raises HostCommandError."""
@@ -80,7 +80,7 @@ class Engine:
             raise CommandTimeoutError.on(node, argv, timeout)
         return ended
 
-    def look(self, node: str) -> tuple[State, int]:
+    def inspect(self, node: str) -> tuple[State, int]:
         """The container's state and the host pid of its init process, which is 0 if it is stopped."""
         shown = ["--format", "{{.State.Status}} {{.State.Pid}}", self.container(node)]
         try:
@@ -97,8 +97,8 @@ class Engine:
     def resume(self, node: str) -> None:
         self.run("unpause", self.container(node))
 
-    def limit_processes(self, node: str, most: int) -> None:
-        self.run("update", "--pids-limit", str(most), self.container(node))
+    def limit_processes(self, node: str, limit: int) -> None:
+        self.run("update", "--pids-limit", str(limit), self.container(node))
 
     def memory(self, node: str, process: int) -> tuple[int, int]:  # noqa: ARG002 - see Runtime
         """The bytes of memory that a service's container uses, and its limit."""
@@ -106,7 +106,7 @@ class Engine:
 
     def start_project(self, files: Sequence[Path], settings: Path, *, timeout: float) -> None:
         """Run ``docker compose up`` on these files, with the variables in ``settings``."""
-        options = [word for file in files for word in ("--file", str(file))]
+        options = [argument for file in files for argument in ("--file", str(file))]
         named = ["--project-name", self.project, "--env-file", str(settings), *options]
         self.run("compose", *named, "up", "--detach", timeout=timeout)
 
@@ -115,11 +115,11 @@ class Engine:
         done = _docker(["--host", self.address, "logs", self.container(node)], timeout=60.0)
         return done.stdout + done.stderr
 
-    def need_free_name(self) -> None:
+    def require_free_name(self) -> None:
         """Raise LabNameError when another project of this name exists: a sweep would remove it."""
-        if found := [kind for kind, names in self._things().items() if names]:
+        if existing := [kind for kind, names in self._objects().items() if names]:
             raise LabNameError(
-                f"the engine already has objects ({', '.join(found)}) of a Compose project {self.project!r}",
+                f"the engine already has objects ({', '.join(existing)}) of a Compose project {self.project!r}",
                 where=self.address,
                 fix="choose another --name, or use the SAGE_LAB_HOME of that lab",
             )
@@ -129,21 +129,21 @@ class Engine:
 
     def remove(self) -> bool:
         """Remove the project's containers, networks, volumes and image. Returns whether any existed."""
-        found = {kind: names for kind, names in self._things().items() if names}
-        for kind, names in found.items():
+        existing = {kind: names for kind, names in self._objects().items() if names}
+        for kind, names in existing.items():
             self.run(kind, "rm", *(["--force"] if kind in {"container", "image"} else []), *names)
-        return bool(found)
+        return bool(existing)
 
-    def _things(self) -> dict[str, list[str]]:
+    def _objects(self) -> dict[str, list[str]]:
         """The project's objects in the engine, by kind, in the order in which they can be removed."""
-        mine = f"label={_PROJECT}={self.project}"
+        project_label = f"label={_PROJECT}={self.project}"
         queries = {
-            "container": ["--all", "--filter", mine],
-            "network": ["--filter", mine],
-            "volume": ["--filter", mine],
+            "container": ["--all", "--filter", project_label],
+            "network": ["--filter", project_label],
+            "volume": ["--filter", project_label],
             "image": ["--filter", f"reference={self.image}"],
         }
-        listed = {kind: self.run(kind, "ls", "--quiet", *which).split() for kind, which in queries.items()}
+        listed = {kind: self.run(kind, "ls", "--quiet", *filters).split() for kind, filters in queries.items()}
         return {kind: list(dict.fromkeys(names)) for kind, names in listed.items()}
 
     def build_image(self, root: Path, steps: Sequence[str], mounts: Mapping[Path, Path]) -> Completed:
@@ -153,7 +153,7 @@ class Engine:
         self.run("import", "--change", "ENV PATH=" + commands.PATH, str(archive), self.image)
         archive.unlink()
         scratch = self.container("provision")
-        bound = [word for here, there in mounts.items() for word in ("--volume", f"{here}:{there}:ro")]
+        bound = [argument for source, target in mounts.items() for argument in ("--volume", f"{source}:{target}:ro")]
         labels = ["--label", f"{_PROJECT}={self.project}", "--label", f"{_SERVICE}=provision"]
         ended = self._try_run(
             "run", "--name", scratch, *labels, "--network", "none", *bound, self.image, *steps, timeout=120

@@ -28,20 +28,20 @@ def plug(process: int, *, plugged_in: bool) -> None:
 
     Raises LabError when that end is not on this machine, or the link does not change.
     """
-    here = {link["ifindex"]: link["ifname"] for link in _links([])}
-    other = _cluster_end(process)["link_index"]
-    if other not in here:
+    host_links = {link["ifindex"]: link["ifname"] for link in _links([])}
+    peer_index = _cluster_end(process)["link_index"]
+    if peer_index not in host_links:
         raise LabError(
-            "the other end of its cluster link is not here",
+            "the host end of its cluster link is not in this network namespace",
             where=f"process {process}",
             fix="use the engine from the network namespace that it runs in",
         )
-    commands.run(["ip", "link", "set", "dev", here[other], "up" if plugged_in else "down"])
+    commands.run(["ip", "link", "set", "dev", host_links[peer_index], "up" if plugged_in else "down"])
     if wait_while(lambda: plugged(process) != plugged_in, Deadline(_DEADLINE)):
         raise LabError(
             f"the link does not change within {_DEADLINE:g} s: {_cluster_end(process)}",
-            where=f"process {process}, link {here[other]}",
-            fix=f"check it on this machine: ip link show {here[other]}",
+            where=f"process {process}, link {host_links[peer_index]}",
+            fix=f"check it on this machine: ip link show {host_links[peer_index]}",
         )
 
 

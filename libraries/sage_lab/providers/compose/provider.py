@@ -25,7 +25,7 @@ from sage_lab.topology import Topology
 
 _SETTINGS = "compose.env"
 _SERVICES = "compose.yaml"
-_START, _START_NODE = 60.0, 10.0
+_START_TIMEOUT, _START_TIMEOUT_PER_NODE = 60.0, 10.0
 """The timeout of ``compose up`` in seconds: a base, plus an amount per node."""
 
 
@@ -37,7 +37,7 @@ class ComposeProvider(NamespacedProvider):
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
         self._shared = [*base_layer.programs(), *environment.shared_directories()]
-        self._use(free_networks.recall(directory / free_networks.FILE))
+        self._apply_choices(free_networks.load_choices(directory / free_networks.FILE))
 
     def describe(self) -> Mapping[str, Any]:
         """The environment that the nodes share with this machine, and the digest of compose.yaml."""
@@ -48,7 +48,7 @@ class ComposeProvider(NamespacedProvider):
         self.install_ray(report)
         self._choose()
         user_key, host_keys = self.make_keys()
-        controller = files.controller_addresses(self._made["control"], self._made["cluster"])
+        controller = files.controller_addresses(self._choices["control"], self._choices["cluster"])
         files.write_all(self.directory, self.machines, host_keys, controller=controller, environment_home=self.ray_home)
         self.layers.mount_shared(self.topology.disk)
         for node in self.machines:
@@ -60,37 +60,39 @@ class ComposeProvider(NamespacedProvider):
         with step(report, f"{len(self.machines)} nodes started"):
             settings, services = self._write_files()
             self.runtime.start_project(
-                [project.PROJECT_FILE, services], settings, timeout=_START + _START_NODE * len(self.machines)
+                [project.PROJECT_FILE, services],
+                settings,
+                timeout=_START_TIMEOUT + _START_TIMEOUT_PER_NODE * len(self.machines),
             )
         with step(report, "all nodes answer over SSH"):
             sshd.wait(self.inside, self.machines)
 
     def logs(self) -> list[Path]:
         """Save each container's output in the lab's directory, and return the log files."""
-        for machine in self.machines if self._made else ():
+        for machine in self.machines if self._choices else ():
             with contextlib.suppress(LabError, OSError):  # its container may not be there
                 output = self.runtime.output_of(machine.name)
                 (self.directory / f"{machine.name}.console.log").write_text(output, encoding="utf-8")
         return super().logs()
 
     def controller_address(self) -> str:
-        return f"{self._made['cluster']}.{CONTROLLER}"
+        return f"{self._choices['cluster']}.{CONTROLLER}"
 
     def _choose(self) -> None:
         """Choose the engine and the networks before anything is made."""
         engine = Engine.of_environment(self.lab)
-        engine.need_free_name()
+        engine.require_free_name()
         with lock.machine():
             control, cluster = free_networks.choose(2, labs=self.directory.parent)
-            made = {"engine": engine.address, "control": control, "cluster": cluster}
-            (self.directory / free_networks.FILE).write_text(json.dumps(made) + "\n", encoding="utf-8")
-        self._use(made)
+            choices = {"engine": engine.address, "control": control, "cluster": cluster}
+            (self.directory / free_networks.FILE).write_text(json.dumps(choices) + "\n", encoding="utf-8")
+        self._apply_choices(choices)
 
-    def _use(self, made: Mapping[str, str]) -> None:
-        self._made = made
-        self.runtime: Engine = Engine(made.get("engine", ""), self.lab)
+    def _apply_choices(self, choices: Mapping[str, str]) -> None:
+        self._choices = choices
+        self.runtime: Engine = Engine(choices.get("engine", ""), self.lab)
         self.machines = tuple(
-            ComposeMachine(**vars(self._addressed(node)), provider=self) for node in nodes_of(self.topology)
+            ComposeMachine(**vars(self._with_addresses(node)), provider=self) for node in nodes_of(self.topology)
         )
 
     def _make_disk(self, disk: Path) -> None:
@@ -101,17 +103,17 @@ class ComposeProvider(NamespacedProvider):
     def _write_files(self) -> tuple[Path, Path]:
         settings, services = self.directory / _SETTINGS, self.directory / _SERVICES
         values = project.settings(
-            self.topology, self.runtime.image, control=self._made["control"], cluster=self._made["cluster"]
+            self.topology, self.runtime.image, control=self._choices["control"], cluster=self._choices["cluster"]
         )
         settings.write_text(values, encoding="utf-8")
         listed = project.services(self.machines, self.directory, self.lab, self._shared)
         services.write_text(listed, encoding="utf-8")
         return settings, services
 
-    def _addressed(self, node: LabNode) -> LabNode:
-        if not self._made:
+    def _with_addresses(self, node: LabNode) -> LabNode:
+        if not self._choices:
             return node
-        control, cluster = (f"{self._made[link]}.{node.number}" for link in ("control", "cluster"))
+        control, cluster = (f"{self._choices[link]}.{node.number}" for link in ("control", "cluster"))
         return replace(node, control_address=control, cluster_address=cluster)
 
 
@@ -124,34 +126,34 @@ class ComposeMachine(NamespacedMachine):
     def power_on(self) -> None:
         """Start the node. An unplugged cluster link stays unplugged."""
         super().power_on()
-        if self._pulled.exists():
+        if self._unplugged_marker.exists():
             self.unplug()
 
     @outside
     def unplug(self) -> None:
         """Disconnect the node's cluster link, even across power cycles."""
-        self._pulled.touch()
-        if process := self.provider.runtime.look(self.name)[1]:
+        self._unplugged_marker.touch()
+        if process := self.provider.runtime.inspect(self.name)[1]:
             links.plug(process, plugged_in=False)
 
     @outside
     def plug(self) -> None:
-        self._pulled.unlink(missing_ok=True)
-        if process := self.provider.runtime.look(self.name)[1]:
+        self._unplugged_marker.unlink(missing_ok=True)
+        if process := self.provider.runtime.inspect(self.name)[1]:
             links.plug(process, plugged_in=True)
 
-    def _begin(self) -> None:
+    def _start_container(self) -> None:
         self.provider.runtime.run("start", self.provider.runtime.container(self.name))
 
-    def _end(self) -> None:
-        if process := self.provider.runtime.look(self.name)[1]:
+    def _kill_container(self) -> None:
+        if process := self.provider.runtime.inspect(self.name)[1]:
             links.silence(process)
             self.provider.runtime.run("kill", self.provider.runtime.container(self.name))
 
     def _plugged(self, process: int) -> bool:
-        return links.plugged(process) if process else not self._pulled.exists()
+        return links.plugged(process) if process else not self._unplugged_marker.exists()
 
     @property
-    def _pulled(self) -> Path:
+    def _unplugged_marker(self) -> Path:
         """A file that exists while the cable of the node's cluster link is pulled."""
         return self.provider.directory / f"{self.name}.unplugged"

@@ -49,7 +49,7 @@ _NOBODY = 65534
 _ACCOUNT_FIELDS = 4
 
 
-def shows_through(name: str) -> bool:
+def is_visible_to_nodes(name: str) -> bool:
     """Whether nodes see this entry of the host's ``/``. True only for programs and libraries."""
     return name in {"usr", "bin", "sbin"} or name.startswith("lib")
 
@@ -66,7 +66,7 @@ def prepare(upper: Path, shared: Sequence[Path]) -> None:
     """
     upper.chmod(0o755)
     for name in (entry.name for entry in os.scandir("/")):
-        if not shows_through(name) and name not in EMPTY:
+        if not is_visible_to_nodes(name) and name not in EMPTY:
             os.mknod(upper / name, stat.S_IFCHR, os.makedev(0, 0))
     for name, mode in EMPTY.items():
         _opaque(upper / name, mode)
@@ -80,9 +80,9 @@ def prepare_image(root: Path, shared: Sequence[Path]) -> None:
     """Like `prepare`, but build a standalone root file system, with mount points for `programs`."""
     root.chmod(0o755)
     for entry in os.scandir("/"):
-        if shows_through(entry.name) and entry.is_symlink():
+        if is_visible_to_nodes(entry.name) and entry.is_symlink():
             (root / entry.name).symlink_to(Path(entry.path).readlink())
-        elif shows_through(entry.name):
+        elif is_visible_to_nodes(entry.name):
             (root / entry.name).mkdir()
     for name, mode in EMPTY.items():
         (root / name).mkdir()
@@ -101,7 +101,7 @@ def programs() -> list[Path]:
     return sorted(
         Path(entry.path)
         for entry in os.scandir("/")
-        if shows_through(entry.name) and entry.is_dir(follow_symlinks=False)
+        if is_visible_to_nodes(entry.name) and entry.is_dir(follow_symlinks=False)
     )
 
 
@@ -153,7 +153,7 @@ def _make_reachable(upper: Path, directory: Path) -> None:
         if path.exists() and stat.S_ISCHR(path.lstat().st_mode):
             path.unlink()
         if not path.exists():
-            if path.parent == upper and shows_through(part):
+            if path.parent == upper and is_visible_to_nodes(part):
                 path.mkdir(mode=0o755)
             elif path.parent == upper:
                 _opaque(path, 0o755)

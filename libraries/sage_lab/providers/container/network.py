@@ -21,7 +21,7 @@ from sage_lab.machine.namespaces import NETWORKS, on_network
 from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER, LabNode
 
 LINKS = {"control": CONTROL_NETWORK, "cluster": CLUSTER_NETWORK}
-OURS = Path("/run/sage-lab.netns")
+MOUNT_MARKER = Path("/run/sage-lab.netns")
 """A marker file that exists if a lab caused the mount at `NETWORKS`."""
 _CARRIER_DEADLINE = 10.0
 _LOOPBACK = ["link set dev lo up"]
@@ -57,9 +57,9 @@ class Network:
                     fix="choose another --name",
                 )
             # Recorded before the namespaces, so that it is undone after them.
-            if OURS.exists() or NETWORKS not in kernel.mount_points():
+            if MOUNT_MARKER.exists() or NETWORKS not in kernel.mount_points():
                 self._ledger.record("networks-directory", NETWORKS)
-                OURS.touch()
+                MOUNT_MARKER.touch()
             for name in names:
                 self._ledger.record("network", name)
             batch([f"netns add {name}" for name in names])
@@ -187,11 +187,11 @@ def _seal(namespace: Path) -> None:
 def remove_network(name: str) -> bool:
     """Remove a named network namespace, and with it every interface in it."""
     path = NETWORKS / name
-    found = path.exists()
+    existed = path.exists()
     if path in kernel.mount_points():
         kernel.umount(path, kernel.MNT_DETACH)
     path.unlink(missing_ok=True)
-    return found
+    return existed
 
 
 @undoes("networks-directory", owns=lambda _, target: target == str(NETWORKS))
@@ -199,10 +199,10 @@ def leave_networks_directory(target: str) -> bool:
     """Unmount and remove the namespace directory, if it is empty and a lab caused the mount."""
     directory = Path(target)
     with lock.machine():
-        if not OURS.exists() or (directory.exists() and any(directory.iterdir())):
+        if not MOUNT_MARKER.exists() or (directory.exists() and any(directory.iterdir())):
             return False
-        found = unmount(target)
+        existed = unmount(target)
         if directory.exists():
             directory.rmdir()
-        OURS.unlink()
-    return found
+        MOUNT_MARKER.unlink()
+    return existed

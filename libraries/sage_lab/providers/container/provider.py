@@ -157,12 +157,12 @@ class ContainerMachine(NamespacedMachine):
     def plug(self) -> None:
         self.provider.network.plug(self)
 
-    def _begin(self) -> None:
+    def _start_container(self) -> None:
         self.forget()
         self.provider.network.rebuild(self)
         self.provider.start(self)
 
-    def _end(self) -> None:
+    def _kill_container(self) -> None:
         self.provider.network.silence(self)
         self.forget()
 

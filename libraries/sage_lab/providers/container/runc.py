@@ -48,10 +48,10 @@ def spec(
     tmpfs.
     """
     capabilities = available_capabilities()
-    own = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]
+    namespaces = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]
     if Path("/proc/self/ns/cgroup").exists():
-        own.append({"type": "cgroup"})
-    own.append({"type": "network", **({"path": str(network)} if network else {})})
+        namespaces.append({"type": "cgroup"})
+    namespaces.append({"type": "network", **({"path": str(network)} if network else {})})
     run = {"destination": "/run", "type": "tmpfs", "source": "tmpfs"}
     process = {key: value for key, value in template["process"].items() if key != "rlimits"}
     return {
@@ -67,14 +67,14 @@ def spec(
         "root": {"path": "rootfs", "readonly": False},
         "hostname": name,
         "mounts": [
-            *(_sized(mount, topology) for mount in template["mounts"]),
+            *(_with_shm_size(mount, topology) for mount in template["mounts"]),
             {**run, "options": ["nosuid", "nodev", "mode=755", f"size={topology.shared_memory}"]},
             *(read_only_mount(path, path) for path in shared),
             *mounts,
         ],
         "linux": {
             **template["linux"],
-            "namespaces": own,
+            "namespaces": namespaces,
             "cgroupsPath": f"/{group}",
             **({"seccomp": refused} if (refused := seccomp.profile()) else {}),
             "resources": {
@@ -140,20 +140,20 @@ class Runtime:
                 [*command, self._id(node), *argv], stdin=stdin, timeout=timeout, on_timeout=kill, keeps_lock=False
             )
 
-    def look(self, node: str) -> tuple[State, int]:
+    def inspect(self, node: str) -> tuple[State, int]:
         """The container's state and the host pid of its init process, which is 0 if it is stopped."""
         if not self._state.is_dir():
             return "stopped", 0
         listed = json.loads(commands.run([*self._runc, "list", "--format", "json"]).stdout) or []
-        found = {entry["id"]: (STATES.get(entry["status"], "stopped"), entry["pid"]) for entry in listed}
-        return found.get(self._id(node), ("stopped", 0))
+        containers = {entry["id"]: (STATES.get(entry["status"], "stopped"), entry["pid"]) for entry in listed}
+        return containers.get(self._id(node), ("stopped", 0))
 
     def delete(self, node: str) -> None:
         """Kill and delete the container, keeping its bundle."""
         commands.run([*self._runc, "delete", "--force", self._id(node)])
 
     def pause(self, node: str) -> None:
-        """Stop every process of the container.
+        """Suspend every process of the container.
 
         On a busy machine runc gives up before every process has stopped, so it is retried.
         """
@@ -173,8 +173,8 @@ class Runtime:
     def memory(self, node: str, process: int) -> tuple[int, int]:  # noqa: ARG002 - see Runtime
         return cgroups.usage(self.group(node))
 
-    def limit_processes(self, node: str, most: int) -> None:
-        cgroups.limit_processes(self.group(node), most)
+    def limit_processes(self, node: str, limit: int) -> None:
+        cgroups.limit_processes(self.group(node), limit)
 
     def _id(self, node: str) -> str:
         return f"{self._lab}.{node}"
@@ -184,7 +184,7 @@ class Runtime:
         return ["runc", "--root", str(self._state)]
 
 
-def _sized(mount: dict[str, Any], topology: Topology) -> dict[str, Any]:
+def _with_shm_size(mount: dict[str, Any], topology: Topology) -> dict[str, Any]:
     if mount["destination"] != "/dev/shm":  # noqa: S108 - a path on the node
         return mount
     options = [option for option in mount["options"] if not option.startswith("size=")]

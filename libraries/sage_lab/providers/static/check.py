@@ -30,17 +30,19 @@ def check(inventory: Inventory, connections: Mapping[str, SshAccess]) -> dict[st
     Returns each machine's Python and Ray versions, ``ray`` path and network interfaces, keyed by machine name.
     """
     with ThreadPoolExecutor(max_workers=len(inventory.machines)) as pool:
-        found = list(pool.map(lambda one: _inspect(one, connections[one.name]), inventory.machines))
-    facts = {machine.name: one for machine, (one, _) in zip(inventory.machines, found, strict=True)}
-    wrong = [line for _, lines in found for line in lines]
-    for what in ("python", "ray"):
-        versions = {one[what].rsplit(".", 1)[0] if what == "python" else one[what] for one in facts.values() if one}
-        if not wrong and len(versions) > 1:
-            listed = ", ".join(f"{name} {one[what]}" for name, one in facts.items())
-            wrong.append(f"the versions of {what} differ, and Ray needs the same on all nodes: {listed}")
-    if wrong:
+        results = list(pool.map(lambda machine: _inspect(machine, connections[machine.name]), inventory.machines))
+    facts = {machine.name: info for machine, (info, _) in zip(inventory.machines, results, strict=True)}
+    problems = [line for _, lines in results for line in lines]
+    for program in ("python", "ray"):
+        versions = {
+            info[program].rsplit(".", 1)[0] if program == "python" else info[program] for info in facts.values() if info
+        }
+        if not problems and len(versions) > 1:
+            listed = ", ".join(f"{name} {info[program]}" for name, info in facts.items())
+            problems.append(f"the versions of {program} differ, and Ray needs the same on all nodes: {listed}")
+    if problems:
         raise MachineError(
-            "\n  ".join([f"{len(wrong)} problems with the machines:", *wrong]),
+            "\n  ".join([f"{len(problems)} problems with the machines:", *problems]),
             where=inventory.path,
             fix="correct them (a machine has to be on, with its SSH server listening), or take it out of the inventory",
         )
@@ -59,12 +61,12 @@ def _inspect(machine: ListedMachine, connection: SshAccess) -> tuple[dict[str, A
     if done.returncode != 0:
         return {}, [f"{machine.name}: python {machine.python!r}: {done.stderr.strip()[-500:]}"]
     facts: dict[str, Any] = json.loads(done.stdout.splitlines()[-1])
-    wrong = []
+    problems = []
     if not facts["ray"]:
-        wrong.append(f"{machine.name}: {machine.python} has no Ray")
+        problems.append(f"{machine.name}: {machine.python} has no Ray")
     if not facts["command"]:
-        wrong.append(f"{machine.name}: {machine.ray!r} not found; give its path as 'ray'")
+        problems.append(f"{machine.name}: {machine.ray!r} not found; give its path as 'ray'")
     if root is not None and (root.returncode != 0 or root.stdout.strip() != "0"):
         reason = root.stderr.strip()[-300:] or f"'id -u' says {root.stdout.strip()}"
-        wrong.append(f"{machine.name}: no root access by 'become: {machine.become}': {reason}")
-    return facts, wrong
+        problems.append(f"{machine.name}: no root access by 'become: {machine.become}': {reason}")
+    return facts, problems

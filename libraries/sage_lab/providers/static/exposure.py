@@ -18,13 +18,13 @@ _PROBE_SECONDS = 1.0
 _RISK = "anyone who reaches it can run code as the cluster's user"
 
 
-def of_configuration(config: Path) -> list[str]:
+def config_warnings(config: Path) -> list[str]:
     """A warning if the configuration opens the dashboard without a token, as those of release 0.2 do."""
     try:
         _, content = read_yaml(config)
     except (OSError, YamlFileError):
         return []  # the managers report a broken file and refuse to start
-    head, cluster = (one if isinstance(one := content.get(key), dict) else {} for key in ("head", "cluster"))
+    head, cluster = (section if isinstance(section := content.get(key), dict) else {} for key in ("head", "cluster"))
     host = str(head.get("dashboard_host") or LOOPBACK)
     if _is_loopback(host) or head.get("dashboard") is False or cluster.get("auth_token_path"):
         return []
@@ -35,7 +35,7 @@ def of_configuration(config: Path) -> list[str]:
     ]
 
 
-def of_head(head: LabNode, connection: SshAccess, config: Path) -> list[str]:
+def head_warnings(head: LabNode, connection: SshAccess, config: Path) -> list[str]:
     """Warnings if the head forwards no ports, or an earlier cluster's dashboard is still open there."""
     warnings = []
     try:

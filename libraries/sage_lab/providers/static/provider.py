@@ -25,7 +25,7 @@ REASONS: Mapping[Capability, str] = {
     Capability.FREEZE: "it needs the machine's hypervisor, which the lab does not have",
     Capability.UNPLUG: "it needs the machine's hypervisor, or access to its cable",
     Capability.PROCESS_LIMIT: "it needs the machine's hypervisor: from inside, the limit could not be lifted again",
-    Capability.WRITE_PROTECTION: "it needs the machine's hypervisor: the lab mounts nothing on what it did not make",
+    Capability.WRITE_PROTECTION: "it needs the machine's hypervisor: the lab mounts nothing on existing machines",
     Capability.CLOCK: "it needs the machine's hypervisor: the lab sets only the clocks of its own machines",
     Capability.RESET: "it needs the machine's hypervisor, or access to its reset button",
     Capability.OWN_KERNEL: "it needs the machine's hypervisor to recover from a panic",
@@ -33,7 +33,7 @@ REASONS: Mapping[Capability, str] = {
     Capability.SNAPSHOT: "it needs the machine's hypervisor",
     Capability.OTHER_RAY: "the lab installs nothing on machines that it did not make",
     Capability.SSH_SERVER: "it would break the SSH server by which the lab itself reaches the machine",
-    Capability.CLUSTER_LINK: "it needs a control_address for each machine, and a cluster link of the name cluster0",
+    Capability.CLUSTER_LINK: "it needs a control_address for each machine, and a cluster link named cluster0",
 }
 _FACTS = "machines.json"
 _LINK = "cluster0"
@@ -56,13 +56,13 @@ class StaticProvider(Provider):
         self._inventory = machines
         self.machines = tuple(
             ExistingMachine(
-                **vars(_node(one)),
+                **vars(_node(machine)),
                 provider=self,
-                listed=one,
-                connection=SshAccess(_access(one, machines)),
-                tunnels=SshAccess(_access(one, machines)),
+                listed=machine,
+                connection=SshAccess(_access(machine, machines)),
+                tunnels=SshAccess(_access(machine, machines)),
             )
-            for one in machines.machines
+            for machine in machines.machines
         )
 
     def describe(self) -> Mapping[str, Any]:
@@ -75,11 +75,11 @@ class StaticProvider(Provider):
         (self.directory / _FACTS).write_text(json.dumps(facts) + "\n", encoding="utf-8")
         files.write_static(self.directory, self._inventory)
         head = self.machines[0]
-        for warning in exposure.of_head(head, head.connection, self.directory / "config.yaml"):
+        for warning in exposure.head_warnings(head, head.connection, self.directory / "config.yaml"):
             log.warning("lab %s: %s", self.lab, warning)
 
     def warnings(self) -> list[str]:
-        return exposure.of_configuration(self.directory / "config.yaml")
+        return exposure.config_warnings(self.directory / "config.yaml")
 
     def join(self) -> None:
         """Does nothing: SSH access is the only privilege needed."""
@@ -105,9 +105,9 @@ class StaticProvider(Provider):
 
     def _has_cluster_link(self) -> bool:
         """Whether every machine has a separate control address, and the ``cluster0`` interface that faults act on."""
-        facts = free_networks.recall(self.directory / _FACTS)
-        apart = all(node.control_address != node.cluster_address for node in self.machines)
-        return bool(facts) and apart and all(_LINK in facts[node.name]["links"] for node in self.machines)
+        facts = free_networks.load_choices(self.directory / _FACTS)
+        has_two_addresses = all(node.control_address != node.cluster_address for node in self.machines)
+        return bool(facts) and has_two_addresses and all(_LINK in facts[node.name]["links"] for node in self.machines)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -140,7 +140,7 @@ class ExistingMachine(Machine):
 
     def health(self) -> NodeHealth:
         """The machine's own view of its health; ``unknown`` if it does not answer."""
-        ssh = sshd.answers(self.provider.inside, self, timeout=self.provider.banner_within())
+        ssh = sshd.answers(self.provider.inside, self, timeout=self.provider.banner_timeout())
         try:
             sizes = self.connection.sizes(timeout=self.provider.scaled(_SIZES_SECONDS))
         except (NodeStateError, MachineError):
@@ -156,14 +156,14 @@ def _node(machine: ListedMachine) -> LabNode:
 
 def _address(name: str, host: str) -> str:
     try:
-        found = socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)
+        addresses = socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)
     except OSError as error:
         raise MachineError(
             f"the host {host!r} does not resolve: {error.strerror}",
             where=name,
             fix="write its address as 'host' in the inventory, or correct the name",
         ) from error
-    return str(found[0][4][0])
+    return str(addresses[0][4][0])
 
 
 def _access(machine: ListedMachine, listed: Inventory) -> Access:

@@ -13,7 +13,7 @@ USER = 29_170
 """The uid that runs the kernels of root's labs. No account on the host has it."""
 PROGRAM = "/usr/bin/linux.uml"
 MODULES = "/usr/lib/uml/modules"
-OTHER = "SAGE_UML_KERNEL"
+KERNEL_VARIABLE = "SAGE_UML_KERNEL"
 """The environment variable that overrides the box's kernel."""
 DISK = "sage-lab.raw"
 """The base disk image of every machine, in the box directory."""
@@ -33,13 +33,13 @@ def kernel_directory() -> Path:
 
 def kernel() -> Path:
     """The kernel executable: $SAGE_UML_KERNEL, or the box's."""
-    return Path(os.environ.get(OTHER) or kernel_directory() / PROGRAM.lstrip("/")).absolute()
+    return Path(os.environ.get(KERNEL_VARIABLE) or kernel_directory() / PROGRAM.lstrip("/")).absolute()
 
 
 def mounted() -> list[tuple[Path, Path]]:
     """The (host path, container path) mounts for the kernel and, if they are installed with it, its modules."""
-    beside = kernel().parent.parent / "lib" / "uml" / "modules"
-    return [(kernel(), Path(PROGRAM)), *([(beside, Path(MODULES))] if beside.is_dir() else [])]
+    modules = kernel().parent.parent / "lib" / "uml" / "modules"
+    return [(kernel(), Path(PROGRAM)), *([(modules, Path(MODULES))] if modules.is_dir() else [])]
 
 
 def is_built() -> bool:
@@ -49,8 +49,8 @@ def is_built() -> bool:
 
 def how_to_get() -> str:
     """The advice for a missing kernel or disk, or a kernel that does not boot."""
-    if os.environ.get(OTHER) and is_built():
-        return f"set {OTHER} to a kernel built with ARCH=um, or unset it"
+    if os.environ.get(KERNEL_VARIABLE) and is_built():
+        return f"set {KERNEL_VARIABLE} to a kernel built with ARCH=um, or unset it"
     return f"remove {kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 
 
@@ -59,7 +59,7 @@ def owner() -> int:
     return USER if user_namespace.is_root() else 0
 
 
-def tun_refused() -> str:
+def tun_access_fix() -> str:
     """The command that gives this user access to tap devices; empty if the user already has it."""
     if not TUN.exists():
         return "sudo modprobe tun"
@@ -72,14 +72,14 @@ def try_kernel() -> tuple[bool, str]:
     for path in (root, kernel()):
         if not path.exists():
             return False, f"there is no {path}"
-    own = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={root}/proc"]
-    own += [] if user_namespace.is_root() else ["--user", "--map-root-user"]
+    unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={root}/proc"]
+    unshare += [] if user_namespace.is_root() else ["--user", "--map-root-user"]
     user = f"--userspec={USER}:{USER}" if user_namespace.is_root() else "--"
     mounts = f'mount -t tmpfs tmpfs "$0/tmp" && mount --bind "$1" "$0{PROGRAM}"'
     shell = ["sh", "-c", f'{mounts} && shift && exec chroot "$@"', str(root), str(kernel()), user, str(root)]
     program = [PROGRAM, "seccomp=on", "mem=64M", "uml_dir=/tmp/", "con=null", "con0=null,fd:1"]
     try:
-        done = commands.try_run([*own, *shell, "/usr/bin/tini", "--", *program], timeout=_DEADLINE)
+        done = commands.try_run([*unshare, *shell, "/usr/bin/tini", "--", *program], timeout=_DEADLINE)
     except CommandTimeoutError:
         return False, f"{kernel()} does not boot: it hung for {_DEADLINE:g} s"
     lines = [line for line in done.stdout.splitlines() if line.startswith("Linux version")]

@@ -23,7 +23,7 @@ from sage_lab.providers.container.network import hardware_address
 from sage_lab.providers.container.provider import ContainerMachine, ContainerProvider
 from sage_lab.providers.uml.kernel import (
     DISK,
-    OTHER,
+    KERNEL_VARIABLE,
     PROGRAM,
     TUN,
     USER,
@@ -35,7 +35,7 @@ from sage_lab.providers.uml.kernel import (
     mounted,
     owner,
     try_kernel,
-    tun_refused,
+    tun_access_fix,
 )
 from sage_lab.providers.uml.network import TapNetwork
 from sage_lab.providers.uml.runtime import RootlessRuntime
@@ -45,16 +45,16 @@ from sage_lab.topology import MIB, Topology
 
 _ENVIRONMENT = "/opt/sage"
 _RAY_DISK = "/dev/ubdb"
-_CLUSTER = "ssh.service"
+_CLUSTER_CGROUP = "ssh.service"
 """The guest's control group for all processes started through the cluster's SSH logins."""
 _JOIN_CLUSTER = (
     *("sh", "-c", 'test ! -w "$0" || echo $$ >"$0"; exec "$@"'),
-    f"/sys/fs/cgroup/system.slice/{_CLUSTER}/cgroup.procs",
+    f"/sys/fs/cgroup/system.slice/{_CLUSTER_CGROUP}/cgroup.procs",
 )
 """A command prefix that joins that group, so that its limits apply to the lab's commands but not the lab's sshd."""
-_OWN_MEMORY = 512 * MIB
+_MEMORY_OVERHEAD = 512 * MIB
 """The memory overhead of the kernel process and its open files, on top of the guest's memory."""
-_CONSOLE_END = 2000
+_CONSOLE_TAIL = 2000
 """The number of trailing console characters to show when a machine does not boot."""
 _BOOT_SECONDS = 15.0
 """The boot timeout per machine, for many machines that share two CPUs."""
@@ -65,11 +65,11 @@ class UmlProvider(ContainerProvider):
 
     name = "uml"
     reasons: ClassVar[Mapping[Capability, str]] = {
-        Capability.SNAPSHOT: "User Mode Linux cannot keep its memory; a machine boots in seconds",
-        Capability.OTHER_RAY: "the machines have the Ray of their box",
+        Capability.SNAPSHOT: "User Mode Linux cannot save its memory; reboot instead, which takes seconds",
+        Capability.OTHER_RAY: "the machines can run only the Ray release in their box",
     }
     acceleration = "User Mode Linux"
-    boots_within: ClassVar[float] = 180.0
+    boot_timeout: ClassVar[float] = 180.0
     network_type = TapNetwork
     offer_ray = Provider.offer_ray  # unsupported: the guests share no host directory
 
@@ -82,12 +82,12 @@ class UmlProvider(ContainerProvider):
         self.access = VmAccess(directory, login, LAB_PORT, _JOIN_CLUSTER)
 
     def describe(self) -> Mapping[str, Any]:
-        made = (kernel(), self.disk)
-        return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in made}
+        images = (kernel(), self.disk)
+        return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in images}
 
     def missing(self) -> str:
         """An error message if the kernel or the base disk is missing; otherwise empty."""
-        absent = [path for path, made in self.describe().items() if not made]
+        absent = [path for path, mtime in self.describe().items() if not mtime]
         return f"there is no {' and no '.join(absent)}" if absent else ""
 
     def prepare(self, report: Report) -> None:
@@ -101,11 +101,11 @@ class UmlProvider(ContainerProvider):
         """Make all machines and wait until each answers over SSH; raises LabError."""
         if missing := self.missing():
             raise LabError(missing, where=str(box_directory()), fix=how_to_get())
-        if os.environ.get(OTHER):
-            good, found = try_kernel()
+        if os.environ.get(KERNEL_VARIABLE):
+            good, detail = try_kernel()
             if not good:
-                raise LabError(found, where=OTHER, fix=how_to_get())
-        if fix := tun_refused():
+                raise LabError(detail, where=KERNEL_VARIABLE, fix=how_to_get())
+        if fix := tun_access_fix():
             raise LabError(
                 "this user cannot create tap devices, which the machines need for their network",
                 where=str(TUN),
@@ -127,9 +127,9 @@ class UmlProvider(ContainerProvider):
             self._wait_for_all()
 
     @property
-    def all_boot_within(self) -> float:
+    def lab_boot_timeout(self) -> float:
         """The timeout, in seconds, for all machines to boot in parallel and answer over SSH."""
-        return max(self.boots_within, _BOOT_SECONDS * len(self.machines))
+        return max(self.boot_timeout, _BOOT_SECONDS * len(self.machines))
 
     def join(self) -> None:
         """Become root, in a user namespace if necessary. Raises LabError if that is not possible."""
@@ -141,23 +141,23 @@ class UmlProvider(ContainerProvider):
 
     def _wait_for_all(self) -> None:
         try:
-            sshd.wait(self.inside, self.machines, deadline=self.all_boot_within)
+            sshd.wait(self.inside, self.machines, deadline=self.lab_boot_timeout)
         except NodeNotReadyError as error:  # quote the console now: it is removed with the lab
             machine = next(node for node in self.machines if error.where.startswith(f"{node.name},"))
-            error.add_note(f"the end of its console:\n{machine.console()[-_CONSOLE_END:]}")
+            error.add_note(f"the end of its console:\n{machine.console()[-_CONSOLE_TAIL:]}")
             raise
 
     def _machine(self, node: LabNode) -> UmlMachine:
         return UmlMachine(**vars(node), provider=self)
 
     def _make_machine(self, node: LabNode, authorized_key: str, template: dict[str, Any]) -> None:
-        own = self.files_of(node)
-        shutil.copytree(shipped("provision/node"), own / "steps")
-        shutil.copy(shipped("provision/box/machine/40-lab-sshd.sh"), own / "steps")
-        shutil.copy(shipped("provision/uml/start.sh"), own)
-        shutil.copy(self.directory / "hosts", own)
+        directory = self.files_of(node)
+        shutil.copytree(shipped("provision/node"), directory / "steps")
+        shutil.copy(shipped("provision/box/machine/40-lab-sshd.sh"), directory / "steps")
+        shutil.copy(shipped("provision/uml/start.sh"), directory)
+        shutil.copy(self.directory / "hosts", directory)
         for key in (self.directory / "keys" / node.name).iterdir():
-            shutil.copy(key, own)
+            shutil.copy(key, directory)
         settings = {
             "SAGE_NAME": node.name,
             "SAGE_CONTROL_ADDRESS": node.control_address,
@@ -169,12 +169,12 @@ class UmlProvider(ContainerProvider):
             "SAGE_AUTHORIZED_KEY": authorized_key,
             "SAGE_ENVIRONMENT": _ENVIRONMENT,
         }
-        (own / "settings").write_text("".join(f"{key}='{value}'\n" for key, value in settings.items()))
-        disk = own / "ray.img"
+        (directory / "settings").write_text("".join(f"{key}='{value}'\n" for key, value in settings.items()))
+        disk = directory / "ray.img"
         with disk.open("wb") as file:
             file.truncate(self.topology.disk)
         commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(disk)])
-        for path in [own, *own.rglob("*")]:
+        for path in [directory, *directory.rglob("*")]:
             os.chown(path, owner(), owner())
         bundle = self.layers.bundle(node.name)
         bundle.mkdir(parents=True)
@@ -184,7 +184,7 @@ class UmlProvider(ContainerProvider):
         """The OCI specification of a container that runs only the kernel, unprivileged and without the host's files."""
         tun = {"type": "c", "major": 10, "minor": 200}
         # The guest's memory is a file in this tmpfs, whose default size is only half of the host's memory.
-        size = f"size={self.topology.memory + _OWN_MEMORY}"
+        size = f"size={self.topology.memory + _MEMORY_OVERHEAD}"
         memory = {"type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "nodev", "mode=1777", size]}
         return {
             **template,
@@ -216,7 +216,7 @@ class UmlProvider(ContainerProvider):
                 "devices": [{"path": "/dev/net/tun", **tun, "fileMode": 0o666, "uid": 0, "gid": 0}],
                 "resources": {
                     "devices": [{"allow": False, "access": "rwm"}, {"allow": True, **tun, "access": "rw"}],
-                    "memory": {"limit": self.topology.memory + _OWN_MEMORY},
+                    "memory": {"limit": self.topology.memory + _MEMORY_OVERHEAD},
                 },
             },
         }
@@ -265,7 +265,7 @@ class UmlMachine(ContainerMachine):
 
     @outside
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
-        self._need("running", "run a command")
+        self._require_state("running", "run a command")
         connection = self.provider.access.to(self, user)
         return self.provider.inside(lambda: connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin))
 
@@ -275,7 +275,7 @@ class UmlMachine(ContainerMachine):
         self.provider.inside(lambda: write_protect(connection, directory, protect=protect))
 
     def limit_processes(self, most: int | None) -> None:
-        self._set(_CLUSTER, f"TasksMax={most or self.provider.topology.processes}")
+        self._set_limits(_CLUSTER_CGROUP, f"TasksMax={most or self.provider.topology.processes}")
 
     def reset(self) -> None:
         self.power_off()
@@ -293,9 +293,9 @@ class UmlMachine(ContainerMachine):
         The limit is set on the guest's system.slice, which includes SSH logins. Raises LabError.
         """
         limit = f"{_RAY_DISK} {most}" if most else ""
-        self._set("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")
+        self._set_limits("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")
 
-    def _set(self, group: str, *limits: str) -> None:
+    def _set_limits(self, group: str, *limits: str) -> None:
         """Limit a control group of the machine, until its next boot. Raises LabError."""
         done = self.run(["systemctl", "set-property", "--runtime", group, *limits])
         if done.returncode != 0:
@@ -305,14 +305,14 @@ class UmlMachine(ContainerMachine):
                 fix=f"sage-lab ssh {self.name} systemctl status {group}",
             )
 
-    def _begin(self) -> None:
+    def _start_container(self) -> None:
         before, last = self._consoles
         with before.open("a", encoding="utf-8") as kept:
             kept.write(last.read_text(encoding="utf-8", errors="replace"))
         self.forget()
         self.provider.start(self)
 
-    def _end(self) -> None:
+    def _kill_container(self) -> None:
         self.forget()
 
     def _disk(self) -> tuple[int, int]:

@@ -18,7 +18,7 @@ from sage_lab.providers.container import runc
 
 _USUAL_DEVICES = ("/dev/null", "/dev/random")
 """The default devices of runc that the kernel process opens."""
-_KERNEL = 3
+_KERNEL_POSITION = 3
 """The kernel's position among a container's processes: after ``unshare`` and ``tini``, before the guest's."""
 
 
@@ -38,19 +38,19 @@ class RootlessRuntime(runc.Runtime):
 
     def start(self, node: str, bundle: Path) -> None:
         """Start the container of a bundle; raises OSError."""
-        self._ledger.record("process", self._file(node))
-        detached.start(command(self._spec(node)), self._file(node), bundle / "console.log")
+        self._ledger.record("process", self._pid_file(node))
+        detached.start(command(self._spec(node)), self._pid_file(node), bundle / "console.log")
 
-    def look(self, node: str) -> tuple[State, int]:
+    def inspect(self, node: str) -> tuple[State, int]:
         """The state of a container, and the pid of its first process; 0 when it is stopped."""
-        if process := detached.process_of(self._file(node)):
+        if process := detached.pid_of(self._pid_file(node)):
             with contextlib.suppress(psutil.NoSuchProcess):
                 frozen = psutil.Process(process).status() == psutil.STATUS_STOPPED
                 return "paused" if frozen else "running", process
         return "stopped", 0
 
     def delete(self, node: str) -> None:
-        detached.end(str(self._file(node)))
+        detached.end(str(self._pid_file(node)))
 
     def pause(self, node: str) -> None:
         self._signal(node, signal.SIGSTOP)
@@ -62,15 +62,15 @@ class RootlessRuntime(runc.Runtime):
         """The kernel process's resident bytes, which include the guest's memory, and the limit."""
         limit: int = self._spec(node)["linux"]["resources"]["memory"]["limit"]
         with contextlib.suppress(psutil.NoSuchProcess):
-            return max(one.memory_info().rss for one in _family(process)[:_KERNEL]), limit
+            return max(member.memory_info().rss for member in _process_tree(process)[:_KERNEL_POSITION]), limit
         return 0, limit
 
     def _signal(self, node: str, number: signal.Signals) -> None:
-        for process in _family(self.look(node)[1]):
+        for process in _process_tree(self.inspect(node)[1]):
             with contextlib.suppress(psutil.NoSuchProcess):  # guest processes come and go
                 process.send_signal(number)
 
-    def _file(self, node: str) -> Path:
+    def _pid_file(self, node: str) -> Path:
         return self._bundles / node / "process"
 
     def _spec(self, node: str) -> dict[str, Any]:
@@ -93,13 +93,13 @@ def command(spec: dict[str, Any]) -> list[str]:
         steps += [["install", "-D", "/dev/null", f"{root}{device}"], ["mount", "-o", "bind", device, f"{root}{device}"]]
     user = [f"--map-user={process['user']['uid']}", f"--map-group={process['user']['gid']}"]
     program = ["env", "-i", *process["env"], "unshare", "--user", *user, f"--root={root}", "--", *process["args"]]
-    network = next(one["path"] for one in spec["linux"]["namespaces"] if one["type"] == "network")
-    own = ["unshare", "--mount", "--pid", "--uts", "--ipc", "--fork", "--kill-child"]
+    network = next(namespace["path"] for namespace in spec["linux"]["namespaces"] if namespace["type"] == "network")
+    unshare = ["unshare", "--mount", "--pid", "--uts", "--ipc", "--fork", "--kill-child"]
     script = " && ".join([*map(shlex.join, steps), f"exec {shlex.join(program)}"])
-    return ["nsenter", f"--net={network}", *own, "sh", "-c", script]
+    return ["nsenter", f"--net={network}", *unshare, "sh", "-c", script]
 
 
-def _family(process: int) -> list[psutil.Process]:
+def _process_tree(process: int) -> list[psutil.Process]:
     """The process and its descendants, parents first. Raises NoSuchProcess if it has exited."""
     first = psutil.Process(process)
     return [first, *first.children(recursive=True)]

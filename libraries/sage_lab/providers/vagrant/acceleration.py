@@ -54,17 +54,19 @@ def requested_acceleration(report: Report) -> str:
         return acceleration(report)
     if wanted not in NAMES:
         raise LabError(f"SAGE_ACCELERATION is {wanted!r}", where="environment", fix=f"use {' or '.join(NAMES)}")
-    if wanted == "kvm" and not (found := try_kvm()).good:
-        raise LabError(f"SAGE_ACCELERATION is kvm, but KVM does not work: {found.found}", where=str(KVM), fix=found.fix)
+    if wanted == "kvm" and not (attempt := try_kvm()).good:
+        raise LabError(
+            f"SAGE_ACCELERATION is kvm, but KVM does not work: {attempt.found}", where=str(KVM), fix=attempt.fix
+        )
     return wanted
 
 
 def acceleration(report: Report) -> str:
     """Return ``kvm`` if a guest boots on it. Otherwise report a warning and return ``qemu``, software emulation."""
-    found = try_kvm()
-    if found.good:
+    attempt = try_kvm()
+    if attempt.good:
         return "kvm"
-    report(f"warning: {found.found}; the machines use slow software emulation: docs/labs.md#virtual-machines")
+    report(f"warning: {attempt.found}; the machines use slow software emulation: docs/labs.md#virtual-machines")
     return "qemu"
 
 
@@ -106,14 +108,14 @@ def try_kvm() -> Attempt:
 def boots_directly(accelerator: str) -> tuple[bool, str]:
     """Whether QEMU boots the test guest with this accelerator, and otherwise why not."""
     with tempfile.TemporaryDirectory(prefix="sage-lab-") as directory:
-        place = Path(directory)
-        boot_sector.write_disk(place / "disk.img")
+        scratch = Path(directory)
+        boot_sector.write_disk(scratch / "disk.img")
         argv = [commands.find(QEMU), "-accel", accelerator, "-cpu", "max", "-m", "64", "-nodefaults", "-no-reboot"]
         argv += ["-display", "none", "-serial", "stdio", "-drive", "file=disk.img,format=raw,if=virtio"]
-        console = place / "console"
+        console = scratch / "console"
         with console.open("wb") as output:
             qemu = subprocess.Popen(
-                commands.killed_with_parent(argv), cwd=place, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+                commands.killed_with_parent(argv), cwd=scratch, stdin=subprocess.DEVNULL, stdout=output, stderr=output
             )
         try:
             is_silent = wait_while(
@@ -135,19 +137,19 @@ def boots_by_libvirt(driver: str) -> tuple[bool, str]:
     """
     # QEMU runs as a user of its own, and AppArmor lets it open only the files that the definition names.
     with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:
-        place = Path(directory)
-        place.chmod(0o755)
-        disk, console, definition = place / "disk.img", place / "console", place / "guest.xml"
+        scratch = Path(directory)
+        scratch.chmod(0o755)
+        disk, console, definition = scratch / "disk.img", scratch / "console", scratch / "guest.xml"
         boot_sector.write_disk(disk)
         console.touch()
-        definition.write_text(_GUEST.format(driver=driver, name=place.name, disk=disk, console=console))
-        with libvirt.transient_domain(place.name, definition) as is_running:
+        definition.write_text(_GUEST.format(driver=driver, name=scratch.name, disk=disk, console=console))
+        with libvirt.transient_domain(scratch.name, definition) as is_running:
             is_silent = wait_while(
                 lambda: not _line_with(console, boot_sector.MESSAGE) and is_running(),
                 Deadline(BOOT_DEADLINE),
                 every=_POLL_SECONDS,
             )
-        return _verdict(console, is_silent=is_silent, otherwise=f"it stopped, see {libvirt.LOGS / place.name}.log")
+        return _verdict(console, is_silent=is_silent, otherwise=f"it stopped, see {libvirt.LOGS / scratch.name}.log")
 
 
 def _verdict(console: Path, *, is_silent: bool, otherwise: str) -> tuple[bool, str]:
@@ -162,12 +164,15 @@ def _line_with(console: Path, *texts: str) -> str:
     return next((line for line in lines if any(text in line for text in texts)), "")
 
 
-def prints(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:
+def output_contains(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:
     """Run a command. Returns whether its output contains ``text``, and the matching or last line."""
     # Without HOME, Vagrant uses the login user's home even under sudo, and root's files there would lock that user out.
-    own = {"HOME": str(Path.home()), **{name: value for name, value in os.environ.items() if name == "VAGRANT_HOME"}}
+    environment = {
+        "HOME": str(Path.home()),
+        **{name: value for name, value in os.environ.items() if name == "VAGRANT_HOME"},
+    }
     try:
-        ended = commands.try_run(argv, timeout=timeout, environment=own)
+        ended = commands.try_run(argv, timeout=timeout, environment=environment)
     except LabError as error:
         return False, error.what
     lines = [line.strip() for line in (ended.stdout + ended.stderr).splitlines() if line.strip()]

@@ -48,7 +48,7 @@ class AdoptedProvider(VagrantProvider):
         if idle := [f"{name} is {state}" for name, state in states.items() if state != "running"]:
             raise _not_ready(self.project, f"Vagrant's machines are not all running: {', '.join(idle)}")
         self._connect(report)
-        self._at_once(self.set_clock)  # clocks stop while machines are suspended
+        self._in_parallel(self.set_clock)  # clocks stop while machines are suspended
 
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
         if list(nodes) == [SPARE]:

@@ -13,7 +13,7 @@ from sage_lab.progress import Report
 from sage_lab.providers.uml.kernel import box_directory
 
 BUILD = shipped("provision/box/build.sh")
-_OTHER_BUILD = 3600.0
+_BUILD_LOCK_TIMEOUT = 3600.0
 """Seconds to wait for another process that builds the box."""
 
 
@@ -49,7 +49,7 @@ def provide(report: Report) -> Box:
     boxes = Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser() / "boxes"
     if any((boxes / name).rglob("box.img")):
         return Box(name)
-    with lock.hold(box_directory() / "box.lock", deadline=_OTHER_BUILD):
+    with lock.hold(box_directory() / "box.lock", deadline=_BUILD_LOCK_TIMEOUT):
         built = file.with_name(f"{file.name}.name")
         if not (file.exists() and built.exists() and built.read_text(encoding="utf-8").strip() == name):
             report(f"building the box {name} from Debian's packages, once; it takes a few minutes")
@@ -57,6 +57,6 @@ def provide(report: Report) -> Box:
     return Box(name, str(file))
 
 
-def _build(what: str, report: Report) -> None:
+def _build(target: str, report: Report) -> None:
     fix = "fix the errors above, or set SAGE_BOX to another box"
-    box_scripts.run(BUILD, what, directory=box_directory(), report=report, fix=fix)
+    box_scripts.run(BUILD, target, directory=box_directory(), report=report, fix=fix)

@@ -22,7 +22,7 @@ from sage_lab.errors import CommandTimeoutError, HostCommandError, MissingProgra
 from sage_lab.machine import commands, lock
 
 _KEPT_LINES = 40
-_END = 15.0
+_EXIT_TIMEOUT = 15.0
 _INSTALL = "apt-get install vagrant vagrant-libvirt; where there are no such packages, see 'sage-lab doctor'"
 _NOISE = ("[fog]", "[libvirt]", "from /")  # Vagrant's library warnings and stack traces
 
@@ -38,15 +38,15 @@ class VagrantCommand(vagrant.Vagrant):
 
     def up_together(self, machines: Sequence[str], *, timeout: float) -> None:
         """Bring these machines up by one command, so that shared resources are made once."""
-        self._converse(["up", *machines, "--provider=libvirt"], timeout)
+        self._run_logged(["up", *machines, "--provider=libvirt"], timeout)
 
     def _call_vagrant_command(self, args: Sequence[str | None]) -> None:
-        self._converse(args, self.timeout)
+        self._run_logged(args, self.timeout)
 
     def _run_vagrant_command(self, args: Sequence[str | None]) -> str:
-        return self._converse(args, self.timeout)
+        return self._run_logged(args, self.timeout)
 
-    def _converse(self, args: Sequence[str | None], timeout: float) -> str:
+    def _run_logged(self, args: Sequence[str | None], timeout: float) -> str:
         """Run vagrant and return its stdout. Raises HostCommandError or CommandTimeoutError with the last lines."""
         try:
             command: list[str] = self._make_vagrant_command(args)  # type: ignore[no-untyped-call]
@@ -77,12 +77,12 @@ class VagrantCommand(vagrant.Vagrant):
                 status = process.wait(timeout)
             except subprocess.TimeoutExpired:
                 raise CommandTimeoutError(
-                    f"did not end within {timeout:g} s and was ended: {shown}{_last_output(last)}",
+                    f"did not end within {timeout:g} s and was stopped: {shown}{_last_output(last)}",
                     where="this machine",
                     fix=f"the full output is in {self.log}; software emulation is very slow",
                 ) from None
             finally:
-                _end(process)
+                _terminate(process)
                 for reader in readers:
                     if reader.ident is not None:  # it was started
                         reader.join()
@@ -111,11 +111,11 @@ def _last_output(last: Sequence[str]) -> str:
     return f":\n  {text}" if text else ", without output"
 
 
-def _end(process: subprocess.Popen[str]) -> None:
+def _terminate(process: subprocess.Popen[str]) -> None:
     """Stop vagrant's process group: SIGINT first, so that it unlocks its machines, then SIGTERM and SIGKILL."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGKILL):
         if process.poll() is not None:
             return
         os.killpg(process.pid, number)
         with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(_END)
+            process.wait(_EXIT_TIMEOUT)

@@ -20,7 +20,7 @@ from sage_lab.machine import commands
 from sage_lab.model import Completed, State
 
 _TIMEOUT = 60.0
-_SNAPSHOT = 300.0
+_SNAPSHOT_TIMEOUT = 300.0
 LOGS = Path("/var/log/libvirt/qemu")
 _POOL = "default"
 _POOL_DIRECTORY = "/var/lib/libvirt/images"
@@ -46,11 +46,11 @@ class Domain:
 
         Raises HostCommandError when libvirt does not answer.
         """
-        done = _try("domstate", self.name)
+        done = _try_virsh("domstate", self.name)
         if done.returncode != 0:
             if any(text in done.stderr for text in _GONE):
                 return "stopped"
-            raise _failed(done)
+            raise _virsh_error(done)
         return _STATES.get(done.stdout.strip(), "stopped")
 
     def address(self, network: str) -> str:
@@ -68,12 +68,12 @@ class Domain:
 
     def freeze(self) -> None:
         """Pause the machine's CPUs. Raises NodeStateError if it is off."""
-        if self._on("freeze it") == "running":
+        if self._require_powered_on("freeze it") == "running":
             _virsh("suspend", self.name)
 
     def thaw(self) -> None:
         """Resume the machine's CPUs. Raises NodeStateError if it is off."""
-        if self._on("thaw it") == "paused":
+        if self._require_powered_on("thaw it") == "paused":
             _virsh("resume", self.name)
 
     def plug(self, *, plugged: bool) -> None:
@@ -85,23 +85,23 @@ class Domain:
 
     def plugged(self) -> bool:
         """Whether the cluster link is plugged in, even if the machine is off."""
-        done = _try("domif-getlink", self.name, self._link)
+        done = _try_virsh("domif-getlink", self.name, self._link)
         return done.returncode != 0 or done.stdout.split()[-1:] != ["down"]
 
     def reset(self) -> None:
         """Hard-reset the machine. Raises NodeStateError if it is off."""
-        self._on("reset it")
+        self._require_powered_on("reset it")
         _virsh("reset", self.name)
 
-    def slow_disk(self, disk: str, most: int | None) -> None:
-        """Limit a disk to ``most`` bytes per second. None removes the limit."""
-        _virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(most or 0), "--live")
+    def slow_disk(self, disk: str, limit: int | None) -> None:
+        """Limit a disk to ``limit`` bytes per second. None removes the limit."""
+        _virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(limit or 0), "--live")
 
     def save(self, name: str) -> None:
         """Snapshot the machine's memory and disks, replacing any snapshot of the same name."""
         if name in _lines("snapshot-list", self.name, "--name"):
-            _virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT)
-        _virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT)
+            _virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT_TIMEOUT)
+        _virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT_TIMEOUT)
 
     def rollback(self, name: str) -> None:
         """Restore a snapshot, leaving the machine paused. Raises LabError if there is no such snapshot."""
@@ -110,9 +110,9 @@ class Domain:
             raise LabError(
                 f"there is no snapshot {name!r}", where=self._node, fix=f"snapshots: {', '.join(known) or 'none'}"
             )
-        _virsh("snapshot-revert", self.name, name, "--paused", timeout=_SNAPSHOT)
+        _virsh("snapshot-revert", self.name, name, "--paused", timeout=_SNAPSHOT_TIMEOUT)
 
-    def _on(self, what: str) -> State:
+    def _require_powered_on(self, what: str) -> State:
         state = self.state()
         if state == "stopped":
             raise NodeStateError(f"cannot {what}: the node is stopped", where=self._node, fix="power it on first")
@@ -149,12 +149,12 @@ def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]
     """
     try:
         _virsh("create", str(definition))
-        yield lambda: _try("domstate", name).stdout.strip() == "running"
+        yield lambda: _try_virsh("domstate", name).stdout.strip() == "running"
     finally:
-        _try("destroy", name)
+        _try_virsh("destroy", name)
 
 
-def need_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
+def require_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
     """Raise LabNameError if libvirt already uses one of these names, since a sweep would remove that object."""
     taken = {*_lines("list", "--all", "--name"), *_lines("net-list", "--all", "--name")} & {*domains, *networks}
     taken |= {volume for domain in domains for _, volume in _volumes(domain)}
@@ -227,25 +227,25 @@ def remove_lab(lab: str) -> bool:
 
 def _volumes(domain: str) -> list[tuple[str, str]]:
     """Pool and name of a machine's volumes; vagrant-libvirt calls them NAME.img, and NAME-vdb.qcow2."""
-    own = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
+    pattern = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
     if _POOL in _lines("pool-list", "--inactive", "--name"):  # as after a reboot; its volumes would be missed
         _virsh("pool-start", _POOL)
     pools = {pool: _lines("vol-list", pool)[2:] for pool in _lines("pool-list", "--name")}
     named = ((pool, line.split()[0]) for pool, lines in pools.items() for line in lines)
-    return [(pool, volume) for pool, volume in named if own.fullmatch(volume)]
+    return [(pool, volume) for pool, volume in named if pattern.fullmatch(volume)]
 
 
 def _remove(steps: Iterator[list[str]]) -> bool:
     """Run all virsh commands, and return whether there were any. Raises SweepError that lists the failed ones."""
     try:
-        taken = [(step, _try(*step)) for step in steps]
+        taken = [(step, _try_virsh(*step)) for step in steps]
     except MissingProgramError:
         return False  # without virsh, nothing can have been created
     except HostCommandError as error:
         raise SweepError(error.what, where="libvirt", fix="start libvirtd, then sweep again") from error
-    stayed = [f"virsh {' '.join(step)}: {done.stderr.strip()}" for step, done in taken if done.returncode]
-    if stayed:
-        raise SweepError("\n  ".join(stayed), where="libvirt", fix="see 'virsh list --all', then sweep again")
+    failures = [f"virsh {' '.join(step)}: {done.stderr.strip()}" for step, done in taken if done.returncode]
+    if failures:
+        raise SweepError("\n  ".join(failures), where="libvirt", fix="see 'virsh list --all', then sweep again")
     return bool(taken)
 
 
@@ -254,17 +254,17 @@ def _lines(*arguments: str) -> list[str]:
 
 
 def _virsh(*arguments: str, timeout: float = _TIMEOUT) -> Completed:
-    done = _try(*arguments, timeout=timeout)
+    done = _try_virsh(*arguments, timeout=timeout)
     if done.returncode != 0:
-        raise _failed(done)
+        raise _virsh_error(done)
     return done
 
 
-def _try(*arguments: str, timeout: float = _TIMEOUT) -> Completed:
+def _try_virsh(*arguments: str, timeout: float = _TIMEOUT) -> Completed:
     return commands.try_run(["virsh", "--connect", "qemu:///system", *arguments], timeout=timeout)
 
 
-def _failed(done: Completed) -> HostCommandError:
+def _virsh_error(done: Completed) -> HostCommandError:
     return HostCommandError(
         f"{' '.join(done.argv)} ended with {done.returncode}: {done.stderr.strip()[-2000:]}",
         where="this machine",

@@ -28,7 +28,7 @@ from sage_lab.progress import Report, step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import NAMES, requested_acceleration
-from sage_lab.providers.vagrant.settings import link_of
+from sage_lab.providers.vagrant.settings import cluster_mac_address
 from sage_lab.providers.vm_access import VmAccess
 from sage_lab.providers.vm_write_protection import write_protect
 from sage_lab.topology import Topology
@@ -40,15 +40,15 @@ if TYPE_CHECKING:
 BATCH = 2 * (os.cpu_count() or 1)
 """Machines to boot in parallel: two per CPU, since each spends half its time waiting for Vagrant or its network."""
 _ENVIRONMENT = "/opt/sage"
-_BOOT = {"kvm": 300.0, "qemu": 1200.0}
+_BOOT_TIMEOUT = {"kvm": 300.0, "qemu": 1200.0}
 """The timeout in seconds to boot and provision each machine of a batch, by driver."""
-_READY = {"kvm": 60.0, "qemu": 600.0}
+_SSH_READY_TIMEOUT = {"kvm": 60.0, "qemu": 600.0}
 """Seconds from power on until the SSH server answers."""
-_GREET = {"kvm": 2.0, "qemu": 20.0}
+_BANNER_TIMEOUT = {"kvm": 2.0, "qemu": 20.0}
 """Seconds that the SSH server of a healthy machine may take to send its banner."""
-_ANSWER = 5
+_QUERY_TIMEOUT_FACTOR = 5
 """The timeout of a health query, as a multiple of the banner timeout."""
-_SETTING = 60.0
+_SET_CLOCK_TIMEOUT = 60.0
 _RAY_DISK = "vdb"
 _CONSOLES = "console"
 
@@ -58,8 +58,8 @@ class VagrantProvider(Provider):
 
     name = "vagrant"
     reasons: ClassVar[Mapping[Capability, str]] = {
-        Capability.PROCESS_LIMIT: "a virtual machine has no limit of processes that could be set from outside of it",
-        Capability.OTHER_RAY: "the machines have the Ray that provisioning installs, or that of their box",
+        Capability.PROCESS_LIMIT: "the process limit of a virtual machine cannot be set from outside",
+        Capability.OTHER_RAY: "the machines can run only the Ray release from their box or provisioning",
     }
     machines: tuple[VirtualMachine, ...]
 
@@ -67,7 +67,7 @@ class VagrantProvider(Provider):
         super().__init__(lab, directory)
         self._topology = topology
         self.project = VagrantProject(directory / "vagrant")
-        self._use(free_networks.recall(directory / free_networks.FILE))
+        self._apply_choices(free_networks.load_choices(directory / free_networks.FILE))
 
     def describe(self) -> Mapping[str, Any]:
         """The box and the acceleration that the environment selects, and the digest of the sources."""
@@ -88,11 +88,11 @@ class VagrantProvider(Provider):
 
     def logs(self) -> list[Path]:
         """Vagrant's output, the serial consoles, and libvirt's logs, which only root can read."""
-        own = [libvirt.LOGS / f"{machine.domain.name}.log" for machine in self.machines]
-        return [*super().logs(), *(self.console(machine.name) for machine in self.machines), *own]
+        libvirt_logs = [libvirt.LOGS / f"{machine.domain.name}.log" for machine in self.machines]
+        return [*super().logs(), *(self.console(machine.name) for machine in self.machines), *libvirt_logs]
 
     def unsupported_reason(self, capability: Capability) -> str:
-        if capability is Capability.SSH_SERVER and "login" in self._made and "lab_port" not in self._made:
+        if capability is Capability.SSH_SERVER and "login" in self._choices and "lab_port" not in self._choices:
             return "an earlier release built these machines, without an SSH server of the lab's own"
         return super().unsupported_reason(capability)
 
@@ -106,57 +106,57 @@ class VagrantProvider(Provider):
         for start in range(0, len(self.machines), BATCH):
             names = [node.name for node in self.machines[start : start + BATCH]]
             with step(report, f"{', '.join(names)} up"):
-                vagrant.up_together(names, timeout=_BOOT[self._made["driver"]] * len(names))
+                vagrant.up_together(names, timeout=_BOOT_TIMEOUT[self._choices["driver"]] * len(names))
         self._connect(report)
 
     def controller_address(self) -> str:
-        return f"{self._made['cluster']}.{CONTROLLER}"
+        return f"{self._choices['cluster']}.{CONTROLLER}"
 
     def save(self, name: str) -> None:
         """Save all machines, which are paused meanwhile."""
         for machine in self.machines:
             machine.freeze()
         try:
-            self._at_once(lambda machine: machine.domain.save(name))
+            self._in_parallel(lambda machine: machine.domain.save(name))
         finally:
-            self._go_on()
-        self._at_once(self.set_clock)
+            self._resume_all()
+        self._in_parallel(self.set_clock)
 
     def rollback(self, name: str) -> None:
-        self._at_once(lambda machine: machine.domain.rollback(name))
-        self._go_on()
+        self._in_parallel(lambda machine: machine.domain.rollback(name))
+        self._resume_all()
         self.access.close()
         self.wait(self.machines)
-        self._at_once(self.set_clock)
+        self._in_parallel(self.set_clock)
 
     def wait(self, nodes: Sequence[LabNode]) -> None:
         """Wait until these nodes answer over SSH. Raises NodeNotReadyError."""
-        sshd.wait(self.inside, nodes, deadline=self._timeout(_READY))
+        sshd.wait(self.inside, nodes, deadline=self._timeout(_SSH_READY_TIMEOUT))
 
-    def banner_within(self) -> float:
-        return self._timeout(_GREET)
+    def banner_timeout(self) -> float:
+        return self._timeout(_BANNER_TIMEOUT)
 
     def console(self, node: str) -> Path:
-        own = self.directory / _CONSOLES / f"{libvirt.name_of(self.lab, node)}.console.log"
-        return Path(self._made.get("consoles", {}).get(node, own))
+        default = self.directory / _CONSOLES / f"{libvirt.name_of(self.lab, node)}.console.log"
+        return Path(self._choices.get("consoles", {}).get(node, default))
 
     def set_clock(self, machine: VirtualMachine) -> None:
         """Set a machine's clock to the host's, because it stops while the machine is paused."""
         connection = self.access.to(machine, "root")
-        shown = connection.run(["date", "+%s.%N"], root=True, timeout=_SETTING).stdout
+        shown = connection.run(["date", "+%s.%N"], root=True, timeout=_SET_CLOCK_TIMEOUT).stdout
         behind = time.time() - float(shown)
         # Relative, so that it does not matter how long the command takes to start.
-        connection.run(["date", f"--set={behind:+.3f} seconds"], root=True, timeout=_SETTING)
+        connection.run(["date", f"--set={behind:+.3f} seconds"], root=True, timeout=_SET_CLOCK_TIMEOUT)
 
     def _timeout(self, seconds: Mapping[str, float]) -> float:
         """The timeout for this lab's driver. KVM's grows with the slowdown, because nested KVM can be slow."""
-        return max(seconds[self._made["driver"]], self.scaled(seconds["kvm"]))
+        return max(seconds[self._choices["driver"]], self.scaled(seconds["kvm"]))
 
-    def _go_on(self) -> None:
+    def _resume_all(self) -> None:
         for machine in self.machines:
             machine.domain.thaw()
 
-    def _at_once(self, work: Callable[[VirtualMachine], None]) -> None:
+    def _in_parallel(self, work: Callable[[VirtualMachine], None]) -> None:
         with ThreadPoolExecutor(max_workers=len(self.machines)) as pool:
             list(pool.map(work, self.machines))
 
@@ -164,7 +164,7 @@ class VagrantProvider(Provider):
         """Record what Vagrant will make; the networks first, since they are undone after the machines."""
         domains = [libvirt.name_of(self.lab, node.name) for node in self.machines]
         networks = [libvirt.name_of(self.lab, link) for link in ("control", "cluster")]
-        libvirt.need_free_names(domains, networks)
+        libvirt.require_free_names(domains, networks)
         for kind, names in (("libvirt-network", networks), ("libvirt-domain", domains)):
             for name in names:
                 Ledger(self.directory).record(kind, name)
@@ -175,24 +175,24 @@ class VagrantProvider(Provider):
         known = libvirt.networks()
         with lock.machine():
             control, cluster = free_networks.choose(2, known, labs=self.directory.parent)
-            self._remember({"driver": driver, "control": control, "cluster": cluster, "addresses": {}})
+            self._save_choices({"driver": driver, "control": control, "cluster": cluster, "addresses": {}})
 
     def _connect(self, report: Report) -> None:
         """Find the machines that Vagrant has brought up, write the lab's files, and log in. Raises LabError."""
         with step(report, "addresses and host keys read"):
-            self._learn()
+            self._discover()
         with step(report, "all nodes answer over SSH"):
             self.wait(self.machines)
-            self._at_once(self.access.check)
+            self._in_parallel(self.access.check)
 
-    def _learn(self) -> None:
+    def _discover(self) -> None:
         """Discover each machine's control address and host key, and write the lab's files."""
         settings = self.project.settings()
         key = self.directory / "keys" / files.USER
         key.parent.mkdir(mode=0o700, exist_ok=True)
         for suffix in ("", ".pub"):
             shutil.copy(self.project.key_path.with_suffix(suffix), key.with_suffix(suffix))
-        self._remember(
+        self._save_choices(
             {
                 **{name: settings[name] for name in ("driver", "control", "cluster", "lab_port")},
                 "addresses": {node.name: node.domain.address(settings["control"]) for node in self.machines},
@@ -206,16 +206,16 @@ class VagrantProvider(Provider):
             self.directory,
             self.machines,
             keys,
-            controller=files.controller_addresses(self._made["control"], self._made["cluster"]),
+            controller=files.controller_addresses(self._choices["control"], self._choices["cluster"]),
             environment_home=_ENVIRONMENT,
             # Three emulated machines with a dashboard saturate two cores.
-            dashboard=self._made["driver"] == "kvm",
+            dashboard=self._choices["driver"] == "kvm",
         )
         self.access.trust(self.machines, keys)
 
     def _host_key(self, node: LabNode) -> str:
         """Scan the node's host key from the lab's own SSH server, which the last provisioning step starts."""
-        scan = ["ssh-keyscan", "-T", "30", "-t", "ed25519", "-p", str(self._made["lab_port"]), node.control_address]
+        scan = ["ssh-keyscan", "-T", "30", "-t", "ed25519", "-p", str(self._choices["lab_port"]), node.control_address]
         lines = commands.try_run(scan).stdout.splitlines() if node.control_address else []
         if not (keys := [line.partition(" ")[2] for line in lines if " ssh-ed25519 " in line]):
             raise NodeNotReadyError(
@@ -225,25 +225,27 @@ class VagrantProvider(Provider):
             )
         return keys[0]
 
-    def _remember(self, made: dict[str, Any]) -> None:
-        (self.directory / free_networks.FILE).write_text(json.dumps(made, indent=1) + "\n", encoding="utf-8")
-        self._use(made)
+    def _save_choices(self, choices: dict[str, Any]) -> None:
+        (self.directory / free_networks.FILE).write_text(json.dumps(choices, indent=1) + "\n", encoding="utf-8")
+        self._apply_choices(choices)
 
-    def _use(self, made: dict[str, Any]) -> None:
-        self._made = made
-        self.acceleration = NAMES.get(made.get("driver", ""), "")
-        self.access = VmAccess(self.directory, made.get("login", {}), made.get("lab_port"))
+    def _apply_choices(self, choices: dict[str, Any]) -> None:
+        self._choices = choices
+        self.acceleration = NAMES.get(choices.get("driver", ""), "")
+        self.access = VmAccess(self.directory, choices.get("login", {}), choices.get("lab_port"))
         self.machines = tuple(
-            VirtualMachine(**vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, link_of(node)))
-            for node in map(self._addressed, nodes_of(self._topology))
+            VirtualMachine(
+                **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, cluster_mac_address(node))
+            )
+            for node in map(self._with_addresses, nodes_of(self._topology))
         )
 
-    def _addressed(self, node: LabNode) -> LabNode:
-        if not self._made:
+    def _with_addresses(self, node: LabNode) -> LabNode:
+        if not self._choices:
             return node
-        control = self._made["addresses"].get(node.name, node.control_address)
-        number = self._made.get("numbers", {}).get(node.name, node.number)  # an earlier spare may not exist
-        return replace(node, control_address=control, cluster_address=f"{self._made['cluster']}.{number}")
+        control = self._choices["addresses"].get(node.name, node.control_address)
+        number = self._choices.get("numbers", {}).get(node.name, node.number)  # an earlier spare may not exist
+        return replace(node, control_address=control, cluster_address=f"{self._choices['cluster']}.{number}")
 
     def _vagrant(self) -> VagrantCommand:
         # python-vagrant warns on import when Vagrant is missing.
@@ -252,8 +254,8 @@ class VagrantProvider(Provider):
         settings = {
             "SAGE_LAB": self.lab,
             "SAGE_TOPOLOGY": str(self.directory / "topology.yaml"),
-            "SAGE_NETWORKS": f"{self._made['control']} {self._made['cluster']}",
-            "SAGE_ACCELERATION": self._made["driver"],
+            "SAGE_NETWORKS": f"{self._choices['control']} {self._choices['cluster']}",
+            "SAGE_ACCELERATION": self._choices["driver"],
             "SAGE_PYTHON": sys.executable,
             "SAGE_CONSOLE": str(self.directory / _CONSOLES),
             # Keep Vagrant's locks and machine state in the lab's directory, so that they are removed with it.
@@ -282,11 +284,11 @@ class VirtualMachine(Machine):
     def health(self) -> NodeHealth:
         """The machine's state from libvirt and, if it is running, its memory and disk usage over SSH."""
         state, ssh, sizes = self.domain.state(), False, {}
-        patience = self.provider.banner_within()
-        if state == "running" and sshd.answers(self.provider.inside, self, timeout=patience):
+        timeout = self.provider.banner_timeout()
+        if state == "running" and sshd.answers(self.provider.inside, self, timeout=timeout):
             # A server that sent its banner may still hang or reject the key.
             with contextlib.suppress(NodeStateError, CommandTimeoutError, MachineError):
-                sizes = self.provider.access.to(self, files.USER).sizes(timeout=_ANSWER * patience)
+                sizes = self.provider.access.to(self, files.USER).sizes(timeout=_QUERY_TIMEOUT_FACTOR * timeout)
                 ssh = True
         return NodeHealth.of(self, state=self.domain.state(), ssh=ssh, plugged=self.domain.plugged(), **sizes)
 

@@ -29,7 +29,7 @@ _FORMER_NETWORKS = "198.18.2 198.18.3"
 _NETWORKS = re.compile(r"(\d+\.\d+\.\d+)\s+(\d+\.\d+\.\d+)")
 
 
-def link_of(node: LabNode) -> str:
+def cluster_mac_address(node: LabNode) -> str:
     """The MAC address of a node's cluster link."""
     return f"02:00:c6:13:01:{node.number:02x}"
 
@@ -64,7 +64,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
         {
             "name": node.name,
             "number": node.number,
-            "link": link_of(node),
+            "link": cluster_mac_address(node),
             "autostart": node.name != SPARE or SPARE in (*topology.spares, *existing),
             "console": _console(consoles / f"{libvirt.name_of(name, node.name)}.console.log", saved, node, existing),
         }
@@ -94,8 +94,8 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
 
 def _name(project: VagrantProject, *, is_new: bool) -> str:
     """The lab's name. The default is unique per directory, since all users of a host share libvirt's names."""
-    own = f"vagrant-{hashlib.sha256(os.fsencode(project.dotfiles)).hexdigest()[:6]}"
-    return directory_of(os.environ.get("SAGE_LAB") or (own if is_new else FORMER_NAME)).name
+    unique = f"vagrant-{hashlib.sha256(os.fsencode(project.dotfiles)).hexdigest()[:6]}"
+    return directory_of(os.environ.get("SAGE_LAB") or (unique if is_new else FORMER_NAME)).name
 
 
 def _driver(saved: dict[str, Any], report: Report) -> str:
@@ -121,21 +121,21 @@ def _networks(*, is_new: bool) -> list[str]:
     if not given:
         with lock.machine():
             return free_networks.choose(2, libvirt.networks(), labs=home())
-    if not (found := _NETWORKS.fullmatch(given.strip())):
+    if not (match := _NETWORKS.fullmatch(given.strip())):
         raise LabError(
             f"SAGE_NETWORKS is {given!r}",
             where="environment",
             fix=f"give the first three octets of two networks, as in '{_FORMER_NETWORKS}'",
         )
-    return list(found.groups())
+    return list(match.groups())
 
 
 def _refuse_renumbering(saved: dict[str, Any], existing: dict[str, str], nodes: tuple[LabNode, ...]) -> None:
     numbers = {node.name: node.number for node in nodes}
-    made = [machine for machine in saved.get("machines", ()) if machine["name"] in existing]
-    if moved := [machine["name"] for machine in made if numbers.get(machine["name"]) != machine["number"]]:
+    created = [machine for machine in saved.get("machines", ()) if machine["name"] in existing]
+    if moved := [machine["name"] for machine in created if numbers.get(machine["name"]) != machine["number"]]:
         raise LabError(
-            f"the topology omits, or gives another address to, {', '.join(moved)}",
+            f"the topology would remove or renumber existing machines: {', '.join(moved)}",
             where="SAGE_TOPOLOGY",
             fix=f"vagrant destroy -f {' '.join(moved)}",
         )
@@ -144,7 +144,9 @@ def _refuse_renumbering(saved: dict[str, Any], existing: dict[str, str], nodes: 
 def _console(path: Path, saved: dict[str, Any], node: LabNode, existing: dict[str, str]) -> str:
     """Create a machine's console log and return its path. If libvirt created it, this user could not read it."""
     if node.name in existing:
-        path = next((Path(one["console"]) for one in saved.get("machines", ()) if one["name"] == node.name), path)
+        path = next(
+            (Path(machine["console"]) for machine in saved.get("machines", ()) if machine["name"] == node.name), path
+        )
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.open("ab" if node.name in existing else "wb").close()
