@@ -14,7 +14,7 @@ DISTRIBUTION = "sage-cluster-lab"
 VERSION = "0.3.0"
 INTERRUPTED = 130
 """128 + SIGINT, as in shells."""
-WIDEST_HELP = 110
+MAX_HELP_WIDTH = 110
 UNGROUPED = "Other"
 """The heading for commands that no section lists."""
 
@@ -101,7 +101,7 @@ class CommandLine(Group):
     def __init__(self, *args: Any, **settings: Any) -> None:  # noqa: ANN401 - click's own
         settings["context_settings"] = {
             "help_option_names": ["-h", "--help"],
-            "max_content_width": WIDEST_HELP,
+            "max_content_width": MAX_HELP_WIDTH,
             **(settings.get("context_settings") or {}),
         }
         super().__init__(*args, **settings)
@@ -119,7 +119,7 @@ class CommandLine(Group):
         except self.failures as error:
             notes = getattr(error, "__notes__", [])
             if wants_json():
-                message = "\n".join([_plain(error), *notes])
+                message = "\n".join([_without_fix(error), *notes])
                 print_json({"success": False, "error": message, "fix": getattr(error, "fix", "")})
             else:
                 click.secho("\n".join([_message(error), *notes]), fg="red", err=True)
@@ -131,7 +131,7 @@ def _first_sentence(command: click.Command) -> str:
     return text.partition(". ")[0].removesuffix(".")
 
 
-def _plain(error: Exception) -> str:
+def _without_fix(error: Exception) -> str:
     """The error's location and message, without its fix."""
     what, where = getattr(error, "what", ""), getattr(error, "where", "")
     return f"{where}: {what}" if what and where else what or _message(error)

@@ -25,7 +25,7 @@ def completion_command(program: str) -> click.Command:
 def _print_script(shell: str) -> None:
     root = click.get_current_context().find_root()
     name = root.info_name or ""
-    made = get_completion_class(shell)
-    if made is None:
+    completion_class = get_completion_class(shell)
+    if completion_class is None:
         raise click.UsageError(f"{shell} is not supported")
-    click.echo(made(root.command, {}, name, f"_{name.replace('-', '_').upper()}_COMPLETE").source())
+    click.echo(completion_class(root.command, {}, name, f"_{name.replace('-', '_').upper()}_COMPLETE").source())

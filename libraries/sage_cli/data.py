@@ -52,7 +52,7 @@ def find(directory: str, name: str | Path, suffix: str = "") -> Path:
             if os.path.isfile(path) if suffix else os.path.isdir(path):  # noqa: PTH112, PTH113 - Path's can raise
                 return path.absolute()
     raise DataNotFoundError(
-        f"'{name}' does not exist, also not in {project_root() / directory} or among the standard ones; "
+        f"'{name}' does not exist here, in {project_root() / directory} or among the standard ones; "
         f"there are: {', '.join(listing(directory, suffix))}"
     )
 

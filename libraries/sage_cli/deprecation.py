@@ -27,9 +27,15 @@ def formerly_positional(*names: str) -> Callable[[Callable[Parameters, Result]],
     def decorate(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
         signature = inspect.signature(function)
         parameters = signature.parameters
-        positional = [one for one in parameters.values() if one.kind is one.POSITIONAL_OR_KEYWORD]
+        positional = [
+            parameter for parameter in parameters.values() if parameter.kind is parameter.POSITIONAL_OR_KEYWORD
+        ]
         former = [parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names]
-        rest = [one for one in parameters.values() if one.kind is one.KEYWORD_ONLY and one.name not in names]
+        rest = [
+            parameter
+            for parameter in parameters.values()
+            if parameter.kind is parameter.KEYWORD_ONLY and parameter.name not in names
+        ]
         accepted = signature.replace(parameters=[*positional, *former, *rest])
 
         @functools.wraps(function)
@@ -64,10 +70,15 @@ def former_arguments(translate: Translate, *, optional: str = "") -> Callable[[C
 
         signature = inspect.signature(initialise)
         former = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
-        own = [one.replace(default=None) if one.name == optional else one for one in signature.parameters.values()]
-        if all(one.kind is not former.kind for one in own):  # a signature may have only one **parameter
-            own.append(former)
-        call.__signature__ = signature.replace(parameters=own)  # type: ignore[attr-defined]
+        parameters = [
+            parameter.replace(default=None) if parameter.name == optional else parameter
+            for parameter in signature.parameters.values()
+        ]
+        if all(
+            parameter.kind is not former.kind for parameter in parameters
+        ):  # a signature may have only one **parameter
+            parameters.append(former)
+        call.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
         cls.__init__ = call  # type: ignore[misc]
         return cls
 

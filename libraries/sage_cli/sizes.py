@@ -17,9 +17,9 @@ EXPECTED = "bytes, or a size such as 512 MiB, 1.5 GiB or 2 GB"
 
 def parse_size(text: str | int) -> int:
     """Convert ``1.5 GiB``, ``2 GB`` or an integer to bytes. Raises ValueError for anything else."""
-    found = re.fullmatch(r"([0-9]+)|([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)", half_width(str(text)).strip().lower())
-    if found and found[1]:
-        return int(found[1])
-    if found and found[3] in UNITS:
-        return int(Decimal(found[2]) * UNITS[found[3]])
+    match = re.fullmatch(r"([0-9]+)|([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)", half_width(str(text)).strip().lower())
+    if match and match[1]:
+        return int(match[1])
+    if match and match[3] in UNITS:
+        return int(Decimal(match[2]) * UNITS[match[3]])
     raise ValueError(f"invalid size '{text}'; write {EXPECTED}")

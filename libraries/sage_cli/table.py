@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import click
 
 GAP = "  "
-NARROWEST_TEXT = 30
+MIN_TEXT_WIDTH = 30
 """The minimum width of a wrapped last column."""
 
 
@@ -20,31 +20,35 @@ def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, text:
     """
     import shutil
 
-    window = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    for line in _lines([list(headings), *map(list, rows)], window, text=text):
+    terminal_width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
+    for line in _lines([list(headings), *map(list, rows)], terminal_width, text=text):
         click.echo(line)
 
 
-def _lines(rows: list[list[str]], window: int, *, text: bool) -> list[str]:
+def _lines(rows: list[list[str]], terminal_width: int, *, text: bool) -> list[str]:
     widths = [max(map(_width, column)) for column in zip(*rows, strict=True)]
     if text:
-        width = max(NARROWEST_TEXT, window - sum(widths[:-1]) - len(GAP) * (len(widths) - 1)) if window else 0
-        return [line for row in rows for line in _folded(row, widths, width)]
-    while window and len(widths) > 1 and sum(widths) + len(GAP) * (len(widths) - 1) > window:
+        width = (
+            max(MIN_TEXT_WIDTH, terminal_width - sum(widths[:-1]) - len(GAP) * (len(widths) - 1))
+            if terminal_width
+            else 0
+        )
+        return [line for row in rows for line in _wrap_row(row, widths, width)]
+    while terminal_width and len(widths) > 1 and sum(widths) + len(GAP) * (len(widths) - 1) > terminal_width:
         widths.pop()
-    return [_joined(row[: len(widths)], widths) for row in rows]
+    return [_format_row(row[: len(widths)], widths) for row in rows]
 
 
-def _folded(row: list[str], widths: list[int], width: int) -> list[str]:
+def _wrap_row(row: list[str], widths: list[int], width: int) -> list[str]:
     """Format a row with its last cell wrapped, keeping existing line breaks."""
     import textwrap
 
     lines = [part for line in row[-1].split("\n") for part in (textwrap.wrap(line, width) if width else [line]) or [""]]
     before = [row[:-1], *([""] * (len(row) - 1) for _ in lines[1:])]
-    return [_joined([*cells, line], widths) for cells, line in zip(before, lines, strict=True)]
+    return [_format_row([*cells, line], widths) for cells, line in zip(before, lines, strict=True)]
 
 
-def _joined(cells: Sequence[str], widths: Sequence[int]) -> str:
+def _format_row(cells: Sequence[str], widths: Sequence[int]) -> str:
     padded = [cell + " " * (width - _width(cell)) for cell, width in zip(cells, widths, strict=False)]
     return GAP.join(padded).rstrip()
 

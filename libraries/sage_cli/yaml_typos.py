@@ -12,19 +12,19 @@ import yaml
 
 from sage_cli.characters import INVISIBLE, SPACES, correction, describe
 
-_ODD = f"[{SPACES}{INVISIBLE}]"
+_SPECIAL_SPACE = f"[{SPACES}{INVISIBLE}]"
 _SUSPECT = re.compile(f"[{SPACES}{INVISIBLE}\uff1a\uff0c\u201c\u2018]")
 _COMMENT = re.compile(r"(?<![^ \t\n\ufeff])#.*")
 _IN_STRUCTURE = re.compile(
-    rf"^[ -]*({_ODD})"
-    rf"|:({_ODD})"
-    rf"|({_ODD})(?:#|[\w.-]* *:(?:\s|$))"
+    rf"^[ -]*({_SPECIAL_SPACE})"
+    rf"|:({_SPECIAL_SPACE})"
+    rf"|({_SPECIAL_SPACE})(?:#|[\w.-]* *:(?:\s|$))"
     rf"|(?:^[ -]*|\{{ *)[A-Za-z_][\w.-]* *(\uff1a)"
     rf"|(\uff0c) *[A-Za-z_][\w.-]*: "
     rf"|(?!\A)([{INVISIBLE}])",
     re.MULTILINE,
 )
-_IN_PLAIN_VALUE = re.compile(rf"\A({_ODD})|({_ODD})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z")
+_IN_PLAIN_VALUE = re.compile(rf"\A({_SPECIAL_SPACE})|({_SPECIAL_SPACE})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z")
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ def find_typo(text: str, loader: Callable[[str], yaml.SafeLoader]) -> Typo | Non
         tokens.extend(iter(loader(text).get_token, None))
     index = min(_lookalikes(text, tokens), default=None)
     if index is None:
-        return _cut_value(tokens)
+        return _find_truncated_value(tokens)
     return Typo(text.count("\n", 0, index) + 1, f"has the character {describe(text[index])}", correction(text[index]))
 
 
@@ -66,13 +66,13 @@ def _lookalikes(text: str, tokens: list[yaml.Token]) -> Iterator[int]:
         start, end = token.start_mark.index, token.end_mark.index
         if not token.plain:
             unquoted[start:end] = re.sub(".", "'", text[start:end])
-        elif found := _IN_PLAIN_VALUE.search(text[start:end]):
-            yield start + found.start(found.lastindex or 0)
-    if found := _IN_STRUCTURE.search(_COMMENT.sub(lambda comment: " " * len(comment[0]), "".join(unquoted))):
-        yield found.start(found.lastindex or 0)
+        elif match := _IN_PLAIN_VALUE.search(text[start:end]):
+            yield start + match.start(match.lastindex or 0)
+    if match := _IN_STRUCTURE.search(_COMMENT.sub(lambda comment: " " * len(comment[0]), "".join(unquoted))):
+        yield match.start(match.lastindex or 0)
 
 
-def _cut_value(tokens: list[yaml.Token]) -> Typo | None:
+def _find_truncated_value(tokens: list[yaml.Token]) -> Typo | None:
     """Find a value truncated by a comma: YAML reads ``{CARDS: 0,1}`` as the value 0 and an extra key 1."""
     brackets: list[yaml.Token] = []
     for index, (token, following) in enumerate(pairwise(tokens)):
