@@ -15,7 +15,7 @@ shift
 
 . .venv/bin/activate
 if [[ $EUID -ne 0 && "${SAGE_LAB_PROVIDER:-uml}" == uml && "${LAB_OPTIONS:-}" != *--provider* ]]; then
-    echo "without root, the lab is one of full machines: docs/labs.md (root gets one of containers)"
+    echo "without root, the lab uses full machines instead of containers: see docs/labs.md"
     make --silent uml-box || exit 3
 fi
 sweep() {
@@ -32,6 +32,6 @@ fi
 status=0
 sage-test run --outputdir "results/$name" "$@" || status=$?
 if command -v robotdashboard >/dev/null; then
-    scripts/trends.sh >/dev/null || echo "the trends do not have this run; 'make trends' says why" >&2
+    scripts/trends.sh >/dev/null || echo "this run was not added to the trends; run 'make trends' to see why" >&2
 fi
 exit "$status"

@@ -16,7 +16,7 @@ from xml.sax.saxutils import escape
 import grimp
 
 ROOT = Path(__file__).resolve().parents[1]
-BOX, GAP, FLOOR, MARGIN = 140, 14, 74, 16
+BOX, GAP, LAYER_HEIGHT, MARGIN = 140, 14, 74, 16
 STYLE = """
 text { font: 13px system-ui, sans-serif; fill: #1c2430; text-anchor: middle; }
 .title { font-weight: 600; font-size: 15px; text-anchor: start; }
@@ -30,13 +30,13 @@ marker path { fill: #2f6db3; stroke: none; }
 Arrow = tuple[str, str]
 
 
-def floors() -> dict[str, list[list[str]]]:
+def layers() -> dict[str, list[list[str]]]:
     """The packages of each product by layer, top layer first, from pyproject.toml."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     return {
-        one["containers"][0]: [layer.split(" | ") for layer in one["layers"]]
-        for one in project["tool"]["importlinter"]["contracts"]
-        if "containers" in one
+        contract["containers"][0]: [layer.split(" | ") for layer in contract["layers"]]
+        for contract in project["tool"]["importlinter"]["contracts"]
+        if "containers" in contract
     }
 
 
@@ -45,27 +45,32 @@ def arrows(product: str, packages: list[str]) -> list[Arrow]:
     graph = grimp.build_graph(product, cache_dir=None)
     for package in packages:
         graph.squash_module(f"{product}.{package}")
-    direct = {one: {two for two in packages if one != two and _imports(graph, product, one, two)} for one in packages}
+    direct = {
+        importer: {
+            imported for imported in packages if importer != imported and _imports(graph, product, importer, imported)
+        }
+        for importer in packages
+    }
 
-    def reached(start: str) -> set[str]:
-        return direct[start].union(*(reached(two) for two in direct[start]))
+    def reachable(start: str) -> set[str]:
+        return direct[start].union(*(reachable(imported) for imported in direct[start]))
 
     return [
-        (one, two)
-        for one in packages
-        for two in packages
-        if two in direct[one] and not any(two in reached(other) for other in direct[one])
+        (importer, imported)
+        for importer in packages
+        for imported in packages
+        if imported in direct[importer] and not any(imported in reachable(other) for other in direct[importer])
     ]
 
 
-def _imports(graph: grimp.ImportGraph, product: str, one: str, two: str) -> bool:
-    return bool(graph.direct_import_exists(importer=f"{product}.{one}", imported=f"{product}.{two}"))
+def _imports(graph: grimp.ImportGraph, product: str, importer: str, imported: str) -> bool:
+    return bool(graph.direct_import_exists(importer=f"{product}.{importer}", imported=f"{product}.{imported}"))
 
 
 def draw() -> str:
     """The picture as SVG."""
-    products = floors()
-    widest = max(len(floor) for product in products.values() for floor in product)
+    products = layers()
+    widest = max(len(layer) for product in products.values() for layer in product)
     width = 2 * MARGIN + widest * BOX + (widest - 1) * GAP
     parts, top = [], MARGIN
     for product, rows in products.items():
@@ -75,9 +80,9 @@ def draw() -> str:
         for number, row in enumerate(rows):
             left = (width - len(row) * BOX - (len(row) - 1) * GAP) / 2
             for column, package in enumerate(row):
-                place[package] = (left + column * (BOX + GAP), top + number * FLOOR)
-        for one, two in arrows(product, list(place)):
-            (x1, y1), (x2, y2) = place[one], place[two]
+                place[package] = (left + column * (BOX + GAP), top + number * LAYER_HEIGHT)
+        for importer, imported in arrows(product, list(place)):
+            (x1, y1), (x2, y2) = place[importer], place[imported]
             x1, x2, y1 = x1 + BOX / 2, x2 + BOX / 2, y1 + 30
             bend = (y2 - y1) / 2
             curve = f"M{x1:g},{y1:g} C{x1:g},{y1 + bend:g} {x2:g},{y2 - bend:g} {x2:g},{y2:g}"
@@ -85,12 +90,12 @@ def draw() -> str:
         for package, (x, y) in place.items():
             parts.append(f'<rect x="{x:g}" y="{y:g}" width="{BOX}" height="30" rx="4"/>')
             parts.append(f'<text x="{x + BOX / 2:g}" y="{y + 20:g}">{escape(package)}</text>')
-        top += len(rows) * FLOOR
+        top += len(rows) * LAYER_HEIGHT
     head = '<marker id="head" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
     return "\n".join(
         [
             f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {top}" role="img" aria-labelledby="title">',
-            '<title id="title">The packages on their floors; arrows lead to what is imported</title>',
+            '<title id="title">The packages by layer; arrows point to imported packages</title>',
             f"<style>{STYLE}</style>",
             f'<defs>{head}<path d="M0,0 L8,4 L0,8 z"/></marker></defs>',
             *parts,

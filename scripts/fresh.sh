@@ -53,7 +53,7 @@ done
 [[ $EUID -eq 0 ]] || { echo "Only root can make a root file system. Run: sudo make fresh" >&2; exit 1; }
 mkdir -p "$cache/pip" "$roots" "$results"
 exec 9>"$roots.lock"
-flock --nonblock 9 || { echo "another 'make fresh' is at work on this machine: wait until it has ended" >&2; exit 1; }
+flock --nonblock 9 || { echo "another 'make fresh' is running on this machine: wait for it to finish" >&2; exit 1; }
 
 inside=
 within() {   # ROOT DIRECTORY COMMAND...: runs in the background, so that this shell handles signals at once

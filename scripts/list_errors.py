@@ -69,16 +69,20 @@ def messages(package: str) -> Iterator[Message]:
     """Yield the package's error messages, except those that only forward another message."""
     for path in sorted((ROOT / "libraries" / package).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
-        known = _constants(tree)
+        constants = _constants(tree)
         for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
             error = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
             if not error.endswith(RAISED) or not error[:1].isupper() or not call.args:
                 continue
-            message, *advice = _advised(call.args[0], tree)
-            text = _text(message, known)
+            message, *advice = _unpack_advice(call.args[0], tree)
+            text = _text(message, constants)
             if _has_text(text):  # otherwise it only forwards another error's message
                 fix = next(
-                    (_text(one, known) for one in (*advice, *(k.value for k in call.keywords if k.arg == "fix"))), ""
+                    (
+                        _text(argument, constants)
+                        for argument in (*advice, *(k.value for k in call.keywords if k.arg == "fix"))
+                    ),
+                    "",
                 )
                 place = f"{path.relative_to(ROOT)}:{call.lineno}"
                 yield Message(package, error, " ".join(text.split()), fix if _has_text(fix) else "", place)
@@ -86,10 +90,10 @@ def messages(package: str) -> Iterator[Message]:
 
 def causes(package: str) -> dict[str, str]:
     """The description of each error class. The package's own classes override others of the same name."""
-    found = dict(BUILT_IN)
+    descriptions = dict(BUILT_IN)
     for defining in (*PACKAGES, package):
-        found |= _summaries(defining)
-    return found
+        descriptions |= _summaries(defining)
+    return descriptions
 
 
 @cache
@@ -108,17 +112,17 @@ def page(advice: dict[str, dict[str, str]]) -> str:
     parts = [HEADER]
     for package, title in PACKAGES.items():
         parts.append(f"## {title}\n")
-        means = causes(package)
-        found = sorted(set(messages(package)), key=lambda m: (m.error, m.text))
-        for error in dict.fromkeys(message.error for message in found):
-            parts.append(f"### {error}\n\n{means[error]}\n")
-            parts += _remedies([m for m in found if m.error == error], advice["fix"].get(error, ""), advice)
+        descriptions = causes(package)
+        entries = sorted(set(messages(package)), key=lambda m: (m.error, m.text))
+        for error in dict.fromkeys(message.error for message in entries):
+            parts.append(f"### {error}\n\n{descriptions[error]}\n")
+            parts += _remedies([m for m in entries if m.error == error], advice["fix"].get(error, ""), advice)
     return "\n".join(parts)
 
 
-def _remedies(found: list[Message], shared: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
+def _remedies(entries: list[Message], shared: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
     """A list of the messages that share their class's remedy, then a table of those that have their own."""
-    fixes = sorted({(m.text, m.fix or advice["fix"].get(m.text, "")) for m in found})
+    fixes = sorted({(m.text, m.fix or advice["fix"].get(m.text, "")) for m in entries})
     items = [f"- {_cell(text)}{_cause(text, advice)}" for text, fix in fixes if not fix]
     rows = [f"| {_cell(text)} | {_cell(fix)}{_cause(text, advice)} |" for text, fix in fixes if fix]
     if items:
@@ -140,12 +144,19 @@ def _cell(text: str) -> str:
     return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
 
 
-def _advised(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
+def _unpack_advice(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
     """Unpack a `with_advice` call into its arguments, resolving variables. Any other node is returned as ``[node]``."""
     if not isinstance(node, ast.Call) or ast.unparse(node.func) != "with_advice":
         return [node]
-    earlier = (one for one in ast.walk(tree) if isinstance(one, ast.Assign) and one.lineno < node.lineno)
-    values = {ast.unparse(one.targets[0]): one.value for one in sorted(earlier, key=lambda one: one.lineno)}
+    earlier = (
+        statement
+        for statement in ast.walk(tree)
+        if isinstance(statement, ast.Assign) and statement.lineno < node.lineno
+    )
+    values = {
+        ast.unparse(statement.targets[0]): statement.value
+        for statement in sorted(earlier, key=lambda statement: statement.lineno)
+    }
     return [values.get(ast.unparse(argument), argument) for argument in node.args]
 
 
@@ -159,15 +170,15 @@ def _constants(tree: ast.Module) -> dict[str, str]:
     }
 
 
-def _text(node: ast.expr, known: dict[str, str]) -> str:
+def _text(node: ast.expr, constants: dict[str, str]) -> str:
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         return node.value
-    if isinstance(node, ast.Name) and node.id in known:
-        return known[node.id]
+    if isinstance(node, ast.Name) and node.id in constants:
+        return constants[node.id]
     if isinstance(node, ast.JoinedStr):
-        return "".join(_text(v.value if isinstance(v, ast.FormattedValue) else v, known) for v in node.values)
+        return "".join(_text(v.value if isinstance(v, ast.FormattedValue) else v, constants) for v in node.values)
     if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add):
-        return _text(node.left, known) + _text(node.right, known)
+        return _text(node.left, constants) + _text(node.right, constants)
     return VARIES
 
 

@@ -36,7 +36,7 @@ LIBRARIES = (
 )
 SHELL = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
 """The keywords that run a command on a node, with the index of the first argument that can hold the command."""
-WORDS_FOR = {
+KEYWORD_FOR_COMMAND = {
     r"\bray\s+stop\b": "Stop Workers",
     r"\bray\s+start\b": "Start Workers",
     r"\b(pkill|killall|kill)\b": "Inject Fault    raylet killed",
@@ -64,7 +64,7 @@ class StepsOutOfOrderRule(Rule):
 
     name = "steps-out-of-order"
     rule_id = "LAB01"
-    message = "'{word}' stands {where}: first Given, then When, then Then; And and But continue"
+    message = "'{word}' cannot come {where}: the order is Given, When, Then; 'And' and 'But' continue a step"
     severity = RuleSeverity.WARNING
     added_in_version = "9.0.0"
 
@@ -74,7 +74,7 @@ class CommandInsteadOfAWordRule(Rule):
 
     name = "command-instead-of-a-word"
     rule_id = "LAB02"
-    message = "'{command}' is run by hand: there is a word for it, such as '{word}'"
+    message = "'{command}' is run as a shell command: use a keyword instead, such as '{word}'"
     severity = RuleSeverity.WARNING
     added_in_version = "9.0.0"
 
@@ -94,7 +94,7 @@ class FaultWithoutTeardownRule(Rule):
 
     name = "fault-without-teardown"
     rule_id = "LAB04"
-    message = "'{test}' says '{word}', but no teardown heals it: add '[Teardown]    Heal Every Fault' or the like"
+    message = "'{test}' calls '{word}', but no teardown heals it: add '[Teardown]    Heal Every Fault' or the like"
     severity = RuleSeverity.WARNING
     added_in_version = "9.0.0"
 
@@ -137,7 +137,7 @@ class NodeScriptChecker(VisitorChecker):
         if node.type == Token.DOCUMENTATION:
             return
         cells = node.get_tokens(Token.KEYWORD, Token.NAME, Token.ARGUMENT)
-        calls = [number for number, cell in enumerate(cells) if _parts(cell.value)[2] in RUN_ON_NODE]
+        calls = [number for number, cell in enumerate(cells) if _split_step(cell.value)[2] in RUN_ON_NODE]
         if node.type in {Token.TEMPLATE, Token.TEST_TEMPLATE}:
             self._is_template = bool(calls)
         elif isinstance(node, TemplateArguments) and self._is_template:
@@ -147,7 +147,7 @@ class NodeScriptChecker(VisitorChecker):
         self._note_variable(node)
 
     def _check(self, arguments: Sequence[Token]) -> None:
-        named = [one for one in arguments if one.value.startswith(("command=", "命令="))]
+        named = [token for token in arguments if token.value.startswith(("command=", "命令="))]
         for script in named or arguments[1:2]:
             text = script.value.partition("=")[2] if named else script.value
             for command in _ignored_commands(unescape(self._expanded(text))):
@@ -157,16 +157,16 @@ class NodeScriptChecker(VisitorChecker):
         values = [self._expanded(value) for value in node.get_values(Token.ARGUMENT)]
         if isinstance(node, Var | Variable):
             name, separator = node.name, node.separator
-        elif isinstance(node, KeywordCall) and node.assign and _plain(node.keyword) in {"catenate", "setvariable"}:
+        elif isinstance(node, KeywordCall) and node.assign and _normalise(node.keyword) in {"catenate", "setvariable"}:
             name, separator = node.assign[0], None
         else:
             return
         if values and values[0].startswith("SEPARATOR="):
             separator = values.pop(0).partition("=")[2]
-        self._variables[_plain(name.rstrip("= "))] = (" " if separator is None else separator).join(values)
+        self._variables[_normalise(name.rstrip("= "))] = (" " if separator is None else separator).join(values)
 
     def _expanded(self, text: str) -> str:
-        return re.sub(r"(?<!\\)\$\{[^{}]+}", lambda found: self._variables.get(_plain(found[0]), found[0]), text)
+        return re.sub(r"(?<!\\)\$\{[^{}]+}", lambda match: self._variables.get(_normalise(match[0]), match[0]), text)
 
 
 class SuiteStyleChecker(VisitorChecker):
@@ -178,7 +178,7 @@ class SuiteStyleChecker(VisitorChecker):
     fault_without_teardown: FaultWithoutTeardownRule
 
     def __init__(self) -> None:
-        self._torn_down = False
+        self._has_teardown = False
         self._templated = False
         super().__init__()
 
@@ -186,27 +186,27 @@ class SuiteStyleChecker(VisitorChecker):
         """Record the suite's default teardown and template."""
         sections = [section for section in node.sections if isinstance(section, SettingSection)]
         settings = {statement.type for section in sections for statement in section.body}
-        self._torn_down = Token.TEST_TEARDOWN in settings
+        self._has_teardown = Token.TEST_TEARDOWN in settings
         self._templated = Token.TEST_TEMPLATE in settings
         self.generic_visit(node)
 
     def visit_TestCase(self, node: TestCase) -> None:  # noqa: N802 - robocop calls it by this name
         """Apply the style rules to one test."""
-        if self._templated or any(isinstance(one, Template) for one in node.body):
+        if self._templated or any(isinstance(item, Template) for item in node.body):
             self._check_table(node)
             return
-        calls = [one for one in node.body if isinstance(one, KeywordCall) and one.keyword]
+        calls = [item for item in node.body if isinstance(item, KeywordCall) and item.keyword]
         self._check_order(calls)
         for call in calls:
             self._check_command(call)
-        if not self._torn_down and not any(isinstance(one, Teardown) and one.name for one in node.body):
-            setups = [one for one in node.body if isinstance(one, Setup) and one.name]
-            self._check_breaks(node, [*setups, *calls])
+        if not self._has_teardown and not any(isinstance(item, Teardown) and item.name for item in node.body):
+            setups = [item for item in node.body if isinstance(item, Setup) and item.name]
+            self._check_teardown(node, [*setups, *calls])
 
     def _check_order(self, calls: list[KeywordCall]) -> None:
         reached = ""
         for call in calls:
-            word, kind, _ = _parts(call.keyword)
+            word, kind, _ = _split_step(call.keyword)
             if not kind:
                 continue
             where = ""
@@ -220,36 +220,36 @@ class SuiteStyleChecker(VisitorChecker):
                 self.steps_out_of_order.report(word=word, where=where, node=call.get_token(Token.KEYWORD))
 
     def _check_command(self, call: KeywordCall) -> None:
-        first = SHELL.get(_parts(call.keyword)[2])
+        first = SHELL.get(_split_step(call.keyword)[2])
         if first is None:
             return
         for token in call.get_tokens(Token.ARGUMENT)[first:]:
-            for pattern, word in WORDS_FOR.items():
-                if found := re.search(pattern, token.value):
-                    self.command_instead_of_a_word.report(command=found[0], word=word, node=token)
+            for pattern, word in KEYWORD_FOR_COMMAND.items():
+                if match := re.search(pattern, token.value):
+                    self.command_instead_of_a_word.report(command=match[0], word=word, node=token)
 
     def _check_table(self, node: TestCase) -> None:
-        rows = [one for one in node.body if isinstance(one, TemplateArguments)]
-        named = any(isinstance(one, Comment) and one.lineno < rows[0].lineno for one in node.body) if rows else True
+        rows = [item for item in node.body if isinstance(item, TemplateArguments)]
+        named = any(isinstance(item, Comment) and item.lineno < rows[0].lineno for item in node.body) if rows else True
         if len(rows) > 1 and not named:
             self.table_without_column_names.report(test=node.name, node=node.header)
 
-    def _check_breaks(self, node: TestCase, steps: list[KeywordCall | Setup]) -> None:
+    def _check_teardown(self, node: TestCase, steps: list[KeywordCall | Setup]) -> None:
         for step in steps:
             name = step.keyword if isinstance(step, KeywordCall) else step.name
-            if _parts(name)[2] in _leaving_something_broken():
+            if _split_step(name)[2] in _keywords_needing_teardown():
                 self.fault_without_teardown.report(test=node.name, word=name, node=node.header)
                 return
 
 
 def _ignored_commands(script: str) -> Iterator[str]:
     """Yield the script's commands whose failure is ignored because another command follows unconditionally."""
-    masked = NOT_COMMANDS.sub(lambda found: "_" * len(found[0]), script)
-    ends = [found.start() for found in SEPARATOR.finditer(masked)]
+    masked = NOT_COMMANDS.sub(lambda match: "_" * len(match[0]), script)
+    ends = [match.start() for match in SEPARATOR.finditer(masked)]
     spans = zip([0, *(end + 1 for end in ends)], [*ends, len(masked)], strict=True)
     commands = [(masked[begin:end].strip(), script[begin:end].strip()) for begin, end in spans]
     errexit = False
-    for (command, written), (following, _) in pairwise(one for one in commands if one[0]):
+    for (command, written), (following, _) in pairwise(pair for pair in commands if pair[0]):
         errexit |= bool(ERREXIT.match(command))
         is_checked = errexit and not ESCAPES_ERREXIT.search(command)
         if not (is_checked or CLOSES.match(following) or CONTINUES.search(command) or HANDLED.search(command)):
@@ -257,21 +257,21 @@ def _ignored_commands(script: str) -> Iterator[str]:
 
 
 @cache
-def _leaving_something_broken() -> set[str]:
+def _keywords_needing_teardown() -> set[str]:
     """The normalised names of the keywords whose tags say that they need a teardown."""
-    documented = [one for library in LIBRARIES for one in LibraryDocumentation(str(library)).keywords]
-    return {_plain(one.name) for one in documented if LEFT_BROKEN in one.tags}
+    documented = [keyword for library in LIBRARIES for keyword in LibraryDocumentation(str(library)).keywords]
+    return {_normalise(keyword.name) for keyword in documented if LEFT_BROKEN in keyword.tags}
 
 
-def _parts(name: str) -> tuple[str, str, str]:
+def _split_step(name: str) -> tuple[str, str, str]:
     """Split a step into its prefix as written ('Given'), the prefix's kind, and the normalised keyword name."""
     first, _, rest = name.partition(" ")
     for language in LANGUAGES:
         for kind in ("given", "when", "then", "and", "but"):
-            if first.lower() in {one.lower() for one in getattr(language, f"{kind}_prefixes")} and rest:
-                return first, kind, _plain(rest)
-    return "", "", _plain(name)
+            if first.lower() in {prefix.lower() for prefix in getattr(language, f"{kind}_prefixes")} and rest:
+                return first, kind, _normalise(rest)
+    return "", "", _normalise(name)
 
 
-def _plain(name: str) -> str:
+def _normalise(name: str) -> str:
     return name.replace(" ", "").replace("_", "").lower()

@@ -71,7 +71,7 @@ collect() {   # wait for all running layers, and print each result
 }
 
 rm -f results/{lint,unit,integration,acceptance,coverage,defects,defaults,layers,skipped}*.{txt,xml} results/output.xml
-say "lint and unit tests, then integration tests beside acceptance suites; what they say: results/LAYER.txt"
+say "lint and unit tests, then integration tests and acceptance suites in parallel; logs: results/LAYER.txt"
 start lint scripts/lint.sh
 collect
 [[ "$scope" == smoke ]] || trace_every_python
@@ -83,12 +83,12 @@ integration integration
 [[ "$scope" != smoke ]] || start coverage coverage report   # unit test coverage only
 collect
 failures=$(grep -oE '[0-9]+ (failed|error)' <<<"${amount[integration]} ${amount[acceptance]}" | awk '{ sum += $1 } END { print sum + 0 }' || true)
-((failures <= max_reruns)) || say "$failures tests on nodes failed: more than $max_reruns are not run again"
+((failures <= max_reruns)) || say "$failures tests on nodes failed: too many to rerun (limit: $max_reruns)"
 for layer in integration acceptance; do
     [[ "${result[$layer]}" == FAILED ]] && ((failures <= max_reruns)) || continue
     # Any status but 1 means that pytest was aborted, so the failed tests are unknown.
     [[ "$layer" == acceptance || "${ended[$layer]}" == 1 ]] || continue
-    say "$layer tests that failed, once more"
+    say "rerunning the failed $layer tests"
     if [[ "$layer" == acceptance ]]; then
         acceptance acceptance-again rerun results
     else

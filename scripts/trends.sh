@@ -9,7 +9,7 @@ for output in results/output.xml results/*/output.xml; do
     [[ ! -s "$output" || "$output" == results/attempt-* ]] || outputs+=(--outputpath "$output")
 done
 if ((${#outputs[@]} == 0)) && [[ ! -s results/trends.db ]]; then
-    echo "No run has left results yet: 'make lifecycle' does." >&2
+    echo "There are no results yet: run 'make lifecycle' first." >&2
     exit 1
 fi
 # Embed scripts and styles so that the page works offline. Runs already in the database are skipped.

@@ -19,12 +19,12 @@ from sage_test.reference.values import values
 from SageLibrary.arguments.vocabulary import plain
 
 ROOT = Path(__file__).resolve().parents[1]
-NO_ROWS = {"argument", "time", "node"}
+OPEN_ENDED_KINDS = {"argument", "time", "node"}
 """Open-ended kinds of value, whose members need not each appear in a suite."""
-OPEN = re.compile(r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*")
+VARIABLE_PART = re.compile(r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*")
 """Matches the variable part after a term such as 'stall at most'."""
 KNOWN = {
-    "corrupting": "needs sch_netem, which few kernels of containers have: tests/integration has it",
+    "corrupting": "needs sch_netem, which container hosts often lack; tests/integration covers it",
     "duplicating": "as corrupting",
     "reordering": "as corrupting",
     "command too slow": "used by Slow Command Should Be Ended itself",
@@ -57,27 +57,29 @@ class Usage:
                 value = BuiltIn().replace_variables(argument)
             except DataError:  # known only in a real run
                 continue
-            for one in value if isinstance(value, list) else [value]:
-                for word in re.split(r",| \+ ", re.sub(r"^\w+=", "", str(one))):
-                    self.values |= {plain(word), OPEN.sub("", plain(word))}
+            for item in value if isinstance(value, list) else [value]:
+                for word in re.split(r",| \+ ", re.sub(r"^\w+=", "", str(item))):
+                    self.values |= {plain(word), VARIABLE_PART.sub("", plain(word))}
 
 
 def unused(*suites: Path) -> set[str]:
     """Find the terms that none of these suites uses, with a dry run that touches no machine."""
     used = Usage()
     running.TestSuite.from_file_system(*suites).run(dryrun=True, output=None, console="none", listener=used)
-    silent = {one.word for one in values() if one.kind not in NO_ROWS and plain(one.word) not in used.values}
-    return silent | {one.name for one in keywords() if one.name not in used.keywords}
+    unused_terms = {
+        entry.word for entry in values() if entry.kind not in OPEN_ENDED_KINDS and plain(entry.word) not in used.values
+    }
+    return unused_terms | {entry.name for entry in keywords() if entry.name not in used.keywords}
 
 
 def main(*suites: str) -> int:
     """Report each word that differs from `KNOWN`. Returns the exit status."""
-    silent = unused(*(map(Path, suites) if suites else [ROOT / "robot", *(ROOT / "resources").glob("*.robot")]))
-    for word in sorted(silent - set(KNOWN)):
-        click.echo(f"no suite uses '{word}': give it a row or a step, or a reason in {Path(__file__).name}")
-    for word in sorted(set(KNOWN) - silent):
+    unused_terms = unused(*(map(Path, suites) if suites else [ROOT / "robot", *(ROOT / "resources").glob("*.robot")]))
+    for word in sorted(unused_terms - set(KNOWN)):
+        click.echo(f"no suite uses '{word}': use it in a test, or add a reason to {Path(__file__).name}")
+    for word in sorted(set(KNOWN) - unused_terms):
         click.echo(f"'{word}' is used by a suite now: take it out of {Path(__file__).name}")
-    return int(silent != set(KNOWN))
+    return int(unused_terms != set(KNOWN))
 
 
 if __name__ == "__main__":

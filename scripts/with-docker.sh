@@ -8,7 +8,7 @@ answers() { docker version --format '{{.Server.Version}}' >/dev/null 2>&1; }
 
 if [[ "${1:-}" != --inside ]]; then
     if answers; then exec "$@"; fi
-    [[ $EUID -eq 0 ]] || { echo "It needs root: sudo $0 $*" >&2; exit 1; }
+    [[ $EUID -eq 0 ]] || { echo "This script needs root: sudo $0 $*" >&2; exit 1; }
     for program in dockerd containerd docker; do
         command -v "$program" >/dev/null || { echo "$program is not installed: apt-get install docker.io" >&2; exit 3; }
     done
