@@ -36,8 +36,10 @@ class CpuUsage:
         the lab's counter already includes them, and counting them twice would hide the load of other programs.
         """
         parts = [resource.RUSAGE_SELF, *([resource.RUSAGE_CHILDREN] if children else [])]
-        own = [resource.getrusage(part) for part in parts]
-        return cls(_machine(), _lab(lab), sum(u.ru_utime + u.ru_stime for u in own), time.monotonic())
+        usages = [resource.getrusage(part) for part in parts]
+        return cls(
+            _machine_seconds(), _lab_seconds(lab), sum(u.ru_utime + u.ru_stime for u in usages), time.monotonic()
+        )
 
     def others_since(self, before: CpuUsage) -> float:
         """The average cores used by other programs, including kernel threads, since ``before``.
@@ -66,12 +68,12 @@ def await_quiet(lab: str = "") -> float:
     return others
 
 
-def _machine() -> float:
+def _machine_seconds() -> float:
     fields = Path("/proc/stat").read_text(encoding="ascii").splitlines()[0].split()
-    return sum(int(fields[place]) for place in BUSY) / os.sysconf("SC_CLK_TCK")
+    return sum(int(fields[column]) for column in BUSY) / os.sysconf("SC_CLK_TCK")
 
 
-def _lab(name: str) -> float:
+def _lab_seconds(name: str) -> float:
     for tree in cgroups.trees() if name else []:
         group = tree / cgroups.ROOT / name
         if (group / "cpuacct.usage").exists():  # cgroup v1, nanoseconds

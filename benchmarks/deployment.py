@@ -58,7 +58,7 @@ def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") 
     requirements = SIZES[size].split()
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory)
-        projects = [_tree(root / str(version), version) for version in (1, 2)]
+        projects = [_make_project(root / str(version), version) for version in (1, 2)]
         (root / "wheels").mkdir()
         if requirements:  # download first: the lab's network has no package index
             _python("-m", "pip", "download", "--only-binary=:all:", f"--dest={root}/wheels", *requirements)
@@ -107,7 +107,7 @@ def _python(*arguments: str) -> str:
     return done.stdout
 
 
-def _tree(directory: Path, version: int) -> Path:
+def _make_project(directory: Path, version: int) -> Path:
     """Create a package of FILES random files, and its wheel. Version 2 differs in one file."""
     package = directory / "tree" / "bench_payload"
     package.mkdir(parents=True)

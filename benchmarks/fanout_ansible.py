@@ -22,11 +22,11 @@ PLAYBOOK = """
       changed_when: false
 """
 SECONDS = 300.0
-KEPT = "-o ControlMaster=auto -o ControlPersist=60s"
+PERSISTENT = "-o ControlMaster=auto -o ControlPersist=60s"
 FRESH = "-o ControlMaster=no"
 
 
-def run_ansible(program: Path, settings: SshConfig, hosts: list[str], warm: bool, at_once: int) -> dict[str, Any]:
+def run_ansible(program: Path, settings: SshConfig, hosts: list[str], warm: bool, forks: int) -> dict[str, Any]:
     """Run `true` from a playbook, with one connection per host. Returns the command's wall and CPU seconds.
 
     With ``warm``, an untimed run first opens the connections (ControlPersist). Raises BenchmarkError.
@@ -46,9 +46,9 @@ def run_ansible(program: Path, settings: SshConfig, hosts: list[str], warm: bool
             "ANSIBLE_LOCAL_TEMP": name,
             "ANSIBLE_PIPELINING": "True",
             "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.minimal",
-            "ANSIBLE_SSH_ARGS": f"{KEPT if warm else FRESH} {known}",
+            "ANSIBLE_SSH_ARGS": f"{PERSISTENT if warm else FRESH} {known}",
         }
-        argv = [str(program), "-i", name + "/hosts", "-f", str(at_once), "-u", settings.user or ""]
+        argv = [str(program), "-i", name + "/hosts", "-f", str(forks), "-u", settings.user or ""]
         argv += ["--private-key", settings.key_path or "", name + "/play.yaml"]
         try:
             if warm:

@@ -18,7 +18,7 @@ from sage_cluster.ssh.target import Target
 
 CONCURRENCY = 50
 COMMAND = "true"
-BOUNDED = f"timeout --kill-after=2 60 {COMMAND}"
+COMMAND_WITH_TIMEOUT = f"timeout --kill-after=2 60 {COMMAND}"
 """The other clients' command. The managers wrap every command in `timeout`, which costs an extra process."""
 
 
@@ -47,8 +47,8 @@ def ours(settings: SshConfig, hosts: list[str], warm: bool) -> tuple[Timing, lis
     """The managers' SSH client. A pool keeps one connection per node, so each connection gets its own pool."""
     work = [(SshPool(lambda: settings), Target(host)) for host in hosts]
 
-    def run(one: tuple[SshPool, Target]) -> int:
-        pool, target = one
+    def run(connection: tuple[SshPool, Target]) -> int:
+        pool, target = connection
         try:
             return pool.run(target, [COMMAND]).returncode
         finally:
@@ -73,7 +73,7 @@ def by_asyncssh(settings: SshConfig, hosts: list[str], warm: bool) -> tuple[Timi
 
 
 async def _asyncssh(settings: SshConfig, hosts: list[str], warm: bool) -> tuple[Timing, list[int | None]]:
-    bound = asyncio.Semaphore(CONCURRENCY)
+    semaphore = asyncio.Semaphore(CONCURRENCY)
 
     async def connect(host: str) -> asyncssh.SSHClientConnection:
         return await asyncssh.connect(
@@ -86,15 +86,15 @@ async def _asyncssh(settings: SshConfig, hosts: list[str], warm: bool) -> tuple[
         )
 
     async def run_fresh(host: str) -> int | None:
-        async with bound:
+        async with semaphore:
             connection = await connect(host)
             async with connection:
-                done = await connection.run(BOUNDED)
+                done = await connection.run(COMMAND_WITH_TIMEOUT)
             return done.exit_status
 
     async def run_warm(connection: asyncssh.SSHClientConnection) -> int | None:
-        async with bound:
-            return (await connection.run(BOUNDED)).exit_status
+        async with semaphore:
+            return (await connection.run(COMMAND_WITH_TIMEOUT)).exit_status
 
     if not warm:
         with timed() as timing:
@@ -120,9 +120,9 @@ def by_parallel_ssh(settings: SshConfig, hosts: list[str], warm: bool) -> tuple[
         identity_auth=False,
     )
     if warm:
-        client.join(client.run_command(BOUNDED))
+        client.join(client.run_command(COMMAND_WITH_TIMEOUT))
     with timed() as timing:
-        output = client.run_command(BOUNDED)
+        output = client.run_command(COMMAND_WITH_TIMEOUT)
         client.join(output)
     return timing, [host.exit_code for host in output]
 

@@ -54,13 +54,15 @@ OBVIOUS = re.compile(
 
 
 @click.command()
-@click.option("--minutes", type=click.FloatRange(min=1), default=20, show_default=True, help="Shared by the modules.")
+@click.option("--minutes", type=click.FloatRange(min=1), default=20, show_default=True, help="Total time limit.")
 @click.option("--seed", default=0, show_default=True, help="Decides which mutants are tried first.")
 @click.argument("modules", nargs=-1)
 def main(minutes: float, seed: int, modules: tuple[str, ...]) -> None:
     """Mutate MODULES of sage_cluster, such as supervision/health; by default the most important ones."""
     _copy()
-    click.echo("which test runs which function: all tests run once, later only those that a change concerns", err=True)
+    click.echo(
+        "running all tests once to record their coverage; each mutant then runs only the affected tests", err=True
+    )
     subprocess.run([sys.executable, "-m", "pytest", *TESTS], check=True)
     # The bytecode cache would confuse two mutants of the same size written in the same second.
     sys.dont_write_bytecode = True
@@ -87,9 +89,9 @@ def mutants_of(module: Path, seed: int) -> list[MutationSpec]:
     """One mutation per source position in the module's function bodies, shuffled with ``seed``."""
     functions = [node for node in ast.walk(ast.parse(module.read_text("utf-8"))) if isinstance(node, ast.FunctionDef)]
     lines = {line for node in functions for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)}
-    found = [item.mutations[0] for item in _all_work_items([module], {})]
-    random.Random(seed).shuffle(found)
-    inside = [one for one in found if one.start_pos[0] in lines and not OBVIOUS.search(one.operator_name)]
+    mutations = [item.mutations[0] for item in _all_work_items([module], {})]
+    random.Random(seed).shuffle(mutations)
+    inside = [spec for spec in mutations if spec.start_pos[0] in lines and not OBVIOUS.search(spec.operator_name)]
     return list({mutation.start_pos: mutation for mutation in inside}.values())
 
 

@@ -17,20 +17,20 @@ MIB = 1 << 20
 def ray_up(measurements: Measurements) -> Table:
     """The table of start and stop times, for the manager and for Ray's launcher."""
     columns = ("workers", "what", "manager s", "ray up / ray down s", "ray up / manager")
-    table = Table(*columns, title="start and stop beside Ray's own launcher", title_justify="left")
+    table = Table(*columns, title="start and stop compared with Ray's launcher", title_justify="left")
     measured = measurements.get("ray-up", {})
     samples = [Sample.from_dict(sample) for sample in measured.get("samples", [])]
-    for what in ("start", "stop") if samples else ():
-        ways = f"{MANAGER} {what}", f"{RAY_UP} {what}"
+    for operation in ("start", "stop") if samples else ():
+        ways = f"{MANAGER} {operation}", f"{RAY_UP} {operation}"
         ours, theirs = (shown_seconds(samples, way) for way in ways)
-        table.add_row(str(measured["workers"]), what, ours, theirs, shown_ratio(samples, ways[1], ways[0]))
+        table.add_row(str(measured["workers"]), operation, ours, theirs, shown_ratio(samples, ways[1], ways[0]))
     return table
 
 
 def deployments(measurements: Measurements) -> Table:
     """The table of deployment times, for the manager and for rsync."""
     columns = ("workers", "MB", "memory MiB", "case", "manager s", "manager / rsync", "manager / tuned rsync")
-    table = Table(*columns, title="deployment beside rsync", title_justify="left")
+    table = Table(*columns, title="deployment compared with rsync", title_justify="left")
     for measured in (value for name, value in measurements.items() if name.startswith("deployment")):
         samples = [Sample.from_dict(sample) for sample in measured.get("samples", [])]
         memory = f"{measured['memory'] / MIB:.0f}" if "memory" in measured else "-"
@@ -44,7 +44,7 @@ def deployments(measurements: Measurements) -> Table:
 def scale(measurements: Measurements) -> Table:
     """The table of each operation's cost by number of simulated nodes."""
     columns = ("operation", "workers", "wall s", "CPU-s", "memory MiB", "threads", "open files", "cores while watching")
-    table = Table(*columns, title="ever more simulated nodes", title_justify="left")
+    table = Table(*columns, title="scaling with simulated nodes", title_justify="left")
     for row in measurements.get("scale", {}).get("rows", []):
         watching = f"{row['watch_cores']:.2f}" if "watch_cores" in row else "-"
         figures = [f"{row['seconds']:.2f}", f"{row['cpu']:.2f}", f"{row['memory'] / MIB:.0f}"]
@@ -55,7 +55,7 @@ def scale(measurements: Measurements) -> Table:
 def command_starts(measurements: Measurements) -> Table:
     """The table of the commands' start-up times."""
     columns = ("command", "CPU seconds", "to `import click`")
-    table = Table(*columns, title="the start of a command", title_justify="left")
+    table = Table(*columns, title="command start-up time", title_justify="left")
     for row in measurements.get("commands", {}).get("rows", []):
         table.add_row(row["command"], f"{row['cpu']:.3f}", f"{row['ratio']:.2f} x")
     return table

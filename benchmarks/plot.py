@@ -46,7 +46,7 @@ def plot_scale(measured: dict[str, Any], output: Path) -> None:
 
 def plot_peers(measurements: dict[str, Any], output: Path) -> None:
     """Plot each other tool's wall time divided by ours, one dot per round. Writes no file if there is no data."""
-    rows = [(label, values) for label, values in _beside_ours(measurements) if values]
+    rows = [(label, values) for label, values in _comparisons(measurements) if values]
     if not rows:
         return
     figure = Figure(figsize=(9, 1.2 + 0.28 * len(rows)), layout="constrained")
@@ -68,7 +68,7 @@ def _save(figure: Figure, output: Path) -> None:
     figure.savefig(output, metadata={"Date": None, "Creator": None})
 
 
-def _beside_ours(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float]]]:
+def _comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float]]]:
     """Yield a label for each comparison, and the ratios of the other tool's times to ours."""
     ours, *others = NAMES
     fanout = measurements.get("fanout", {})
@@ -77,8 +77,8 @@ def _beside_ours(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float
             if name != ours:
                 yield f"{name}, {case}", _ratios(fanout, f"{name} {case}", f"{ours} {case}")
     launcher = measurements.get("ray-up", {})
-    for what in ("start", "stop"):
-        yield f"{RAY_UP}, {what}", _ratios(launcher, f"{RAY_UP} {what}", f"{MANAGER} {what}")
+    for operation in ("start", "stop"):
+        yield f"{RAY_UP}, {operation}", _ratios(launcher, f"{RAY_UP} {operation}", f"{MANAGER} {operation}")
     deployment = measurements.get("deployment", {})
     for case in deployment.get("cases", ()):
         yield f"{RSYNC}, {case}", _ratios(deployment, f"{RSYNC} {case}", f"{MANAGER} {case}")

@@ -45,10 +45,10 @@ def measure_power_on(name: str, workers: int, repeat: int) -> dict[str, Any]:
             for number in range(repeat):
                 for way in in_turn((UNATTENDED, BY_HAND), number):
                     with lab.entered():
-                        _serve(lab, manager, way)
+                        _start_variant(lab, manager, way)
                         for node in lab.nodes:
                             node.power_off()
-                        samples.append(measure(way, number, partial(_come_back, lab, manager, way), name))
+                        samples.append(measure(way, number, partial(_recover, lab, manager, way), name))
                     log(f"{way}: {samples[-1].seconds:.1f} s {samples[-1].error}")
     finally:
         lab.down()
@@ -65,33 +65,33 @@ def _prepare(lab: Lab, manager: ClusterManager) -> None:
         own_wheels(platform, manager.config.load().deploy)
     source = find("resources/applications/shop", "shop.py", ".py").read_text(encoding="utf-8")
     with lab.entered():
-        _succeed(manager.deploy_cluster())
+        _require_success(manager.deploy_cluster())
     for node in lab.nodes:
         _run(lab, node.name, ["sh", "-c", f"mkdir {CODE} && cat > {CODE}/shop.py"], stdin=source)
     _run(lab, "head", ["sh", "-c", f"cat > {CODE}/serve.yaml"], stdin=json.dumps(SERVE))
     _run(lab, "head", ["sh", "-c", LINGER], user="root")
 
 
-def _serve(lab: Lab, manager: ClusterManager, way: str) -> None:
+def _start_variant(lab: Lab, manager: ClusterManager, way: str) -> None:
     """Start the cluster, with a supervisor and a declared application only in the unattended variant."""
     manager.config.set("recovery.enabled", way == UNATTENDED)
     manager.config.set("work.serve", SERVE if way == UNATTENDED else None)
     if way == UNATTENDED:
-        _succeed(manager.start_cluster(wait=SECONDS))
-        _succeed(manager.install_supervisor(on_head=True, wait=SECONDS))
+        _require_success(manager.start_cluster(wait=SECONDS))
+        _require_success(manager.install_supervisor(on_head=True, wait=SECONDS))
     else:
-        _succeed(manager.uninstall_supervisor(wait=SECONDS))
-        _succeed(manager.start_cluster(wait=SECONDS))
+        _require_success(manager.uninstall_supervisor(wait=SECONDS))
+        _require_success(manager.start_cluster(wait=SECONDS))
     for node in lab.nodes:
         _run(lab, node.name, ["sync"])
     manager.close()
 
 
-def _come_back(lab: Lab, manager: ClusterManager, way: str) -> dict[str, Any]:
+def _recover(lab: Lab, manager: ClusterManager, way: str) -> dict[str, Any]:
     with ThreadPoolExecutor(len(lab.nodes)) as executor:
         list(executor.map(lambda node: node.power_on(), lab.nodes))
     if way == BY_HAND:
-        _succeed(manager.start_cluster())
+        _require_success(manager.start_cluster())
         release = "/home/sage/.sage/deploy/current"
         serve = f"{manager.config.get('head.python_path')} -c 'from ray.serve.scripts import cli; cli()'"
         environ = f"PYTHONPATH={release}/site RAY_AUTH_MODE=disabled"
@@ -114,6 +114,6 @@ def _run(lab: Lab, node: str, argv: Sequence[str], user: str = "sage", stdin: st
         raise BenchmarkError(done.stderr.strip()[-2000:], where=node, fix="run it alone")
 
 
-def _succeed(result: OperationResult) -> None:
+def _require_success(result: OperationResult) -> None:
     if not result.success:
         raise BenchmarkError(result.message, where=result.operation, fix="run it alone")

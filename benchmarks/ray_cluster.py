@@ -13,7 +13,7 @@ from SageLibrary.observers.ray_watch import NO_ANSWER, query_nodes
 
 ALIVE_SECONDS = 30.0
 POLL_SECONDS = 0.1
-ASK_SECONDS = 5.0
+QUERY_TIMEOUT = 5.0
 
 
 def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_SECONDS) -> list[dict[str, Any]]:
@@ -24,7 +24,7 @@ def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_SECONDS) -> lis
     while True:
         seen: object
         try:
-            known = query_nodes(head, config.head.dashboard_port, seconds=ASK_SECONDS)
+            known = query_nodes(head, config.head.dashboard_port, seconds=QUERY_TIMEOUT)
             rows = [row for row in known if row["state"] == ALIVE]
             seen = sorted(row["node_name"] for row in rows)
             if seen == wanted:
@@ -33,7 +33,7 @@ def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_SECONDS) -> lis
             seen = error
         if time.monotonic() >= deadline:
             raise BenchmarkError(
-                f"Ray does not call all nodes ALIVE after {seconds:g} s; seen last: {seen}",
+                f"not all nodes are ALIVE in Ray after {seconds:g} s; seen last: {seen}",
                 where=lab.name,
                 fix="look into raylet.out on the node that is missing",
             )
@@ -45,7 +45,7 @@ def last_registration(rows: list[dict[str, Any]]) -> float:
     return float(max(row["start_time_ms"] for row in rows)) / 1000
 
 
-def need_clean(lab: Lab, config: Config) -> None:
+def require_clean(lab: Lab, config: Config) -> None:
     """Raise BenchmarkError if any node still has a Ray process or a session directory."""
     directory = f"{config.head.temp_dir}/session_"
     for node in lab.nodes:

@@ -16,7 +16,7 @@ import yaml
 from benchmarks.cpu import await_quiet
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, measured_lab
-from benchmarks.ray_cluster import await_alive, need_clean
+from benchmarks.ray_cluster import await_alive, require_clean
 from benchmarks.samples import Sample, in_turn, measure
 from benchmarks.start import MANAGER, Starts
 from sage_cluster import ConfigManager
@@ -45,8 +45,8 @@ def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
             for number in range(repeat):
                 for way in in_turn(list(ways), number):
                     await_quiet(lab.name)
-                    for what, work in zip(("start", "stop"), ways[way], strict=True):
-                        samples.append(measure(f"{way} {what}", number, work, lab.name, children=True))
+                    for operation, work in zip(("start", "stop"), ways[way], strict=True):
+                        samples.append(measure(f"{way} {operation}", number, work, lab.name, children=True))
                         outcome = samples[-1].error or f"{samples[-1].seconds:.2f} s"
                         log(f"ray up, {workers} workers, round {number + 1}, {samples[-1].way}: {outcome}")
                     starts.stop()  # remove leftovers, which the sample has already recorded
@@ -79,25 +79,25 @@ class Launcher:
         """Run `ray down`, and report anything that it left on a node."""
         self._run("down", "--yes")
         try:
-            need_clean(self._lab, self._config)
+            require_clean(self._lab, self._config)
         except BenchmarkError as left:
             return {"left": str(left)[:500]}
         return {}
 
-    def _run(self, *words: str) -> None:
+    def _run(self, *arguments: str) -> None:
         program = str(Path(sys.prefix) / "bin" / "ray")
-        argv = [program, *words, str(self._file)]
+        argv = [program, *arguments, str(self._file)]
         done = subprocess.run(
             argv, env=self._environ, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False
         )
         if done.returncode:
-            raise BenchmarkError((done.stdout + done.stderr)[-1500:], where=f"ray {words[0]}", fix="run it by hand")
+            raise BenchmarkError((done.stdout + done.stderr)[-1500:], where=f"ray {arguments[0]}", fix="run it by hand")
 
     def _configuration(self) -> dict[str, Any]:
         head, settings = self._config.head, self._config.worker
         ray = self._config.remote.ray_command or str(Path(sys.prefix) / "bin" / "ray")
         start = f"RAY_AUTH_MODE=disabled {ray} start"  # Ray 2.61 expects a token by default
-        both = f"--temp-dir={head.temp_dir} --node-name=$(hostname) --disable-usage-stats"
+        common = f"--temp-dir={head.temp_dir} --node-name=$(hostname) --disable-usage-stats"
         ports = f"--port={head.head_port} --dashboard-port={head.dashboard_port} --dashboard-host={head.dashboard_host}"
         address = {node.name: node.cluster_address for node in self._lab.nodes}
         return {
@@ -111,11 +111,11 @@ class Launcher:
             "max_workers": len(address),
             "auth": {"ssh_user": self._config.ssh.user, "ssh_private_key": self._config.ssh.key_path},
             "head_start_ray_commands": [
-                f"{start} --head {ports} --autoscaling-config=~/ray_bootstrap_config.yaml {both} "
+                f"{start} --head {ports} --autoscaling-config=~/ray_bootstrap_config.yaml {common} "
                 f"{_limits(head.num_cpus, head.object_store_memory)}"
             ],
             "worker_start_ray_commands": [
-                f"{start} --address=$RAY_HEAD_IP:{head.head_port} {both} "
+                f"{start} --address=$RAY_HEAD_IP:{head.head_port} {common} "
                 f"{_limits(settings.num_cpus, settings.object_store_memory)}"
             ],
         }

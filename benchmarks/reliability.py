@@ -39,17 +39,17 @@ END_SECONDS = 180.0
 
 @click.command()
 @click.option("--runs", type=click.IntRange(min=1), default=20, show_default=True)
-@click.option("--suites", default=",".join(SUITES), show_default=True, help="Names in robot/, with commas.")
+@click.option("--suites", default=",".join(SUITES), show_default=True, help="Comma-separated names in robot/.")
 @click.option("--include", default="", help="Only tests with this tag.")
-@click.option("--exclude", default=SLOW, show_default=True, help="Not the tests with this tag.")
+@click.option("--exclude", default=SLOW, show_default=True, help="Skip tests with this tag.")
 @click.option("--output", type=click.Path(path_type=Path), default=RESULTS / "reliability.json")
 def main(runs: int, suites: str, include: str, exclude: str, output: Path) -> None:
     """Repeat suites, print the pass rate, the flaky tests and the times. Status 1 when a test failed in any run."""
     files = [ROOT / "robot" / f"{name.strip()}.robot" for name in suites.split(",")]
     missing = [file.stem for file in files if not file.exists()]
     if missing:
-        there = ", ".join(sorted(file.stem for file in (ROOT / "robot").glob("*.robot") if file.stem != "__init__"))
-        raise click.UsageError(f"--suites {','.join(missing)}: there are {there}")
+        available = ", ".join(sorted(file.stem for file in (ROOT / "robot").glob("*.robot") if file.stem != "__init__"))
+        raise click.UsageError(f"--suites {','.join(missing)}: there are {available}")
     directory = output.with_suffix("")
     chosen = [*(["--include", include] if include else []), *(["--exclude", exclude] if exclude else [])]
     done: list[dict[str, Any]] = []
@@ -117,8 +117,8 @@ def read_run(number: int, directory: Path) -> dict[str, Any]:
 
 def outcomes(run: dict[str, Any]) -> str:
     """Summarise a run in one line, such as "11 passed, 1 failed", followed by any error."""
-    found = [test["outcome"] for test in run["tests"].values()]
-    counts = [f"{found.count(outcome)} {outcome.value}" for outcome in Outcome if outcome in found]
+    results = [test["outcome"] for test in run["tests"].values()]
+    counts = [f"{results.count(outcome)} {outcome.value}" for outcome in Outcome if outcome in results]
     return "; ".join([", ".join(counts) or "no test", *([run["error"]] if run["error"] else [])])
 
 

@@ -71,15 +71,15 @@ def without_overlaps(faults: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
 
 def repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
     """Statistics of the time from detecting a dead raylet to its repair, relative to a plain start in the same run."""
-    found: list[float | None] = []
+    ratios: list[float | None] = []
     for run in runs:
         plain = run["measures"].get(PLAIN_START)
         for fault in run["faults"]:
             if not plain or fault["kind"] not in RAYLET_DEATHS or len(fault["targets"]) > 1:
                 continue
             known = fault["repaired"] is not None and fault["noticed"] is not None
-            found.append((fault["repaired"] - fault["noticed"]) / median(plain) if known else None)
-    return spread(None if ratio is None else round(ratio, 3) for ratio in found)
+            ratios.append((fault["repaired"] - fault["noticed"]) / median(plain) if known else None)
+    return spread(None if ratio is None else round(ratio, 3) for ratio in ratios)
 
 
 def is_pass(test: dict[str, Any]) -> bool:
@@ -89,9 +89,9 @@ def is_pass(test: dict[str, Any]) -> bool:
 
 def spread(values: Iterable[float | None]) -> dict[str, float | int | None]:
     """Summarise values: the count, the number missing, min, median, p95 (nearest rank) and max."""
-    every = list(values)
-    known = sorted(value for value in every if value is not None)
-    counts: dict[str, float | int | None] = {"count": len(known), "missing": len(every) - len(known)}
+    all_values = list(values)
+    known = sorted(value for value in all_values if value is not None)
+    counts: dict[str, float | int | None] = {"count": len(known), "missing": len(all_values) - len(known)}
     if not known:
         return {**counts, "min": None, "median": None, "p95": None, "max": None}
     p95 = known[math.ceil(0.95 * len(known)) - 1]

@@ -25,7 +25,7 @@ class Budget:
 PROCESS_DEATH = Budget(noticed=0.2)
 RAYLET_DEATH = Budget(noticed=0.2, repaired=30.0)
 NO_ANSWER = Budget(noticed=5.0)
-NOTHING_PROMISED = Budget()
+NO_BUDGET = Budget()
 BUDGETS = {
     "raylet killed": RAYLET_DEATH,
     "raylet terminated": RAYLET_DEATH,
@@ -48,7 +48,7 @@ BUDGETS = {
 
 def budget_of(kind: str) -> Budget:
     """The budget for a kind of fault. Unlisted kinds have no limits."""
-    return BUDGETS.get(kind, NOTHING_PROMISED)
+    return BUDGETS.get(kind, NO_BUDGET)
 
 
 def headline(results: dict[str, Any]) -> str:
@@ -74,18 +74,18 @@ def markdown(results: dict[str, Any]) -> str:
         cells = [
             kind,
             str(noticed["count"] + noticed["missing"]),
-            _shown(noticed, "no alarm"),
+            _format_spread(noticed, "no alarm"),
             "none" if budget is None else f"{budget:g}",
-            _shown(results["ray_noticed"][kind], "never"),
-            _shown(results["repaired"][kind], "nothing to repair"),
+            _format_spread(results["ray_noticed"][kind], "never"),
+            _format_spread(results["repaired"][kind], "nothing to repair"),
         ]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"
 
 
-def _shown(spread: dict[str, Any], nothing: str) -> str:
+def _format_spread(spread: dict[str, Any], placeholder: str) -> str:
     if not spread["count"]:
-        return nothing
+        return placeholder
     missing = f", {spread['missing']} without" if spread["missing"] else ""
     return f"{spread['median']:.2f} ({spread['min']:.2f} to {spread['max']:.2f}{missing})"
 
@@ -96,9 +96,9 @@ def print_results(results: dict[str, Any], console: Console) -> None:
     for number, error in results["broken_runs"].items():
         console.print(f"run {number} broke: {error}", markup=False)
     for name, tests in results["failed"].items():
-        of = results["test_seconds"][name]["count"]
+        total = results["test_seconds"][name]["count"]
         kind = "flaky" if name in results["flaky"] else "never passed"
-        console.print(f"{kind}: {name}: not passed in {len(tests)} of {of} runs", markup=False)
+        console.print(f"{kind}: {name}: not passed in {len(tests)} of {total} runs", markup=False)
         for test in tests:
             first = (test["message"].strip().splitlines() or ["no message"])[0]
             console.print(f"    run {test['run']}, {test['outcome']}: {first}", markup=False)
@@ -110,7 +110,7 @@ def print_results(results: dict[str, Any], console: Console) -> None:
     _print_table(
         console, "repaired, seconds after the fault hit", results["repaired"], lambda kind: budget_of(kind).repaired
     )
-    _print_table(console, "measured besides, seconds", results["measures"], None)
+    _print_table(console, "other measurements, seconds", results["measures"], None)
     if results["repair_per_plain_start"]["count"]:
         ratio = {"repair of a dead raylet / plain ray start": results["repair_per_plain_start"]}
         _print_table(console, "ratio", ratio, lambda _: REPAIR_PER_START)
@@ -131,7 +131,7 @@ def _print_table(
         "median",
         "p95",
         "max",
-        *(("budget", "median kept it") if budget else ()),
+        *(("budget", "median within budget") if budget else ()),
     ):
         table.add_column(head)
     for name, row in sorted(rows.items()):

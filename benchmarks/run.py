@@ -31,9 +31,9 @@ KINDS = (
     "power-on",
 )
 SIZES, QUICK_SIZES = {"start": 2, "start-many": 10}, (1,)
-SIZES_OF_TODAY = (1,)
+SAGE_START_SIZES = (1,)
 BURST_ROUNDS = 10
-MANY = 10
+MANY_WORKERS = 10
 PEER_SIZE = 3
 LARGE_DEPLOYMENTS = ("100MB", "1GB")
 QUICK_SCALE = (10, 100)
@@ -64,10 +64,15 @@ def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iter
     """Yield each measurement's name, the labs that it creates, and its command arguments."""
     times = ["--repeat", str(repeat)]
     for size in sorted({QUICK_SIZES[0] if quick else size for kind, size in SIZES.items() if kind in kinds}):
-        today = ["--today"] if full or size in SIZES_OF_TODAY else []
+        today = ["--today"] if full or size in SAGE_START_SIZES else []
         lab = f"{LAB}-start-{size}"
         yield f"start {size}", [lab], ["start", "--lab", lab, "--workers", str(size), *times, *today]
-    burst = ["--workers", str(QUICK_SIZES[0] if quick else MANY), "--repeat", str(repeat if quick else BURST_ROUNDS)]
+    burst = [
+        "--workers",
+        str(QUICK_SIZES[0] if quick else MANY_WORKERS),
+        "--repeat",
+        str(repeat if quick else BURST_ROUNDS),
+    ]
     single = {
         "pinned": ["start", "--workers", "1", "--pinned", *times],
         "burst": ["burst", *burst],
@@ -75,16 +80,18 @@ def _plan(kinds: Sequence[str], repeat: int, *, quick: bool, full: bool) -> Iter
         "stall": ["survival", "--fault", "raylet killed", "--rounds", str(repeat)],
     }
     yield from (
-        (kind, [f"{LAB}-{kind}"], [*words, "--lab", f"{LAB}-{kind}"]) for kind, words in single.items() if kind in kinds
+        (kind, [f"{LAB}-{kind}"], [*arguments, "--lab", f"{LAB}-{kind}"])
+        for kind, arguments in single.items()
+        if kind in kinds
     )
     if "status" in kinds:
-        size = QUICK_SIZES[0] if quick else MANY
+        size = QUICK_SIZES[0] if quick else MANY_WORKERS
         lab = f"{LAB}-status"
         yield "status", [lab], ["status", "--lab", lab, "--workers", str(size), *times]
     if "fanout" in kinds:
         fast = ["--quick"] if quick else []
         lab = f"{LAB}-fanout"
-        yield "fanout", [lab], ["fanout", "--lab", lab, "--workers", str(MANY), *times, *fast]
+        yield "fanout", [lab], ["fanout", "--lab", lab, "--workers", str(MANY_WORKERS), *times, *fast]
     if "lab" in kinds:
         sizes = QUICK_LAB_SIZES if quick else LAB_SIZES
         labs = [f"{LAB}-lab-{size}" for size in sizes]
@@ -125,6 +132,6 @@ def _measure(arguments: list[str]) -> dict[str, Any]:
             "error": f"no result after {MEASUREMENT_SECONDS:g} s; run it alone: python -m benchmarks {arguments[0]}"
         }
     if done.returncode:
-        return {"error": f"ended with status {done.returncode}; its own words are above, on standard error"}
+        return {"error": f"ended with status {done.returncode}; its messages are above, on standard error"}
     measured: dict[str, Any] = json.loads(done.stdout)
     return measured

@@ -111,7 +111,7 @@ def shown_ratio(samples: Sequence[Sample], way: str, to: str) -> str:
     return f"{median(values):.2f} x ({min(values):.2f} to {max(values):.2f}, n={len(values)})"
 
 
-def calm_rounds(samples: Sequence[Sample]) -> int:
+def undisturbed_rounds(samples: Sequence[Sample]) -> int:
     """The number of rounds without a disturbed sample, including rounds with failures."""
     rounds = {sample.round for sample in samples}
     return len(rounds - {sample.round for sample in samples if sample.disturbed})

@@ -51,17 +51,17 @@ def measure_scale(sizes: list[int]) -> dict[str, Any]:
 
 def faster_than_linear(rows: list[dict[str, Any]]) -> list[str]:
     """Describe each metric that grew faster than the number of nodes between two consecutive sizes."""
-    found = []
+    violations = []
     for operation in OPERATIONS:
-        mine = [row for row in rows if row["operation"] == operation]
-        for less, more in pairwise(mine):
-            nodes = more["workers"] / less["workers"]
+        operation_rows = [row for row in rows if row["operation"] == operation]
+        for smaller, larger in pairwise(operation_rows):
+            nodes = larger["workers"] / smaller["workers"]
             for figure in FIGURES:
                 if (operation, figure) == NOT_LINEAR:
                     continue
-                if figure in less and more[figure] > less[figure] * nodes * TOLERANCE:
-                    found.append(
-                        f"{operation}, {figure}: {less[figure]:.4g} with {less['workers']} workers, "
-                        f"{more[figure]:.4g} with {more['workers']}"
+                if figure in smaller and larger[figure] > smaller[figure] * nodes * TOLERANCE:
+                    violations.append(
+                        f"{operation}, {figure}: {smaller[figure]:.4g} with {smaller['workers']} workers, "
+                        f"{larger[figure]:.4g} with {larger['workers']}"
                     )
-    return found
+    return violations

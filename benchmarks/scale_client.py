@@ -22,12 +22,12 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.supervision.supervisor import Supervisor
 
-LOOK_SECONDS = 0.05
+POLL_SECONDS = 0.05
 STEADY_SECONDS = 10.0
 DEADLINE = 300.0
 
 
-class Peak(threading.Thread):
+class PeakSampler(threading.Thread):
     """Samples this process's peak thread and open file counts until `stop`. ``cpu`` is the cost of sampling."""
 
     def __init__(self) -> None:
@@ -42,7 +42,7 @@ class Peak(threading.Thread):
             self.threads = max(self.threads, threading.active_count() - 1)  # excluding this thread
             self.files = max(self.files, len(os.listdir("/proc/self/fd")) - 1)  # noqa: PTH208 - faster; -1 for its own fd
             self.cpu = time.thread_time()
-            if self._ended.wait(LOOK_SECONDS):
+            if self._ended.wait(POLL_SECONDS):
                 return
 
     def stop(self) -> None:
@@ -52,18 +52,18 @@ class Peak(threading.Thread):
 
 
 @contextmanager
-def watched(took: dict[str, Any]) -> Iterator[Peak]:
+def watched(metrics: dict[str, Any]) -> Iterator[PeakSampler]:
     """Record the block's ``seconds``, ``cpu`` seconds, and peak ``memory`` (bytes), ``threads`` and ``files``."""
-    peak = Peak()
+    peak = PeakSampler()
     peak.start()
     began, cpu = time.monotonic(), time.process_time()
     try:
         yield peak
     finally:
-        took["seconds"] = time.monotonic() - began
+        metrics["seconds"] = time.monotonic() - began
         peak.stop()
-        took["cpu"] = time.process_time() - cpu - peak.cpu
-        took |= {"memory": _peak_memory(), "threads": peak.threads, "files": peak.files}
+        metrics["cpu"] = time.process_time() - cpu - peak.cpu
+        metrics |= {"memory": _peak_memory(), "threads": peak.threads, "files": peak.files}
 
 
 def run_client(config_path: Path, what: str) -> dict[str, Any]:
@@ -72,33 +72,33 @@ def run_client(config_path: Path, what: str) -> dict[str, Any]:
 
 
 def _start(config: ConfigManager) -> dict[str, Any]:
-    took: dict[str, Any] = {}
+    metrics: dict[str, Any] = {}
     manager = ClusterManager(config, report=lambda _node, _phase: None)
-    with watched(took):
+    with watched(metrics):
         result = manager.start_cluster()
     manager.close()
     if not result.success:
         raise BenchmarkError(result.message[:2000], where="start", fix="see the message")
-    return took
+    return metrics
 
 
 def _status(config: ConfigManager) -> dict[str, Any]:
     """Time the first status, which connects, and the fourth, which reuses the node programs left by the third."""
-    took: dict[str, Any] = {}
+    metrics: dict[str, Any] = {}
     manager = ClusterManager(config)
-    with watched(took):
+    with watched(metrics):
         first = manager.status_cluster()
     for _ in range(2):
         manager.status_cluster()
     began, cpu = time.monotonic(), time.process_time()
     fourth = manager.status_cluster()
-    took |= {"seconds_next": time.monotonic() - began, "cpu_next": time.process_time() - cpu}
+    metrics |= {"seconds_next": time.monotonic() - began, "cpu_next": time.process_time() - cpu}
     manager.close()
     for status in (first, fourth):
         bad = [f"{node.name}: {node.state} {node.problem}" for node in status.nodes if node.state != "running"]
         if bad:
             raise BenchmarkError(f"{len(bad)} nodes do not run: {bad[:5]}", where="status", fix="see the message")
-    return took
+    return metrics
 
 
 class _States:
@@ -134,35 +134,35 @@ class _States:
 
 def _supervise(config: ConfigManager) -> dict[str, Any]:
     """Measure the supervisor's start-up, its steady state, and the repair of one killed raylet."""
-    took: dict[str, Any] = {}
+    metrics: dict[str, Any] = {}
     states = _States()
     supervisor = Supervisor(ClusterContext.of(config), states.publish)
     thread = threading.Thread(target=supervisor.run, name="supervisor")
     operator = ClusterContext.of(config)
     workers = worker_nodes(config.load())
     names = [config.load().head.host, *(node.name for node in workers)]
-    with watched(took) as peak:
+    with watched(metrics) as peak:
         began, cpu = time.monotonic(), time.process_time()
         thread.start()
         states.await_all(names, "running")
         seen = {"seconds": time.monotonic() - began, "cpu": time.process_time() - cpu}
         cpu, observed = time.process_time() - peak.cpu, time.monotonic()
         time.sleep(STEADY_SECONDS)  # the measurement interval
-        took["watch_cores"] = (time.process_time() - peak.cpu - cpu) / (time.monotonic() - observed)
-        took["false_alarms"] = states.unlike("running")
+        metrics["watch_cores"] = (time.process_time() - peak.cpu - cpu) / (time.monotonic() - observed)
+        metrics["false_alarms"] = states.unlike("running")
         nodes, target = operator.nodes, workers[-1]
         nodes.probe(target)  # log in now, so that it does not count as detection time
         failed = time.monotonic()
         nodes.kill_raylet(target)
         states.await_all(names[-1:], "running", other=True)
-        took["noticed"] = time.monotonic() - failed
+        metrics["noticed"] = time.monotonic() - failed
         states.await_all(names[-1:], "running")
-        took["repaired"] = time.monotonic() - failed
-    took |= seen
+        metrics["repaired"] = time.monotonic() - failed
+    metrics |= seen
     supervisor.stop()
     thread.join()
     operator.close()
-    return took
+    return metrics
 
 
 def _peak_memory() -> int:

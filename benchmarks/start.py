@@ -12,8 +12,8 @@ from typing import Any
 from benchmarks.cpu import await_quiet
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, measured_lab
-from benchmarks.ray_cluster import await_alive, last_registration, need_clean
-from benchmarks.samples import Sample, calm_rounds, in_turn, measure
+from benchmarks.ray_cluster import await_alive, last_registration, require_clean
+from benchmarks.samples import Sample, in_turn, measure, undisturbed_rounds
 from sage_cli.data import find
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
@@ -25,8 +25,8 @@ from sage_cluster.on_node.start import ray_start_command
 from sage_lab import Lab
 
 MANAGER, FLOOR, TODAY = "manager", "floor", "today"
-SLEEP_OF_TODAY = 10.0
-MOST_ROUNDS = 2
+SAGE_START_DELAY = 10.0
+MAX_ROUNDS_FACTOR = 2
 DRIVER_SECONDS = 180.0
 
 
@@ -43,7 +43,7 @@ class Starts:
         self.ways: dict[str, Callable[[], dict[str, Any]]] = {
             MANAGER: self._by_manager,
             FLOOR: self._by_hand,
-            TODAY: self._as_today,
+            TODAY: self._as_sage_does,
         }
 
     def run(self, way: str, number: int) -> Sample:
@@ -94,7 +94,7 @@ class Starts:
         manager.close()
         if not result.success:
             raise BenchmarkError(result.message, where=self._lab.name, fix="take the lab down and measure again")
-        need_clean(self._lab, self.config)
+        require_clean(self._lab, self.config)
         return {}
 
     def _by_manager(self) -> dict[str, Any]:
@@ -108,9 +108,9 @@ class Starts:
             raise BenchmarkError(result.message, where=MANAGER, fix="see the logs of that node")
         for node, done in zip([self._head, *self._workers], result.nodes, strict=True):
             # Ignore the agents' port options: in the baseline, Ray chooses those ports itself.
-            if [word for word in done.details["command"] if not word.startswith(AGENTS_OTHER_PORTS)] != self._command(
-                node
-            ):
+            if [
+                argument for argument in done.details["command"] if not argument.startswith(AGENTS_OTHER_PORTS)
+            ] != self._command(node):
                 raise BenchmarkError(
                     f"the manager ran {done.details['command']}, the floor runs {self._command(node)}",
                     where=done.name,
@@ -128,13 +128,13 @@ class Starts:
             took = list(executor.map(self.ray_start, self._workers))
         return {"nodes": {**times, **dict(zip((w.name for w in self._workers), took, strict=True))}}
 
-    def _as_today(self) -> dict[str, Any]:
+    def _as_sage_does(self) -> dict[str, Any]:
         times = {self._head.name: self.ray_start(self._head)}
         for worker in self._workers:
             times[worker.name] = self.ray_start(worker)
-            time.sleep(SLEEP_OF_TODAY)  # SAGE's fixed delay, which is part of the measurement
+            time.sleep(SAGE_START_DELAY)  # SAGE's fixed delay, which is part of the measurement
         await_alive(self._lab, self.config)
-        return {"nodes": times, "asleep": SLEEP_OF_TODAY * len(self._workers)}
+        return {"nodes": times, "asleep": SAGE_START_DELAY * len(self._workers)}
 
     def ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as user sage, without SSH; returns the seconds it took."""
@@ -187,7 +187,7 @@ def measure_burst(name: str, workers: int, repeat: int) -> dict[str, Any]:
 def measure_start(name: str, workers: int, repeat: int, today: bool, pinned: bool = False) -> dict[str, Any]:
     """Start a cluster ``repeat`` times in each variant, interleaved.
 
-    Disturbed rounds are repeated, up to MOST_ROUNDS times ``repeat`` rounds in total. The result includes all rounds.
+    Disturbed rounds are repeated, up to MAX_ROUNDS_FACTOR times ``repeat`` rounds in total. All are returned.
     """
     ways = [MANAGER, FLOOR, TODAY] if today else [MANAGER, FLOOR]
     samples: list[Sample] = []
@@ -197,17 +197,17 @@ def measure_start(name: str, workers: int, repeat: int, today: bool, pinned: boo
         try:
             starts.warm_up()
             number = 0
-            while number < repeat or (calm_rounds(samples) < repeat and number < MOST_ROUNDS * repeat):
+            while number < repeat or (undisturbed_rounds(samples) < repeat and number < MAX_ROUNDS_FACTOR * repeat):
                 for way in in_turn(ways, number):
                     samples.append(starts.run(way, number))
                     log(f"start, {workers} workers, round {number + 1}, {way}: {samples[-1].seconds:.2f} s")
                 number += 1
         except BenchmarkError as problem:  # keep the samples measured so far
             error = str(problem)
-        bound = starts.config.cluster.start_concurrency
+        concurrency = starts.config.cluster.start_concurrency
     return {
         "workers": workers,
-        "start_concurrency": bound,
+        "start_concurrency": concurrency,
         "samples": [sample.to_dict() for sample in samples],
         "error": error,
     }

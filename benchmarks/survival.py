@@ -42,34 +42,34 @@ def measure_survival(name: str, rounds: int, only: FaultKind | None = None) -> d
 
     Returns a row of medians for each fault, variant and workload, and the promises broken in any round.
     """
-    found: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
+    samples_by_case: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
     broken: dict[tuple[str, str], list[str]] = defaultdict(list)
     with measured_lab(name, WORKERS) as lab:
         manager = ClusterManager(ConfigManager(lab.config_path))
         try:
             for number in range(rounds):
                 for way in (SUPERVISED, UNSUPERVISED) if number % 2 else (UNSUPERVISED, SUPERVISED):
-                    _begin(manager, way)
-                    for kind, lasting in ({only: FAULTS[only]} if only else FAULTS).items():
-                        judgement = _live_through(lab, manager, kind, lasting)
-                        broken[kind.value, way] += [one.message for one in judgement.broken]
+                    _start_cluster(manager, way)
+                    for kind, duration in ({only: FAULTS[only]} if only else FAULTS).items():
+                        judgement = _run_with_fault(lab, manager, kind, duration)
+                        broken[kind.value, way] += [item.message for item in judgement.broken]
                         for figures in judgement.figures:
-                            found[kind.value, way, figures.name].append(asdict(figures))
-                        waits = ", ".join(f"{one.name} {one.stall:.1f} s" for one in judgement.figures)
+                            samples_by_case[kind.value, way, figures.name].append(asdict(figures))
+                        waits = ", ".join(f"{item.name} {item.stall:.1f} s" for item in judgement.figures)
                         log(f"round {number + 1}, {way}, {kind.value}: longest waits: {waits}")
-                        _begin(manager, way)
+                        _start_cluster(manager, way)
         finally:
             manager.stop_cluster()
             manager.close()
     rows = [
-        {"fault": kind, "way": way, "work": work, "rounds": len(those), **_medians(those)}
-        for (kind, way, work), those in found.items()
+        {"fault": kind, "way": way, "work": work, "rounds": len(samples), **_medians(samples)}
+        for (kind, way, work), samples in samples_by_case.items()
     ]
     return {
         "workers": WORKERS,
         "lasting": {k.value: s for k, s in FAULTS.items()},
         "rows": rows,
-        "broken": _shown(broken),
+        "broken": _format_broken(broken),
     }
 
 
@@ -79,11 +79,11 @@ def as_markdown(result: dict[str, Any]) -> str:
     Each value is the median, with the maximum in brackets.
     """
     rows = {(row["fault"], row["way"], row["work"]): row for row in result["rows"]}
-    works = list(dict.fromkeys(work for _, _, work in rows))
-    lines = [f"| fault | {' | '.join(works)} |", "|---" * (len(works) + 1) + "|"]
+    workloads = list(dict.fromkeys(work for _, _, work in rows))
+    lines = [f"| fault | {' | '.join(workloads)} |", "|---" * (len(workloads) + 1) + "|"]
     for fault in dict.fromkeys(fault for fault, _, _ in rows):
         cells = []
-        for work in works:
+        for work in workloads:
             both = [rows[fault, way, work] for way in (SUPERVISED, UNSUPERVISED)]
             lost = max(row["lost"] for row in both)
             waits = " / ".join(f"{row['stall']:.1f} ({row['worst stall']:.1f})" for row in both)
@@ -92,7 +92,7 @@ def as_markdown(result: dict[str, Any]) -> str:
     return "\n".join(lines)
 
 
-def _begin(manager: ClusterManager, way: str) -> None:
+def _start_cluster(manager: ClusterManager, way: str) -> None:
     """Start all nodes, with or without a supervisor."""
     manager.config.set("recovery.enabled", way == SUPERVISED)
     if way == UNSUPERVISED:
@@ -102,25 +102,25 @@ def _begin(manager: ClusterManager, way: str) -> None:
         raise BenchmarkError(result.message, where=way, fix="see the logs of that node")
 
 
-def _live_through(lab: Lab, manager: ClusterManager, kind: FaultKind, lasting: float) -> Judgement:
+def _run_with_fault(lab: Lab, manager: ClusterManager, kind: FaultKind, duration: float) -> Judgement:
     config = manager.config.load()
     address = f"{lab.node('head').cluster_address}:{config.head.head_port}"
     running = RunningWork(lab, WORK.programs, lab.node("head").python, address, {})
     time.sleep(BEFORE_SECONDS)
     injected = time.monotonic()
-    with inject(lab, kind, TARGET, duration=lasting or None):
-        time.sleep(lasting)
+    with inject(lab, kind, TARGET, duration=duration or None):
+        time.sleep(duration)
     fault = Fault("", kind.value, (TARGET,), injected, healed=time.monotonic())
     events = [*running.end(), history.as_event(fault)]
     return judge(history.history_of(sorted(events, key=lambda event: event.at)))
 
 
-def _medians(those: Sequence[dict[str, Any]]) -> dict[str, float]:
+def _medians(samples: Sequence[dict[str, Any]]) -> dict[str, float]:
     keys = ("asked", "failed", "lost", "stall")
-    return {key: round(median(one[key] for one in those), 2) for key in keys} | {
-        "worst stall": round(max(one["stall"] for one in those), 2)
+    return {key: round(median(sample[key] for sample in samples), 2) for key in keys} | {
+        "worst stall": round(max(sample["stall"] for sample in samples), 2)
     }
 
 
-def _shown(broken: dict[tuple[str, str], list[str]]) -> dict[str, list[str]]:
+def _format_broken(broken: dict[tuple[str, str], list[str]]) -> dict[str, list[str]]:
     return {f"{kind}, {way}": messages for (kind, way), messages in broken.items() if messages}

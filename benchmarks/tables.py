@@ -52,7 +52,7 @@ def _start(measurements: dict[str, Any]) -> Table:
         "today / manager",
         "lab CPU-s, manager / floor",
     )
-    for measured in _of(measurements, "start"):
+    for measured in _of_kind(measurements, "start"):
         samples = _samples(measured)
         cpu = " / ".join(_median([s.lab_cpu for s in valid(samples, way)], 0) for way in (MANAGER, FLOOR))
         table.add_row(
@@ -67,9 +67,9 @@ def _start(measurements: dict[str, Any]) -> Table:
 
 
 def _status(measurements: dict[str, Any]) -> Table:
-    columns = ("workers", "what", "calls that count", "median s", "min s", "max s", "client CPU-s")
+    columns = ("workers", "what", "valid calls", "median s", "min s", "max s", "client CPU-s")
     table = _table("status of a running cluster", *columns)
-    for measured in _of(measurements, "status"):
+    for measured in _of_kind(measurements, "status"):
         samples = _samples(measured)
         names = {BARE_TRUE: "only `true` on each node", BARE_PYTHON: "only a Python start on each node"}
         for way in (FIRST, NEXT, BARE_PYTHON, BARE_TRUE):
@@ -77,8 +77,8 @@ def _status(measurements: dict[str, Any]) -> Table:
             if values:
                 spread = (f"{value:.3f}" for value in (median(values), min(values), max(values)))
                 cpu = _median([s.client_cpu for s in valid(samples, way)], 3)
-                what = names.get(way, f"status_cluster, {way}")
-                table.add_row(str(measured["workers"]), what, str(len(values)), *spread, cpu)
+                label = names.get(way, f"status_cluster, {way}")
+                table.add_row(str(measured["workers"]), label, str(len(values)), *spread, cpu)
     return table
 
 
@@ -86,7 +86,7 @@ def _fanout(measurements: dict[str, Any]) -> Table:
     table = _table(
         "`true` on many connections, at most 50 at once", "case", "client", "wall s", "client CPU-s", "to ours"
     )
-    for measured in _of(measurements, "fanout"):
+    for measured in _of_kind(measurements, "fanout"):
         samples = _samples(measured)
         for case in measured["cases"]:
             for name in measured.get("clients", NAMES):
@@ -99,7 +99,7 @@ def _fanout(measurements: dict[str, Any]) -> Table:
 
 def _lab(measurements: dict[str, Any]) -> Table:
     table = _table("sage-lab up and down", "nodes", "up s", "down s")
-    for measured in _of(measurements, "lab"):
+    for measured in _of_kind(measurements, "lab"):
         samples = _samples(measured)
         for nodes in measured["nodes"]:
             table.add_row(str(nodes), shown_seconds(samples, f"up {nodes}"), shown_seconds(samples, f"down {nodes}"))
@@ -111,7 +111,7 @@ def _power_on(measurements: dict[str, Any]) -> Table:
     table = _table(
         "power on until a service answers: median seconds (all values)", "workers", *ways, "ratio; aim 1.3 x"
     )
-    for measured in _of(measurements, "power-on"):
+    for measured in _of_kind(measurements, "power-on"):
         samples = _samples(measured)
         table.add_row(
             str(measured["workers"]), *(shown_seconds(samples, way) for way in ways), shown_ratio(samples, *ways)
@@ -126,7 +126,7 @@ def _table(title: str, *columns: str) -> Table:
     return table
 
 
-def _of(measurements: dict[str, Any], kind: str) -> list[dict[str, Any]]:
+def _of_kind(measurements: dict[str, Any], kind: str) -> list[dict[str, Any]]:
     return [m for name, m in measurements.items() if name.split()[0] == kind and "samples" in m]
 
 

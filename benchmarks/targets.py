@@ -24,20 +24,22 @@ RATIOS = (
 def targets(measurements: dict[str, Any]) -> Table:
     """A row for each target that was measured."""
     table = Table("benchmark", "measured", "target", title="speed targets", title_justify="left")
-    for name, what, way, peer, limit in RATIOS:
+    for name, label, way, peer, limit in RATIOS:
         if samples := _samples(measurements, name):
-            table.add_row(what, shown_ratio(samples, way, peer), f"at most {limit:.2f} x")
+            table.add_row(label, shown_ratio(samples, way, peer), f"at most {limit:.2f} x")
     if samples := _samples(measurements, "burst"):
         aborted = sum(bool(sample.error or sample.details["retries"]) for sample in samples)
-        what = f"{measurements['burst']['workers']} workers started at once"
-        table.add_row(what, f"aborts in {aborted} of {len(samples)} rounds", "no abort in 10 rounds")
+        label = f"{measurements['burst']['workers']} workers started at once"
+        table.add_row(label, f"aborts in {aborted} of {len(samples)} rounds", "no abort in 10 rounds")
     if stalls := {r["way"]: r["stall"] for r in measurements.get("stall", {}).get("rows", ()) if r["work"] == "actors"}:
-        what = "an actor's stall after a killed raylet, with the supervisor / without"
-        table.add_row(what, f"{stalls[SUPERVISED]:.1f} s / {stalls[UNSUPERVISED]:.1f} s", "never worse with it")
+        label = "an actor's stall after a killed raylet, with the supervisor / without"
+        table.add_row(label, f"{stalls[SUPERVISED]:.1f} s / {stalls[UNSUPERVISED]:.1f} s", "never worse with it")
     for row in measurements.get("scale", {}).get("rows", ()):
         if (row["operation"], row["workers"]) == ("supervise", SIMULATED):
-            found = f"{row['watch_cores']:.2f} cores, {row['noticed']:.2f} s to detect, {row['memory'] / MIB:.0f} MiB"
-            table.add_row("supervisor of 1,000 simulated nodes", found, "0.2 cores, 0.3 s, 180 MiB")
+            measured = (
+                f"{row['watch_cores']:.2f} cores, {row['noticed']:.2f} s to detect, {row['memory'] / MIB:.0f} MiB"
+            )
+            table.add_row("supervisor of 1,000 simulated nodes", measured, "0.2 cores, 0.3 s, 180 MiB")
     return table
 
 

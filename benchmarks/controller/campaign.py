@@ -12,7 +12,7 @@ from typing import Any
 import yaml
 
 from benchmarks.controller.commands import Controller
-from benchmarks.controller.faults import HARM, killed
+from benchmarks.controller.faults import FAULTS, killed
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log
 from benchmarks.simulation.nodes import simulated_nodes
@@ -31,9 +31,7 @@ def run_campaign(rounds: int, kills: int, seed: int) -> dict[str, Any]:
     Returns each round's ``seed``, ``seconds`` and ``problem``, which is empty if nothing was lost.
     """
     if os.geteuid():
-        raise BenchmarkError(
-            "this user may not mount a disk that can be filled", where="controller", fix="run it as root"
-        )
+        raise BenchmarkError("mounting the test disk needs root", where="controller", fix="run it as root")
     kernel.unshare(kernel.CLONE_NEWNS)  # so that the mounts disappear with this process
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     results = []
@@ -46,22 +44,22 @@ def run_campaign(rounds: int, kills: int, seed: int) -> dict[str, Any]:
     return {"rounds": results}
 
 
-def _round(nodes: ConfigManager, directory: Path, chance: Random, kills: int) -> str:
+def _round(nodes: ConfigManager, directory: Path, rng: Random, kills: int) -> str:
     disk = directory / "disk"
     disk.mkdir(exist_ok=True)
     kernel.mount("sage-controller", disk, "tmpfs", options=DISK)
     controller = _controller(nodes, disk / "config.yaml", directory / "output")
     try:
         # In half of the rounds, the killed operations also start and stop a supervisor.
-        controller.config.set("recovery.enabled", chance.random() < 0.5)  # noqa: PLR2004
-        killed(controller, chance, kills)
+        controller.config.set("recovery.enabled", rng.random() < 0.5)  # noqa: PLR2004
+        killed(controller, rng, kills)
         controller.config.set("recovery.enabled", True)
-        for harm in chance.sample(HARM, len(HARM)):
-            controller.must("start")
-            harm(controller, chance)
+        for fault in rng.sample(FAULTS, len(FAULTS)):
+            controller.run_checked("start")
+            fault(controller, rng)
             controller.await_states("running")
-            controller.check(harm.__name__)
-        controller.must("stop")
+            controller.check(fault.__name__)
+        controller.run_checked("stop")
         controller.await_states("stopped")
         return f"supervisor {left} is left" if (left := controller.supervisors()) else ""
     except BenchmarkError as error:

@@ -23,7 +23,7 @@ from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.process import SupervisorProcess
 
 COMMAND_SECONDS = 60.0
-MOST_FILES = 16
+MAX_FILES = 16
 """The file limit for a configuration's directory: state, locks, and the temporary files of one killed writer."""
 UNREADABLE = ".unreadable"
 
@@ -61,17 +61,17 @@ class Controller:
         if process.exitcode is None:
             process.kill()
             process.join()
-            raise _wrong(f"'{' '.join(argv)}' did not end within {COMMAND_SECONDS:g} s", self._written())
-        output = self._written()
+            raise _error(f"'{' '.join(argv)}' did not end within {COMMAND_SECONDS:g} s", self._read_output())
+        output = self._read_output()
         if "Traceback" in output or process.exitcode not in (0, 1):
-            raise _wrong(f"'{' '.join(argv)}' ended with status {process.exitcode}", output)
+            raise _error(f"'{' '.join(argv)}' ended with status {process.exitcode}", output)
         return process.exitcode == 0, output
 
-    def must(self, *argv: str) -> str:
+    def run_checked(self, *argv: str) -> str:
         """Run a command that must succeed, waiting for any repair in progress. Returns its output."""
         success, output = self.run("--wait", f"{COMMAND_SECONDS / 2:g}", *argv)
         if not success:
-            raise _wrong(f"'{' '.join(argv)}' failed", output)
+            raise _error(f"'{' '.join(argv)}' failed", output)
         return output
 
     def states(self) -> dict[str, str]:
@@ -84,13 +84,13 @@ class Controller:
         """Wait until all nodes are in one of these states."""
         self.wait_for(lambda: set(self.states().values()) <= set(states), f"all nodes {' or '.join(states)}", seconds)
 
-    def wait_for(self, seen: Callable[[], bool], what: str, seconds: float = 30.0) -> None:
+    def wait_for(self, condition: Callable[[], bool], what: str, seconds: float = 30.0) -> None:
         """Wait until the condition is true. Raises BenchmarkError after ``seconds``."""
         deadline = time.monotonic() + seconds
-        while not seen():
+        while not condition():
             if time.monotonic() >= deadline:
                 last = "\n".join(map(str, self.events()[-20:]))
-                raise _wrong(f"not seen within {seconds:g} s: {what}", f"{self.states()}\n{last}")
+                raise _error(f"not seen within {seconds:g} s: {what}", f"{self.states()}\n{last}")
             time.sleep(0.05)
 
     def events(self) -> list[JournalEvent]:
@@ -109,10 +109,10 @@ class Controller:
         files = [file.name for file in self.config.path.parent.iterdir()]
         if any(name.endswith(UNREADABLE) for name in files):
             lost.append(f"a state file that had to be put aside: {files}")
-        if len(files) > MOST_FILES:
-            lost.append(f"order: files pile up, {files}")
+        if len(files) > MAX_FILES:
+            lost.append(f"cleanup of temporary files, {files}")
         if lost:
-            raise _wrong(f"lost after {after}: {', '.join(lost)}", text)
+            raise _error(f"lost after {after}: {', '.join(lost)}", text)
 
     def forget_damage(self) -> None:
         """Accept deliberate damage: take the current journal as the baseline, and delete the files set aside."""
@@ -123,13 +123,13 @@ class Controller:
 
     def supervisors(self) -> list[int]:
         """The processes that supervise this configuration, whatever its state files say."""
-        found = []
+        pids = []
         for process in psutil.process_iter():
             with suppress(psutil.Error):
                 argv = process.cmdline()
                 if argv[-1:] == ["supervise"] and str(self.config.path) in argv:
-                    found.append(process.pid)
-        return found
+                    pids.append(process.pid)
+        return pids
 
     def end(self) -> None:
         """Kill all supervisors of this configuration, whatever their state."""
@@ -143,9 +143,9 @@ class Controller:
         sys.stdout, sys.stderr = os.fdopen(1, "w"), os.fdopen(2, "w")
         main(["--config", str(self.config.path), *argv], prog_name="sage-cluster")
 
-    def _written(self) -> str:
+    def _read_output(self) -> str:
         return self._output.read_text(errors="replace")
 
 
-def _wrong(what: str, seen: str) -> BenchmarkError:
+def _error(what: str, seen: str) -> BenchmarkError:
     return BenchmarkError(f"{what}\n{seen[-3000:]}", where="the controller", fix="run the round with its seed again")

@@ -19,13 +19,13 @@ from sage_lab.machine import kernel
 
 PAUSE_SECONDS = 3.0
 """Longer than ``silent_after`` in `benchmarks.controller.campaign.RECOVERY`, after which a node counts as lost."""
-A_DAY = 86400
+DAY_SECONDS = 86400
 FORK = multiprocessing.get_context("fork")
 EDITS = 10
-KEPT_STATE = ("operation_lock", "supervisor_lock", "supervisor_states", "wanted", "journal", "journal_lock")
+STATE_FILES = ("operation_lock", "supervisor_lock", "supervisor_states", "wanted", "journal", "journal_lock")
 
 
-def killed(controller: Controller, chance: Random, kills: int) -> None:
+def killed(controller: Controller, rng: Random, kills: int) -> None:
     """Kill each operation ``kills`` times, at random moments and in random order."""
     operations = {
         "start": ["start"],
@@ -39,20 +39,20 @@ def killed(controller: Controller, chance: Random, kills: int) -> None:
     took = {}
     for name, argv in operations.items():
         began = time.monotonic()
-        controller.must(*argv, *_value(name, chance))
+        controller.run_checked(*argv, *_value(name, rng))
         took[name] = time.monotonic() - began
-        controller.must("start")
+        controller.run_checked("start")
     order = [name for name in operations for _ in range(kills)]
-    chance.shuffle(order)
+    rng.shuffle(order)
     for name in order:
-        process = controller.begin(*operations[name], *_value(name, chance))
-        moment = chance.uniform(0.0, took[name])
+        process = controller.begin(*operations[name], *_value(name, rng))
+        moment = rng.uniform(0.0, took[name])
         process.join(moment)
         process.kill()
         process.join()
         controller.check(f"'{name}' was killed after {moment:.3f} s")
     controller.run("scale", "remove", controller.spare)  # may fail: the spare may be half added or absent
-    controller.must("start")
+    controller.run_checked("start")
     controller.await_states("running")
     controller.check("the next start")
 
@@ -60,16 +60,16 @@ def killed(controller: Controller, chance: Random, kills: int) -> None:
 def supervisor_killed(controller: Controller, _: Random) -> None:
     """Kill the supervisor, and check that the next start launches exactly one new one."""
     os.kill(controller.supervision.pid(), signal.SIGKILL)
-    controller.must("start")
+    controller.run_checked("start")
     if len(controller.supervisors()) != 1:
-        raise BenchmarkError(f"supervisors: {controller.supervisors()}", where="after a kill", fix="one is right")
+        raise BenchmarkError(f"supervisors: {controller.supervisors()}", where="after a kill", fix="expected one")
 
 
-def asleep(controller: Controller, chance: Random) -> None:
+def asleep(controller: Controller, rng: Random) -> None:
     """Suspend an operation and the supervisor, as if the machine slept. No node may count as lost."""
     stopped = controller.supervision.pid()
     process = controller.begin("restart", "--rolling")
-    process.join(chance.uniform(0.0, 0.2))
+    process.join(rng.uniform(0.0, 0.2))
     for pid in (stopped, process.pid or 0):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP)
@@ -83,28 +83,28 @@ def asleep(controller: Controller, chance: Random) -> None:
     controller.wait_for(lambda: any(event["event"] == "paused" for event in controller.events()), "the pause")
 
 
-def clock_jump(controller: Controller, chance: Random) -> None:
+def clock_jump(controller: Controller, rng: Random) -> None:
     """Simulate a clock jump of up to a day. It shifts the kernel's boot time, which is used to identify processes."""
     lines = Path("/proc/stat").read_text().splitlines()
-    seconds = chance.randint(-A_DAY, A_DAY)
+    seconds = rng.randint(-DAY_SECONDS, DAY_SECONDS)
     moved = [f"btime {int(line.split()[1]) + seconds}" if line.startswith("btime") else line for line in lines]
     shown = controller.config.path.with_name("stat")
     shown.write_text("\n".join(moved) + "\n")
     kernel.mount(str(shown), Path("/proc/stat"), flags=kernel.MS_BIND)
     try:
         before = controller.supervision.pid()
-        controller.must("start")
+        controller.run_checked("start")
         if [before] != controller.supervisors():
-            raise BenchmarkError("another supervisor was begun", where=f"clock set by {seconds} s", fix="see its lock")
+            raise BenchmarkError("another supervisor started", where=f"clock set by {seconds} s", fix="see its lock")
         controller.await_states("running")
-        controller.must("stop")
-        controller.must("start")
+        controller.run_checked("stop")
+        controller.run_checked("start")
     finally:
         kernel.umount(Path("/proc/stat"))
         shown.unlink()
 
 
-def full_disk(controller: Controller, chance: Random) -> None:
+def full_disk(controller: Controller, rng: Random) -> None:
     """Fill the configuration's disk, and check that the cluster keeps running, is repaired, and can be stopped."""
     filler = controller.config.path.with_name("filler")
     with filler.open("wb", buffering=0) as file:
@@ -113,57 +113,57 @@ def full_disk(controller: Controller, chance: Random) -> None:
                 while file.write(b"x" * size):
                     pass
     try:
-        worker = chance.choice(controller.config.load().workers)
-        _fail(controller, worker.host)
+        worker = rng.choice(controller.config.load().workers)
+        _fail_worker(controller, worker.host)
         controller.await_states("running")
         success, output = controller.run("config", "set", "monitor.refresh_interval", "77")
         if success or os.strerror(errno.ENOSPC) not in output:
-            raise BenchmarkError(f"'config set' printed: {output}", where="a full disk", fix="name the reason")
-        controller.must("stop")
+            raise BenchmarkError(f"'config set' printed: {output}", where="a full disk", fix="report ENOSPC")
+        controller.run_checked("stop")
         controller.await_states("stopped")
         controller.run("start")
     finally:
         filler.unlink()
-    controller.must("start")
+    controller.run_checked("start")
 
 
-def torn_state(controller: Controller, chance: Random) -> None:
+def torn_state(controller: Controller, rng: Random) -> None:
     """Truncate or corrupt the state files, as a power cut or a bad disk would."""
-    for name in KEPT_STATE:
+    for name in STATE_FILES:
         file: Path = getattr(controller.paths, name)
         old = file.read_bytes() if file.exists() else b""
-        damage = [old[: chance.randint(0, len(old))], b"", b"\0" * len(old), chance.randbytes(200), b'{"head": 3}']
-        file.write_bytes(chance.choice(damage))
-    if chance.random() < 1 / len(damage):
+        damage = [old[: rng.randint(0, len(old))], b"", b"\0" * len(old), rng.randbytes(200), b'{"head": 3}']
+        file.write_bytes(rng.choice(damage))
+    if rng.random() < 1 / len(damage):
         controller.paths.supervisor_lock.unlink(missing_ok=True)
     controller.run("status")
-    controller.must("stop")
+    controller.run_checked("stop")
     controller.await_states("stopped")
     controller.wait_for(lambda: not controller.supervisors(), "the end of the supervisor")
-    controller.must("start")
+    controller.run_checked("start")
     controller.forget_damage()
 
 
-def edited(controller: Controller, chance: Random) -> None:
+def edited(controller: Controller, rng: Random) -> None:
     """Edit the configuration while operations change it. No edit may be lost."""
     path = controller.config.path
 
     def edit() -> None:
         for number in range(EDITS):
-            time.sleep(chance.uniform(0.0, 0.1))
-            _save(path, f"{path.read_text()}# edit {number}\n", in_place=chance.random() < 0.5)  # noqa: PLR2004
+            time.sleep(rng.uniform(0.0, 0.1))
+            _save(path, f"{path.read_text()}# edit {number}\n", in_place=rng.random() < 0.5)  # noqa: PLR2004
 
     editor = FORK.Process(target=edit)
     editor.start()
     for _ in range(EDITS):
-        controller.run("config", "set", "monitor.refresh_interval", str(chance.randint(1, 99)))
-    controller.must("scale", "add", controller.spare)
-    controller.must("scale", "remove", controller.spare)
-    _end_well(editor)
+        controller.run("config", "set", "monitor.refresh_interval", str(rng.randint(1, 99)))
+    controller.run_checked("scale", "add", controller.spare)
+    controller.run_checked("scale", "remove", controller.spare)
+    _join_and_check(editor)
     controller.kept |= {f"# edit {number}" for number in range(EDITS)}
 
 
-HARM = (supervisor_killed, asleep, clock_jump, full_disk, torn_state, edited)
+FAULTS = (supervisor_killed, asleep, clock_jump, full_disk, torn_state, edited)
 
 
 def _save(path: Path, text: str, *, in_place: bool) -> None:
@@ -175,18 +175,18 @@ def _save(path: Path, text: str, *, in_place: bool) -> None:
     path.with_name("saved").replace(path)
 
 
-def _fail(controller: Controller, worker: str) -> None:
+def _fail_worker(controller: Controller, worker: str) -> None:
     """Simulate a worker failure from a child process, so that this one stays single-threaded and safe to fork."""
     process = FORK.Process(target=lambda: ClusterManager(controller.config).workers.simulate_failure(worker))
     process.start()
-    _end_well(process)
+    _join_and_check(process)
 
 
-def _end_well(process: ForkProcess) -> None:
+def _join_and_check(process: ForkProcess) -> None:
     process.join()
     if process.exitcode:
         raise BenchmarkError(f"status {process.exitcode}", where="the campaign itself", fix="see its output")
 
 
-def _value(name: str, chance: Random) -> list[str]:
-    return [str(chance.randint(1, 99))] if name == "config set" else []
+def _value(name: str, rng: Random) -> list[str]:
+    return [str(rng.randint(1, 99))] if name == "config set" else []

@@ -17,7 +17,7 @@ from benchmarks.simulation.server import USER, addresses
 from sage_cluster import ConfigManager
 
 END_SECONDS = 30.0
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """A generous timeout in seconds: all nodes share one process, so they can answer later than real ones."""
 
 
@@ -33,7 +33,7 @@ def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
             port = (server.stdout.readline() if server.stdout else "").strip()
             if not port:
                 raise BenchmarkError(
-                    f"ended with status {server.wait(END_SECONDS)}; its own words are above",
+                    f"ended with status {server.wait(END_SECONDS)}; its messages are above",
                     where="simulated nodes",
                     fix="a node needs three file descriptors there: see 'ulimit -n'",
                 )
@@ -54,12 +54,12 @@ def _configuration(directory: Path, workers: int, port: int) -> Path:
             "user": USER,
             "key_path": str(directory / "key"),
             "known_hosts": str(directory / "known_hosts"),
-            "connect_timeout": PATIENCE,
+            "connect_timeout": TIMEOUT,
         },
         # start_concurrency matches ssh.max_connections; its default is meant for nodes that really run Ray.
-        "cluster": {"start_concurrency": 50, "answer_timeout": PATIENCE, "start_timeout": 600},
+        "cluster": {"start_concurrency": 50, "answer_timeout": TIMEOUT, "start_timeout": 600},
         # Do not start a supervisor automatically: it is measured separately.
-        "recovery": {"enabled": False, "suspect_after": PATIENCE, "silent_after": 2 * PATIENCE},
+        "recovery": {"enabled": False, "suspect_after": TIMEOUT, "silent_after": 2 * TIMEOUT},
         "workers_ssh_hosts": ",".join(f"{host}:{port}" for host in others),
     }
     path = directory / "config.yaml"

@@ -95,10 +95,10 @@ async def _command(cluster: SimulatedCluster, process: asyncssh.SSHServerProcess
 async def _probe_repeatedly(
     cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes], address: str, spec: dict[str, Any]
 ) -> None:
-    more = b"first"
-    while more:
+    request = b"first"
+    while request:
         process.stdout.write(f"{spec['message_frame']}{json.dumps(cluster.answer(address, 'probe', spec))}\n".encode())
-        more = await process.stdin.readline()
+        request = await process.stdin.readline()
     process.exit(0)
 
 
@@ -108,7 +108,7 @@ async def _watch(
     def send(message: dict[str, object]) -> None:
         process.stdout.write(f"{spec['message_frame']}{json.dumps(message)}\n".encode())
 
-    forget = cluster.watch(address, lambda: send({"ended": "raylet", "pid": 1}))
+    unwatch = cluster.watch(address, lambda: send({"ended": "raylet", "pid": 1}))
     try:
         pings = asyncio.ensure_future(process.stdin.read())
         while not pings.done():
@@ -116,7 +116,7 @@ async def _watch(
             await asyncio.wait([pings], timeout=spec["heartbeat_interval"])
         await pings
     finally:
-        forget()
+        unwatch()
     process.exit(0)
 
 
