@@ -7,10 +7,8 @@ from enum import Enum, auto
 
 KEEPALIVE = "RAY_grpc_client_keepalive_time_ms"
 DEFAULT_KEEPALIVE = "300000"
-LOST_TRIAL = (
-    "a trial of Ray Tune was not run again: set max_failures in the FailureConfig of its RunConfig, "
-    "and its storage_path to $SHARED_DIR"
-)
+_RESTARTS = "set max_failures in the FailureConfig of its RunConfig, and remove fail_fast if it is set"
+LOST_TRIAL = f"a trial of Ray Tune was not run again: {_RESTARTS}"
 LOST_TASK = "a task died and was not run again: give it max_retries"
 LOST_ACTOR = "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
 OF_SETUP = {
@@ -29,10 +27,7 @@ OF_SETUP = {
 """These explain any other error that comes with them."""
 OF_LIBRARIES = {
     "Trials did not complete|TuneError": LOST_TRIAL,
-    "TrainingFailedError|WorkerGroupError|ControllerError": (
-        "Ray Train did not restart its workers: set max_failures in the FailureConfig of its RunConfig, "
-        "and its storage_path to $SHARED_DIR"
-    ),
+    "TrainingFailedError|WorkerGroupError|ControllerError": f"Ray Train did not restart its workers: {_RESTARTS}",
 }
 """These explain errors of Ray Core that come with them."""
 OF_RAY_CORE = {

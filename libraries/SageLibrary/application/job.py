@@ -11,6 +11,7 @@ from typing import Self
 from sage_results.recording.findings import with_advice
 from SageLibrary.application.advice import Conditions, advice_for, advice_for_hang
 from SageLibrary.application.files import locate
+from SageLibrary.application.job_output import last_error, last_line
 from SageLibrary.application.matching import contains
 from SageLibrary.application.script import Script
 from SageLibrary.application.sources import (
@@ -23,9 +24,6 @@ from SageLibrary.application.sources import (
 )
 from SageLibrary.work.driver import Ended
 
-ERROR_LENGTH = 200
-"""The most characters of an error that are shown."""
-COLOUR = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 _PYTHON = re.compile(r"python[\d.]*")
 
 
@@ -93,22 +91,12 @@ def problem_of(ended: Ended, expected: str, status: int = 0, conditions: Conditi
     if ended.status is None:
         output = ended.output + ended.errors
         return with_advice(
-            f"it had not ended; its last output: {_last_line(output)}", *advice_for_hang(output, conditions)
+            f"it had not ended; its last output: {last_line(output)}", *advice_for_hang(output, conditions)
         )
     advice = advice_for(ended.output + ended.errors, conditions)
     if ended.status != status:
         wanted = f", should be {status}" if status else ""
-        return with_advice(f"it ended with status {ended.status}{wanted}: {_error(ended.errors)}", *advice)
+        return with_advice(f"it ended with status {ended.status}{wanted}: {last_error(ended.errors)}", *advice)
     if not contains(ended.output, expected):
-        return with_advice(f"its output ended with '{_last_line(ended.output)}', should have '{expected}'", *advice)
+        return with_advice(f"its output ended with '{last_line(ended.output)}', should have '{expected}'", *advice)
     return ""
-
-
-def _error(text: str) -> str:
-    """The last exception in what a program wrote, else its last line."""
-    found = re.findall(r"^[\w.]*(?:Error|Exception)\b.*", COLOUR.sub("", text), re.MULTILINE)
-    return found[-1][:ERROR_LENGTH] if found else _last_line(text)
-
-
-def _last_line(text: str) -> str:
-    return (COLOUR.sub("", text).strip().splitlines() or ["nothing"])[-1][-ERROR_LENGTH:]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
 
-from SageLibrary.application.job import COLOUR
+from SageLibrary.application.job_output import COLOUR, FORWARDED
 from SageLibrary.application.result_files import Content
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
@@ -16,8 +16,6 @@ from SageLibrary.work.driver import Ended
 
 SAME_OUTPUT = "same output"
 FINISH = "finish within"
-_FORWARDED = re.compile(r"\((raylet|autoscaler|[^)]*pid=\d+)[^)]*\) ")
-"""How a line begins that Ray forwards from other processes; it has their pids, and comes in any order."""
 
 
 @dataclass(frozen=True)
@@ -50,7 +48,7 @@ def own_output(ended: Ended, usual: Collection[str] | None = None) -> list[str]:
     """
     lines, is_in_message = [], False
     for line in filter(str.strip, COLOUR.sub("", ended.output).splitlines()):
-        if forwarded := _FORWARDED.match(line):
+        if forwarded := FORWARDED.match(line):
             is_in_message = is_in_message or forwarded[1] == "raylet"
         elif not is_in_message or usual is None or line in usual:
             lines.append(line)

@@ -12,7 +12,8 @@ from robot.api.deco import keyword
 
 from sage_lab.faults import FaultKind
 from SageLibrary.application.advice import OF_RAY_CORE as ADVICE
-from SageLibrary.application.job import ERROR_LENGTH, Job, problem_of
+from SageLibrary.application.job import Job, problem_of
+from SageLibrary.application.job_output import ERROR_LENGTH
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.arguments.checks import checked_by, fault_row
 from SageLibrary.arguments.faults import Faults

@@ -1,0 +1,42 @@
+"""A failed job's message quotes the program, not Ray's log."""
+
+from __future__ import annotations
+
+import pytest
+
+from SageLibrary.application.advice import advice_for
+from SageLibrary.application.job import problem_of
+from SageLibrary.work.driver import Ended
+
+NOISE = (
+    "\x1b[33m(raylet)\x1b[0m Raylet is terminated. Last lines:\n"
+    "    [2026-01-01 19:13:12,820 I 64 64] (raylet) worker_pool.cc:832: started\n"
+    "2026-01-01 19:12:43,847\tINFO worker.py:1680 -- Disconnected\n"
+)
+
+
+def test_a_wrong_output_is_quoted_without_noise():
+    assert "ended with '[1, 2]', should" in problem_of(Ended(0, f"[1, 2]\n{NOISE}", ""), "[9, 10]")
+
+
+@pytest.mark.parametrize(
+    ("errors", "quoted"),
+    [
+        ("no input given\n", "no input given"),
+        ('Traceback (most recent call last):\n  File "a.py"\nshop.SoldOut: item 3\nbye\n', "shop.SoldOut: item 3"),
+        (
+            "ray.train.WorkerGroupError: Training failed due to worker errors:\n[Rank 1 Error Snippet]:\n"
+            "A worker health check failed.\nWorker info: Worker(\n",
+            "worker errors: A worker health check failed.",
+        ),
+    ],
+)
+def test_the_cause_of_a_failure_is_quoted(errors, quoted):
+    assert problem_of(Ended(1, "", errors + NOISE), "").splitlines()[0].endswith(quoted)
+
+
+@pytest.mark.parametrize("error", ["TuneError", "WorkerGroupError"])
+def test_advice_on_restarts_names_fail_fast_and_not_the_storage(error):
+    (advice,) = advice_for(error)
+    assert "fail_fast" in advice
+    assert "storage_path" not in advice
