@@ -6,10 +6,22 @@ from enum import EnumType, StrEnum
 from typing import TYPE_CHECKING
 
 from sage_lab.faults.errors import UnknownFaultError
-from sage_lab.faults.families import clock, disk, environment, link, node, partition, process, resource, ssh
+from sage_lab.faults.families import (
+    clock,
+    dependency,
+    disk,
+    environment,
+    link,
+    node,
+    partition,
+    process,
+    resource,
+    shared_directory,
+    ssh,
+)
 from sage_lab.faults.kinds import Kind
 
-_FAMILIES = (process, node, partition, link, ssh, disk, resource, clock, environment)
+_FAMILIES = (process, dependency, node, partition, link, ssh, disk, shared_directory, resource, clock, environment)
 _ALL: tuple[Kind, ...] = tuple(kind for family in _FAMILIES for kind in family.KINDS)
 
 

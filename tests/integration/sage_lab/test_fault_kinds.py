@@ -62,11 +62,13 @@ import json, pathlib, subprocess, sys
 script = pathlib.Path.home() / "fake/ray/dashboard/dashboard.py"
 script.parent.mkdir(parents=True, exist_ok=True)
 script.write_text({FAKE!r})
+dependency = pathlib.Path("/var/tmp/sage-dependencies/fake")
+dependency.mkdir(parents=True, exist_ok=True)
 started = []
 for name in ("/fake/raylet", "/fake/gcs_server", "ray::IDLE", "ray::DashboardAgent", "python3"):
     process = subprocess.Popen(
         [name, str(script)], executable=sys.executable, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL, start_new_session=True,
+        stderr=subprocess.DEVNULL, start_new_session=True, cwd=dependency,
     )
     process.stdout.readline()
     stat = pathlib.Path(f"/proc/{{process.pid}}/stat").read_text()
@@ -83,6 +85,7 @@ for pid, start in json.loads(sys.argv[1]):
     except (ProcessLookupError, FileNotFoundError):
         pass
 shutil.rmtree("/home/sage/fake")
+shutil.rmtree("/var/tmp/sage-dependencies")
 """
 
 

@@ -1,0 +1,33 @@
+"""Faults of the directory that all nodes share. They affect every node, whichever is the target."""
+
+from __future__ import annotations
+
+from sage_lab.faults.kinds import Family, Kind
+from sage_lab.faults.means import OnNode
+from sage_lab.faults.on_node.disk_faults import FullDisk
+from sage_lab.faults.on_node.shared_directory_faults import VanishedDirectory
+from sage_lab.files import SHARED_DIRECTORY, TEMP_DIRECTORY
+from sage_lab.lab import Lab
+
+
+def _needs_own_directory(lab: Lab) -> str:
+    """Refuse a file system that the user has mounted: it may hold other people's data."""
+    return "" if lab.provider in {"container", "compose"} else "only container labs have their own shared directory"
+
+
+KINDS = (
+    Kind(
+        "shared directory full",
+        Family.DISK,
+        "Fills the shared directory, for all nodes.",
+        OnNode(FullDisk, {"directory": SHARED_DIRECTORY, "ray": TEMP_DIRECTORY, "leave": 0}, lasts=True),
+        besides=_needs_own_directory,
+    ),
+    Kind(
+        "shared directory gone",
+        Family.DISK,
+        "Hides the shared directory's files from all nodes and refuses new ones; files already open stay usable.",
+        OnNode(VanishedDirectory, {"directory": SHARED_DIRECTORY}, lasts=True),
+        besides=_needs_own_directory,
+    ),
+)
