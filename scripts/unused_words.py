@@ -21,7 +21,9 @@ from SageLibrary.arguments.vocabulary import plain
 ROOT = Path(__file__).resolve().parents[1]
 OPEN_ENDED_KINDS = {"argument", "time", "node"}
 """Open-ended kinds of value, whose members need not each appear in a suite."""
-VARIABLE_PART = re.compile(r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*")
+VARIABLE_PART = re.compile(
+    r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*|(?<=^dependency) .*"
+)
 """Matches the variable part after a term such as 'stall at most'."""
 KNOWN = {
     "corrupting": "needs sch_netem, which container hosts often lack; tests/integration covers it",

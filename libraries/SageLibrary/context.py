@@ -16,6 +16,7 @@ from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, Deploymen
 from sage_cluster.operations.operations import Operations
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
+from SageLibrary.application.dependency_server import DependencyServer
 from SageLibrary.cleanups import Cleanups
 from SageLibrary.managers.by_command import ManagersByCommand
 from SageLibrary.managers.choice import chosen, cluster_manager
@@ -51,6 +52,7 @@ class Context:
         """Each is called with the targets of a fault, just before it is injected."""
         self.application_logs = LogOffsets()
         """Where the logs ended when the current application started."""
+        self.dependencies: dict[str, DependencyServer] = {}
         self._lab: Lab | None = None
         self.requested_packages: dict[tuple[str, ...], list[str]] = {}
         """The requirements that applications have named, by those that were deployed for them."""

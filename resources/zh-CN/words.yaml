@@ -11,23 +11,31 @@ arguments:
   ask: 请求
   before: 之前
   body: 请求体
+  body_file: 请求体文件
   callers: 调用者数
+  check: 事后检查
+  check_during: 期间检查
   command: 命令
   comparison: 比较
   count: 数量
   cpus: CPU数
+  data: 数据文件
   deadline: 期限
   down: 断开
   during: 期间操作
   environment: 环境变量
   expect: 应含
+  expect_upgraded: 升级后应含
   event: 事件
   expected: 期望
+  faults: 各故障
   field: 字段
   force: 强制
   gpus: GPU数
+  headers: 请求头
   host: 主机
   host_keys: 主机密钥策略
+  init: 初始化文件
   issue: 问题编号
   job: 作业
   key: 键
@@ -60,9 +68,11 @@ arguments:
   programs: 各程序
   rate: 速率
   ray: Ray版本
+  read_back: 回读
   reason: 理由
   release: 版本
   repaired: 修复
+  requests: 请求文件
   requirements: 各需求
   results: 结果文件
   rolling: 滚动
@@ -83,6 +93,7 @@ arguments:
   touched: 触及
   until: 止于
   up: 接通
+  upgrade: 升级到
   user: 用户
   value: 值
   wanted: 想要的数量
@@ -105,6 +116,8 @@ faults:
   dashboard killed: 仪表盘被杀死
   agent stopped: 代理被暂停
   worker process killed: 工作进程被杀死
+  dependency killed: 依赖被杀死
+  dependency stopped: 依赖被暂停
   power cut: 断电
   reboot: 重启
   reset: 硬复位
@@ -137,6 +150,8 @@ faults:
   disk read only: 磁盘只读
   read only temp dir: 临时目录只读
   unwritable temp dir: 临时目录不可写
+  shared directory full: 共享目录已满
+  shared directory gone: 共享目录消失
   cpu hog: CPU被占满
   memory hog: 内存被占满
   process table exhausted: 进程表耗尽
@@ -153,6 +168,7 @@ faults:
 
 operations:
   rolling restart: 滚动重启
+  no fault: 无故障
 
 targets:
   the head: 头节点
@@ -167,6 +183,7 @@ targets:
   a node with a replica of: 部署的副本所在节点
   a node with a gpu: 有GPU的节点
   a node with label: 带标签的节点
+  dependency: 依赖
 
 workloads:
   actors: Actor
@@ -186,6 +203,8 @@ promises:
   answer at least: 至少回答
   p99 at most: p99不超过
   replicas return within: 副本恢复不超过
+  lose no write: 写入不丢失
+  duplicate no write: 写入不重复
   same output: 输出相同
   finish within: 用时不超过
 

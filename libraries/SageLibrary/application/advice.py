@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from enum import Enum, auto
 
+from sage_lab.files import SHARED_DIRECTORY
+
 KEEPALIVE = "RAY_grpc_client_keepalive_time_ms"
 DEFAULT_KEEPALIVE = "300000"
 _RESTARTS = "set max_failures in the FailureConfig of its RunConfig, and remove fail_fast if it is set"
@@ -25,6 +27,11 @@ OF_SETUP = {
     ),
 }
 """These explain any other error that comes with them."""
+OF_STORAGE = {
+    f"No space left on device|Permission denied.*{SHARED_DIRECTORY}|{SHARED_DIRECTORY}.*Permission denied": (
+        "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
+    ),
+}
 OF_LIBRARIES = {
     "Trials did not complete|TuneError": LOST_TRIAL,
     "TrainingFailedError|WorkerGroupError|ControllerError": f"Ray Train did not restart its workers: {_RESTARTS}",
@@ -54,7 +61,7 @@ AFTER_POWER_CUT = (
 HANG = (
     "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
 )
-RETRIES = {*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR}
+RETRIES = {*OF_STORAGE.values(), *OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR}
 
 
 class Conditions(Enum):
@@ -75,7 +82,7 @@ def advice_for_hang(output: str, conditions: Conditions = Conditions.SLOW_FAILOV
 def advice_for(output: str, conditions: Conditions = Conditions.FAULT) -> list[str]:
     """The changes to the application or its test that would help; none for errors that are not known."""
     useless = RETRIES if conditions is Conditions.NO_FAULT else set()
-    for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
+    for table in (OF_SETUP, OF_STORAGE, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
         if found := [text for errors, text in table.items() if text not in useless and re.search(errors, output)]:
             return found
     return []

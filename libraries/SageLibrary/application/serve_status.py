@@ -33,6 +33,12 @@ class ServeStatus:
         return bool(states) and states <= allowed and all(_has_its_replicas(one) for _, one in self.deployments)
 
     @property
+    def is_rolled_out(self) -> bool:
+        """Whether every application runs, and no replica of an earlier version can be left."""
+        states = {application["state"] for application in self.applications.values()}
+        return states == {RUNNING} and all(set(one["replicas"]) <= {RUNNING, "STARTING"} for _, one in self.deployments)
+
+    @property
     def autoscales(self) -> bool:
         return any(deployment.get("min_replicas") is not None for _, deployment in self.deployments)
 

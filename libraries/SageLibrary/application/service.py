@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Self
 
@@ -77,6 +77,27 @@ class Service:
                 _check_module(one["import_path"], sources)
         return cls(application, config, sources, program)
 
+    def next_version(self, application: str) -> Service:
+        """Return another version, which inherits the requirements and the environment. Raises ValueError."""
+        check_upgrade(application)
+        directory = self.sources.path
+        if application.lower().endswith(CONFIG_SUFFIXES):
+            file = locate(application, "Serve config")
+            config = _read_config(file)
+            own = _directory_of(config, file)
+            if _has_module(own, _module_file(config["applications"][0]["import_path"])):
+                directory = own
+            located = str(file)
+        else:
+            located = application
+        if not self.program:
+            new = Service.of(located, working_dir=str(directory), requirements=", ".join(self.sources.requirements))
+            if not new.program:
+                return replace(
+                    new, name=application, sources=replace(new.sources, environment=self.sources.environment)
+                )
+        raise ValueError(f"{self.name} cannot be upgraded to {application}: one deploys itself; use two Serve configs")
+
     @property
     def port(self) -> int:
         return int((self.config.get("http_options") or {}).get("port", DEFAULT_PORT))
@@ -93,6 +114,14 @@ class Service:
                 variables["PYTHONPATH"] = python_path
             application["runtime_env"] = {**own, "working_dir": working_dir, "env_vars": variables}
         return config
+
+
+def check_upgrade(application: str) -> None:
+    """Raise ValueError unless this names a valid Serve config or an import path."""
+    if not is_service_name(application):
+        raise ValueError(f"cannot upgrade to '{application}'; name a Serve config or an import path")
+    if application.lower().endswith(CONFIG_SUFFIXES):
+        _read_config(locate(application, "Serve config"))
 
 
 def is_service_name(text: str) -> bool:

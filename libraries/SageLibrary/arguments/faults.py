@@ -13,11 +13,14 @@ from SageLibrary.arguments.target import AND, Target
 from SageLibrary.arguments.vocabulary import nearest, plain, reader_of
 
 ROLLING_RESTART = "rolling restart"
+NO_FAULT = "no fault"
+NOT_INJECTED = (ROLLING_RESTART, NO_FAULT)
+"""Entries of the fault column that are not in the lab's catalogue."""
 _read_kind = reader_of(FaultKind, "fault")
 
 
 class Faults(str):
-    """A fault, several simultaneous faults (``power cut + frozen``), or ``rolling restart``."""
+    """A fault, several simultaneous faults (``power cut + frozen``), ``rolling restart`` or ``no fault``."""
 
     __slots__ = ()
 
@@ -26,12 +29,15 @@ class Faults(str):
         """Parse faults joined by ``+``. Raises ValueError for an unknown one."""
         names = []
         for part in re.split(r"\s*[+\uff0b]\s*", text.strip()):
-            if ROLLING_RESTART in nearest(part, [ROLLING_RESTART, *(kind.value for kind in FaultKind)]):
-                if plain(part) != ROLLING_RESTART:
-                    raise ValueError(f"unknown fault '{part}'; did you mean '{ROLLING_RESTART}'?")
-                names.append(ROLLING_RESTART)
+            hint = nearest(part, [*NOT_INJECTED, *(kind.value for kind in FaultKind)])
+            if plain(part) in NOT_INJECTED:
+                names.append(plain(part))
+            elif any(name in hint for name in NOT_INJECTED):
+                raise ValueError(f"unknown fault '{part}'{hint}")
             else:
                 names.append(_read_kind(part).value)
+        if NO_FAULT in names and len(names) > 1:
+            raise ValueError(f"'{NO_FAULT}' cannot be combined with a fault; remove it from '{text}'")
         return cls(AND.join(names))
 
     @property
@@ -55,7 +61,7 @@ def options_by_fault(
 
     Raises ValueError for a wrong value, and for an unknown name, with the nearest option or one of ``arguments``.
     """
-    kinds = {name: kind_of(name) for name in faults if name != ROLLING_RESTART}
+    kinds = {name: kind_of(name) for name in faults if name not in NOT_INJECTED}
     names = {name: [option.name for option in kind.options] for name, kind in kinds.items()}
     known = list(dict.fromkeys(option for own in names.values() for option in own))
     for name in options:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
+from SageLibrary.arguments.cell import escaped
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.target import Target
@@ -21,3 +22,17 @@ class Row:
     during: str
     when: Moment
     options: Mapping[str, object]
+    check: str = ""
+    """A shell command that must succeed after the recovery."""
+    check_during: str = ""
+    upgrade: str = ""
+    """The version of a service to deploy meanwhile."""
+
+    def cells(self, *middle: object) -> list[str]:
+        """Return the row as a suite has it. ``middle`` follows the duration: a workload, and promises."""
+        when = self.when if self.during or self.when != Moment() else ""
+        named = {"during": self.during, "when": when, "upgrade": self.upgrade, "check": self.check}
+        named |= {"check_during": self.check_during, **self.options}
+        cells = [self.faults, self.target, f"{self.lasting.total_seconds():g} s", *middle]
+        cells += [f"{name}={value}" for name, value in named.items() if str(value)]
+        return [escaped(str(cell)) for cell in cells]

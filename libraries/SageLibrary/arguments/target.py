@@ -6,12 +6,24 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Self
 
+from sage_lab.faults.on_node.dependency_faults import DEPENDENCY_HOME
 from sage_lab.providers import Machine
 from SageLibrary.arguments.node_name import is_node, names
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.ray_processes import WORK, labels_of, replicas_on, resources_of, titles_on, work_on
 
-__all__ = ["ACTOR", "AND", "EACH_COMPONENT", "LABEL", "REPLICA_OF", "WORDS", "WORK", "NoSuchNodeError", "Target"]
+__all__ = [
+    "ACTOR",
+    "AND",
+    "DEPENDENCY",
+    "EACH_COMPONENT",
+    "LABEL",
+    "REPLICA_OF",
+    "WORDS",
+    "WORK",
+    "NoSuchNodeError",
+    "Target",
+]
 
 AND = " + "
 ACTOR = "the node of actor"
@@ -20,6 +32,8 @@ REPLICA_OF = "a node with a replica of"
 """What follows is the name of a Ray Serve deployment."""
 EACH_COMPONENT = "each component"
 """Repeats a row of a job or service until it has hit every deployment, actor class and placement group."""
+DEPENDENCY = "dependency"
+"""The prefix of a name from `Start Dependency`."""
 LABEL = "a node with label"
 """What follows is ``name=value``, or a name alone."""
 
@@ -63,6 +77,10 @@ def _resources(node: Machine) -> set[str]:
     return {name for name, amount in resources_of(node).items() if amount}
 
 
+def _dependencies(node: Machine) -> set[str]:
+    return set(node.run(["ls", DEPENDENCY_HOME]).stdout.split())
+
+
 def _only_for_applications(_: list[Machine]) -> list[Machine]:
     raise ValueError(
         f"'{EACH_COMPONENT}' has to be the only target of 'Job Should Survive' or 'Service Should Survive'"
@@ -87,7 +105,7 @@ class Target(str):
 
     The descriptions are: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
     replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
-    CLASS, and for a job or service: each component. A spare can be targeted only by name.
+    CLASS, dependency NAME, and for a job or service: each component. Only a name or a dependency targets a spare.
     """
 
     __slots__ = ()
@@ -101,15 +119,21 @@ class Target(str):
     def parts(self) -> list[Target]:
         return [Target(part) for part in self.split(AND)]
 
+    @property
+    def dependencies(self) -> list[str]:
+        """The dependencies that this target names."""
+        return [part.removeprefix(f"{DEPENDENCY} ") for part in self.parts if part.startswith(f"{DEPENDENCY} ")]
+
     def resolved(self, lab: Sequence[Machine]) -> Target:
         """This target with each description of one node replaced by its name. AssertionError if none matches."""
         found = [(part, part.nodes(lab)) for part in self.parts]
-        return Target(AND.join(nodes[0] if len(nodes) == 1 else part for part, nodes in found))
+        return Target(
+            AND.join(nodes[0] if len(nodes) == 1 and not part.dependencies else part for part, nodes in found)
+        )
 
     def nodes(self, lab: Sequence[Machine]) -> list[str]:
         """The names of the lab's nodes that match now. Raises AssertionError if none does."""
-        members = [node for node in lab if node.role != "spare"]
-        return list(dict.fromkeys(name for part in self.parts for name in _nodes(part, members)))
+        return list(dict.fromkeys(name for part in self.parts for name in _nodes(part, lab)))
 
 
 def _phrase(text: str) -> str:
@@ -117,14 +141,18 @@ def _phrase(text: str) -> str:
     if phrase.startswith(f"{LABEL} "):  # labels are case-sensitive
         label = text.split(maxsplit=len(LABEL.split()))[-1]
         return f"{LABEL} {'='.join(part.strip() for part in label.split('=', 1))}"
-    if phrase in WORDS or is_node(phrase) or phrase.startswith((f"{ACTOR} ", f"{REPLICA_OF} ")):
+    if phrase in WORDS or is_node(phrase) or phrase.startswith((f"{ACTOR} ", f"{REPLICA_OF} ", f"{DEPENDENCY} ")):
         return phrase
     hint = nearest(text, [*WORDS, *names()], joined=True)
-    known = ", ".join([*WORDS, f"{REPLICA_OF} NAME", f"{LABEL} NAME=VALUE", f"{ACTOR} NAME"])
+    known = ", ".join([*WORDS, f"{REPLICA_OF} NAME", f"{LABEL} NAME=VALUE", f"{ACTOR} NAME", f"{DEPENDENCY} NAME"])
     raise ValueError(f"unknown target '{text}'{hint} Targets are: {known}, or a node's name")
 
 
-def _nodes(phrase: str, members: list[Machine]) -> list[str]:
+def _nodes(phrase: str, lab: Sequence[Machine]) -> list[str]:
+    members = [node for node in lab if node.role != "spare"]
+    if wanted := Target(phrase).dependencies:
+        spares = [node for node in lab if node.role == "spare" and node.health().state == "running"]
+        return [_first_with(spares, wanted[0], f"dependency '{wanted[0]}'", _dependencies).name]
     if phrase.startswith(ACTOR):
         actor = plain(phrase.removeprefix(ACTOR))
         return [_first_with(members, actor, f"actor '{actor}'", _actors).name]

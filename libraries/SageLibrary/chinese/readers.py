@@ -13,7 +13,7 @@ from sage_cli.characters import half_width
 from sage_lab.faults import FaultKind
 from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT, JobPromise
 from SageLibrary.arguments import times
-from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
+from SageLibrary.arguments.faults import NOT_INJECTED, Faults
 from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG, Moment
 from SageLibrary.arguments.node_name import Host, NodeName, names
@@ -45,15 +45,16 @@ def reader_of(members: type[Word], chinese: dict[str, str], what: str) -> Callab
 
 
 def read_faults(text: str) -> Faults:
-    """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”。"""
+    """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”“无故障”。"""
     read = reader_of(FaultKind, words().faults, "故障")
-    restarts = {ROLLING_RESTART, words().operations[ROLLING_RESTART]}
-    return Faults(AND.join(ROLLING_RESTART if part in restarts else read(part).value for part in _parts(text)))
+    others = {word: name for name in NOT_INJECTED for word in (name, words().operations[name])}
+    return Faults(AND.join(others.get(part) or read(part).value for part in _parts(text)))
 
 
 def read_target(text: str) -> Target:
     """节点名，或者：头节点、一个工作节点、两个工作节点、所有工作节点、每个节点、最忙的工作节点、有副本的节点、
-    部署的副本所在节点 NAME、有GPU的节点、带标签的节点 NAME=VALUE、Actor所在节点 NAME；几个目标用 + 连接。
+    部署的副本所在节点 NAME、有GPU的节点、带标签的节点 NAME=VALUE、Actor所在节点 NAME、依赖 NAME；
+    几个目标用 + 连接。
     """
     try:
         return Target.parse(AND.join(_in_english(part, words().targets) for part in _parts(text)))
@@ -89,7 +90,7 @@ def read_workload(text: str) -> Workload:
 
 def read_promise(text: str) -> Promise:
     """对工作的要求：保持正确、什么也不丢、按文档失败、最多停顿 10 秒、至少回答 99.9 %、p99不超过 500 毫秒、
-    副本恢复不超过 60 秒。
+    副本恢复不超过 60 秒、写入不丢失、写入不重复。
     """
     chinese = words().promises
     at_most = chinese[LATENCY].removeprefix("p99")

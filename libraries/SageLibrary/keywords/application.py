@@ -1,4 +1,4 @@
-"""Keywords for an application's packages, worker resources, logs and metrics."""
+"""Keywords for an application's packages, dependencies, worker resources, logs and metrics."""
 
 from __future__ import annotations
 
@@ -11,19 +11,24 @@ from robot.api.deco import keyword
 
 from sage_cli.sizes import parse_size
 from sage_lab.providers import Machine
+from SageLibrary.application.dependency import dependency_of
 from SageLibrary.application.sources import resolve_requirements, split_list
 from SageLibrary.arguments.checks import checked_by
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.metrics import scrape, total
+from SageLibrary.steps.dependencies import start_dependency
 from SageLibrary.steps.packages import install_requirements
 from SageLibrary.steps.staging import members
 from SageLibrary.steps.worker_settings import declare_worker
 from SageLibrary.waiting import wait_until
 
 EVERY_NODE = Target("every node")
+SPARE_NODE = NodeName(SPARE)
+DEPENDENCY_START = timedelta(minutes=1)
 LOG_DELAY = timedelta(seconds=10)
 METRIC_DELAY = timedelta(seconds=30)
 
@@ -48,6 +53,10 @@ def _worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
     return given
 
 
+def _check_dependency(arguments: Mapping[str, Any]) -> None:
+    dependency_of(*(arguments[name] for name in ("name", "command", "port", "init")))
+
+
 def _has_text(arguments: Mapping[str, Any]) -> None:
     if not arguments["text"].strip():
         raise ValueError("the text is empty, and every log would contain it")
@@ -67,6 +76,30 @@ class ApplicationKeywords(Component):
         | Install Requirements | etl/requirements.txt | ray[serve] |
         """
         install_requirements(self.context, _requirements({"requirements": requirements}))
+
+    @keyword
+    @checked_by(_check_dependency)
+    def start_dependency(
+        self,
+        name: str,
+        *,
+        command: str = "",
+        port: int | None = None,
+        init: str = "",
+        node: NodeName = SPARE_NODE,
+        timeout: timedelta = DEPENDENCY_START,
+    ) -> None:
+        """Runs a server on a spare node until the end of the test, or of the suite in a suite setup.
+
+        ``postgresql`` and ``redis`` are built in; any other needs a shell ``command`` and its ``port``. Fails if the
+        program is missing or the port is not ready within ``timeout``. Later jobs and services get the address in
+        variables such as ``REDIS_HOST``, ``REDIS_PORT`` and ``REDIS_URL``. Faults can target ``dependency redis``; the
+        server is then restarted with its data.
+
+        | Start Dependency | postgresql | init=orders/schema.sql |
+        | Start Dependency | cache | command=memcached -l $HOST -p $PORT | port=11211 |
+        """
+        start_dependency(self.context, dependency_of(name, command, port, init), node, timeout)
 
     @keyword
     @checked_by(_worker_settings)

@@ -17,6 +17,7 @@ from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
+from SageLibrary.steps.dependencies import restore_dependencies
 from SageLibrary.steps.faults import Options, disturb, hold_fault, inject_into, inject_on
 from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state
 from SageLibrary.steps.operations import ensure_running
@@ -208,6 +209,7 @@ class FaultKeywords(Component):
         """
         for fault in heal_all(self.context.lab):
             logger.info(f"healed: {fault.kind.value} on {', '.join(fault.targets)}")
+        restore_dependencies(self.context)
 
     @keyword(tags=breaks("raylet killed"))
     def simulate_failure(self, worker: NodeName) -> None:

@@ -89,6 +89,8 @@ class OwnJobKeywords(Component):
         *should: JobPromise,
         during: str = "",
         when: Moment = AT_ONCE,
+        check: str = "",
+        check_during: str = "",
         **options: str,
     ) -> None:
         """Runs the job of `Submit Job` again and injects a fault while the job has work on the target.
@@ -96,14 +98,14 @@ class OwnJobKeywords(Component):
         Fails unless the job ends as `Submit Job` requires, writes the same result files as without faults, and keeps
         the promises in ``should``: ``same output``, ``finish within 60 s``. The message suggests a Ray setting if one
         is known to help. The test is inconclusive if the fault missed the job. For the other arguments, see
-        `Work Should Survive`.
+        `Work Should Survive`, and for ``check`` and ``check_during`` `Service Should Survive`.
 
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |
         """
         if not self._jobs:
             raise AssertionError("there is no job; use 'Submit Job' first, in this test or in the suite's setup")
-        row = Row(Faults.parse(kind), target, lasting, during, when, options)
+        row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
         self.add_to_message(f"{row.faults}: {self._jobs[-1].survive(row, should)}")
 
     @keyword

@@ -8,8 +8,8 @@ from typing import Any
 
 from robot.api.deco import keyword
 
-from SageLibrary.application.service import Service
-from SageLibrary.application.traffic import Probe
+from SageLibrary.application.request_mix import RequestMix
+from SageLibrary.application.service import Service, check_upgrade
 from SageLibrary.arguments.checks import checked_by, fault_row
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
@@ -27,8 +27,16 @@ START = timedelta(minutes=2)
 
 
 def _check_service(arguments: Mapping[str, Any]) -> None:
-    Service.of(**{name: arguments[name] for name in ("application", "working_dir", "requirements", "environment")})
-    Probe(*(arguments[name] for name in ("ask", "body", "status", "expect", "field", "rate")))
+    service = Service.of(
+        **{name: arguments[name] for name in ("application", "working_dir", "requirements", "environment")}
+    )
+    RequestMix(arguments, service.sources.path)
+
+
+def _check_row(arguments: Mapping[str, Any]) -> None:
+    fault_row(arguments)
+    if arguments["upgrade"]:
+        check_upgrade(arguments["upgrade"])
 
 
 class ServiceKeywords(Component):
@@ -57,6 +65,12 @@ class ServiceKeywords(Component):
         field: str = "",
         rate: float = 10.0,
         timeout: timedelta = START,
+        headers: str = "",
+        body_file: str = "",
+        data: str = "",
+        read_back: str = "",
+        expect_upgraded: str = "",
+        requests: str = "",
     ) -> None:
         """Deploys a Ray Serve config, RayService manifest, import path or script, replacing the previous service.
 
@@ -65,17 +79,25 @@ class ServiceKeywords(Component):
         ``ray[serve]`` and the config's ``pip`` packages are installed automatically. The service is deleted at the end
         of the test, or of the suite if the suite setup deployed it.
 
+        ``requests`` is a CSV file of several weighted requests. ``{{column}}`` inserts a value from the CSV file
+        ``data``, ``{{unique}}`` a new number for each request, and ``{{env.NAME}}`` a secret into ``headers``.
+        ``read_back`` marks a request as a write, and reads it after each row. See ``docs/real-services.md``.
+
         | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
+        | Serve Application | orders/serve.yaml | requests=requests.csv |
         """
         service = Service.of(application, working_dir=working_dir, requirements=requirements, environment=environment)
+        sent = {"ask": ask, "headers": headers, "body": body, "body_file": body_file, "data": data, "rate": rate}
+        expected = {"status": status, "expect": expect, "field": field, "expect_upgraded": expect_upgraded}
+        mix = RequestMix({**sent, **expected, "read_back": read_back, "requests": requests}, service.sources.path)
+        mix.load_secrets()
         for earlier in self._services:
             earlier.shut_down()
-        probe = Probe(ask, body, status, expect, field, rate)
-        self._services.append(ServedApplication(self.context, service, probe, timeout))
+        self._services.append(ServedApplication(self.context, service, mix, timeout))
         self.context.cleanups.add(self._services.pop)
 
     @keyword(tags=breaks())
-    @checked_by(fault_row)
+    @checked_by(_check_row)
     def service_should_survive(
         self,
         kind: Faults,
@@ -84,20 +106,29 @@ class ServiceKeywords(Component):
         *should: Promise,
         during: str = "",
         when: Moment = AT_ONCE,
+        check: str = "",
+        check_during: str = "",
+        upgrade: str = "",
         **options: str,
     ) -> None:
         """Sends requests to the service of `Serve Application` while a fault is injected and healed.
 
         Fails on a wrong answer, if a replica does not return, or if a promise in ``should`` is broken:
         ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers), ``p99 at most 500 ms``,
-        ``replicas return within 60 s``. The test is inconclusive if the target had no replica. Requests go from this
-        machine to a proxy that the fault does not hit. For the other arguments, see `Work Should Survive`.
+        ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is inconclusive if the
+        target had no replica, or is a dependency that the service was not using. Requests go from this machine to a
+        proxy that the fault does not hit.
+
+        ``check_during`` and ``check`` are shell commands that must succeed during the fault and after the recovery.
+        ``upgrade`` deploys another version meanwhile. For the other arguments, see `Work Should Survive`.
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |
+        | Service Should Survive | power cut | dependency postgresql | 5 s | lose no write | duplicate no write |
+        | Service Should Survive | no fault | every node | 0 s | lose nothing | upgrade=orders/v2.yaml |
         """
         if not self._services:
             raise AssertionError(
                 "there is no service; use 'Serve Application' first, in this test or the suite's setup"
             )
-        row = Row(Faults.parse(kind), target, lasting, during, when, options)
+        row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade)
         self.add_to_message(f"{row.faults}: {self._services[-1].survive(row, should)}")

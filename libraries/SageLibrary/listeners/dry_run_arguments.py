@@ -20,7 +20,7 @@ def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: resul
     check_keyword = getattr(keyword.owner.instance, "check_keyword", None) if keyword.owner else None
     if check_keyword is None:
         return
-    problem = _misspelt(data, keyword, has_failed=outcome.failed)
+    problem = _repeated(data, keyword) or _misspelt(data, keyword, has_failed=outcome.failed)
     if not problem and not outcome.failed:
         try:
             args, named = keyword.args.resolve(
@@ -40,6 +40,17 @@ def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: resul
 def _converters(library: running.TestLibrary) -> Any:  # noqa: ANN401 - Robot has no public type for them
     """Robot inspects every converter again for each call of a keyword, which takes most of a dry run's time."""
     return library.converters
+
+
+def _repeated(data: running.Keyword, keyword: running.LibraryKeyword) -> str:
+    """Describe a named argument that is given twice. Robot silently takes the last value."""
+    spec = keyword.args
+    names = [found[1] for cell in data.args if (found := re.match(r"(\w+)=", str(cell)))]
+    for name in names:
+        if names.count(name) > 1 and (spec.var_named or name in spec.named):
+            fix = "list several requests in a file, and name it in requests=" if name == "ask" else "remove one"
+            return f"the argument '{name}' is given twice; {fix}"
+    return ""
 
 
 def _misspelt(data: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:

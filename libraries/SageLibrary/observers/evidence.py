@@ -15,6 +15,7 @@ from sage_lab import Lab, LabError
 from sage_lab.faults import events as fault_events
 from sage_results.report.failures import BEGIN, HEADING
 from sage_results.report.levels import POLL
+from SageLibrary.redaction import redact
 
 FILE_BYTES = 500_000
 COLLECT_SECONDS = 10.0
@@ -61,7 +62,7 @@ def collect(lab: Lab, directory: Path, begin: float, names: Collection[str] = tu
                 text = done.stdout + done.stderr
             except LabError as error:
                 text = str(error)
-            (directory / node / name).write_bytes(text.encode()[:FILE_BYTES])
+            (directory / node / name).write_bytes(redact(text).encode()[:FILE_BYTES])
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(query, [node.name for node in lab.nodes]))

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from sage_lab.providers import Machine
+from SageLibrary.redaction import redact
 
 PROGRAM = """
 import json, pathlib, sys
@@ -47,7 +48,7 @@ class LogOffsets:
             for line in self.job_output.splitlines():
                 if text in line:
                     return f"the job's output: {line}"
-        return str(self._query(node, ray_directory, text)["found"] or "")
+        return redact(str(self._query(node, ray_directory, text)["found"] or ""))
 
     def _query(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - the program's answer
         order = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}

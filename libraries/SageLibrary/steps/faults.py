@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 from robot.api import SkipExecution
 
 from sage_lab.faults import Fault, FaultKind, heal_all, inject, kind_of
+from sage_lab.faults.families import dependency
 from sage_results.recording import recording
-from SageLibrary.arguments.faults import ROLLING_RESTART, Faults, options_by_fault
+from SageLibrary.arguments.faults import NO_FAULT, NOT_INJECTED, ROLLING_RESTART, Faults, options_by_fault
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
+from SageLibrary.steps.dependencies import dependencies_in, restore_dependencies
 from SageLibrary.waiting import scaled
 
 Options = Mapping[str, object]
@@ -32,7 +34,7 @@ def need_fault(context: Context, kind: FaultKind) -> None:
 def need_faults(context: Context, faults: Faults) -> None:
     """Raise SkipExecution unless all of them can be injected."""
     for name in faults.names:
-        if name != ROLLING_RESTART:
+        if name not in NOT_INJECTED:
             need_fault(context, FaultKind(name))
 
 
@@ -43,7 +45,7 @@ def inject_into(
     need_fault(context, kind)
     nodes = target.nodes(context.lab.nodes)
     context.announce_fault(nodes)
-    return inject_on(context, kind, nodes, lasting, options or {})
+    return inject_on(context, kind, nodes, lasting, {**_options_from(context, kind, target), **(options or {})})
 
 
 def hold_fault(began: float, lasting: timedelta) -> None:
@@ -52,30 +54,45 @@ def hold_fault(began: float, lasting: timedelta) -> None:
 
 
 def disturb(
-    context: Context, faults: Faults, target: Target, lasting: timedelta, options: Options
+    context: Context,
+    faults: Faults,
+    target: Target,
+    lasting: timedelta,
+    options: Options,
+    meanwhile: Callable[[], object] = lambda: None,
 ) -> list[recording.Fault]:
     """Inject the faults of a row at once, let them last, and heal them. Returns where and when each happened.
 
+    The faults last at least until ``meanwhile`` has returned.
     A rolling restart lasts as long as it takes. Raises SkipExecution, or AssertionError when the restart fails.
     """
+    if faults == NO_FAULT:
+        began = time.monotonic()
+        meanwhile()
+        hold_fault(began, lasting)
+        return []
     need_faults(context, faults)
     own = options_by_fault(faults.names, options)
-    planned = [(name, part.nodes(context.lab.nodes)) for name, part in faults.paired_with(target)]
-    for _, nodes in planned:
+    planned = [(name, part.nodes(context.lab.nodes), part) for name, part in faults.paired_with(target)]
+    for _, nodes, _ in planned:
         context.announce_fault(nodes)
     injected: list[Fault] = []
 
-    def begin(name: str, nodes: list[str]) -> None:
-        injected.append(inject_on(context, FaultKind(name), nodes, lasting, own[name]))
+    def begin(name: str, nodes: list[str], part: Target) -> None:
+        values = _options_from(context, name, part) | own[name]
+        injected.append(inject_on(context, FaultKind(name), nodes, lasting, values))
 
     with ThreadPoolExecutor() as pool:
-        restarts = [pool.submit(_restart_rolling, context, nodes) for name, nodes in planned if name not in own]
+        restarts = [pool.submit(_restart_rolling, context, nodes) for name, nodes, _ in planned if name not in own]
         try:
             # Faults of one node follow each other: each has to see its own effect.
-            nodes_hit = [node for name, nodes in planned if name in own for node in nodes]
+            nodes_hit = [node for name, nodes, _ in planned if name in own for node in nodes]
             with ThreadPoolExecutor(None if len(nodes_hit) == len(set(nodes_hit)) else 1) as injecting:
-                for future in [injecting.submit(begin, name, nodes) for name, nodes in planned if name in own]:
+                for future in [
+                    injecting.submit(begin, name, nodes, part) for name, nodes, part in planned if name in own
+                ]:
                     future.result()
+            meanwhile()
             if injected:
                 hold_fault(max(min(fault.injected_at.values()) for fault in injected), lasting)
         finally:
@@ -83,6 +100,7 @@ def disturb(
                 heal_all(context.lab, only=[fault.id for fault in injected])
             elif injected:
                 injected[0].heal()
+        restore_dependencies(context)
         healed = time.monotonic()
         happened = [
             recording.Fault(one.id, one.kind.value, one.targets, min(one.injected_at.values()), healed=healed)
@@ -100,6 +118,16 @@ def inject_on(context: Context, kind: FaultKind, nodes: Sequence[str], lasting: 
     values = {one.name: of_cluster[one.of_cluster] for one in kind_of(kind).options if one.of_cluster}
     values |= options_by_fault([kind.value], options)[kind.value]
     return inject(context.lab, kind, *nodes, duration=lasting.total_seconds() or None, **values)
+
+
+def _options_from(context: Context, fault: str, target: Target) -> dict[str, object]:
+    """Aim a fault at the process or port of the dependency that it targets, since a node can run several."""
+    servers = dependencies_in(context, target)
+    if len(servers) != 1:
+        return {}
+    if fault == FaultKind.PORT_CUT:
+        return {"port": servers[0].dependency.port}
+    return {"name": servers[0].dependency.name} if kind_of(fault) in dependency.KINDS else {}
 
 
 def _restart_rolling(context: Context, nodes: list[str]) -> recording.Fault:

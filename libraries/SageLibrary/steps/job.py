@@ -13,8 +13,9 @@ from sage_cli.waiting import Deadline, poll
 from sage_results.recording import recording
 from sage_results.recording.findings import with_advice
 from sage_results.recording.progress import STEP
-from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError
+from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
 from SageLibrary.application.advice import DEFAULT_KEEPALIVE, KEEPALIVE, LOST_ACTOR, Conditions
+from SageLibrary.application.command_check import AFTER, DURING, run_check
 from SageLibrary.application.components import ACTOR, Component, listed, worker_with
 from SageLibrary.application.coverage import Coverage
 from SageLibrary.application.job import Job
@@ -22,10 +23,12 @@ from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobJudge, JobRun
 from SageLibrary.application.losses import INCOMPLETE
 from SageLibrary.application.shortage import lasting_shortage, shortage_in
+from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
 from SageLibrary.context import Context
+from SageLibrary.steps.dependencies import dependencies_in, dependency_variables, unused_error, watch_use
 from SageLibrary.steps.faults import disturb, need_faults
 from SageLibrary.steps.health import await_healthy
 from SageLibrary.steps.job_runner import JobRunner, RunningJob
@@ -56,6 +59,7 @@ class _Injection:
     delay: float
     was_delayed: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
+    failed_check: str = ""
 
 
 class SubmittedJob:
@@ -89,6 +93,8 @@ class SubmittedJob:
             advice = "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             raise InconclusiveError(with_advice(problem, advice))
         judge = JobJudge(self._job, should, self._first, self._control)
+        if row.faults == NO_FAULT:
+            return judge.describe(self._run(row, judge, _Injection(lambda _: row.target, 0.0)))
         if row.target != EACH_COMPONENT:
             return judge.describe(self._hit_target(row, judge))
         if not self._first.tally.is_complete:
@@ -128,7 +134,10 @@ class SubmittedJob:
     def _hit_target(self, row: Row, judge: JobJudge) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         for delay in (self._first.activity.longest_stretch(self._first.end) / 3, 0.0):
-            injection = _Injection(partial(self._busy_target, row), delay)
+            servers = dependencies_in(self._context, row.target)
+            injection = _Injection(
+                partial(self._busy_target, row, watch_use(servers) if servers else lambda: True), delay
+            )
             run = self._run(row, judge, injection)
             if self._has_hit_work(injection, run) or not injection.was_delayed:
                 break
@@ -169,6 +178,10 @@ class SubmittedJob:
             raise ApplicationError(with_advice(f"this run failed before any fault was injected: {problem}", REPEATABLE))
         is_slow = self._keepalive == DEFAULT_KEEPALIVE and "power cut" in row.faults.names
         judge.judge(run, limit, Conditions.SLOW_FAILOVER if is_slow else Conditions.FAULT)
+        if injection.faults or row.faults == NO_FAULT:
+            if problem := injection.failed_check or run_check(row.check, dependency_variables(self._context), AFTER):
+                raise WrongResultError(problem)
+            self._runner.stage.check_storage_was_used(row.faults)
         self._coverage.hit -= {
             Component(ACTOR, name) for name in run.tally.unnoticed_deaths(self._first.tally)
         } - earlier
@@ -176,13 +189,18 @@ class SubmittedJob:
 
     def _disturb(self, row: Row, injection: _Injection, job: RunningJob) -> None:
         """Inject when the targets have work: after the injection's delay, unless the row names a moment."""
+
+        def check() -> None:
+            injection.failed_check = run_check(row.check_during, dependency_variables(self._context), DURING)
+
         if injection.delay and not row.during and row.when == Moment() and self._await_work(job, injection):
             injection.was_delayed = True
             poll(partial(job.driver.read, "status"), Deadline(injection.delay), every=scaled(2 * POLL_SECONDS))
+            injection.find(job)  # discards the use of a dependency during the delay
         with Moments(self._context).during(row.during, row.when):
             if target := self._await_work(job, injection):
                 logger.info(f"{STEP}running the job, with the fault on {target}")
-                injection.faults += disturb(self._context, row.faults, target, row.lasting, row.options)
+                injection.faults += disturb(self._context, row.faults, target, row.lasting, row.options, check)
 
     def _await_work(self, job: RunningJob, injection: _Injection) -> Target | None:
         """The target by name, as soon as there is one; None when the job ends first."""
@@ -193,7 +211,7 @@ class SubmittedJob:
         )
         return found if isinstance(found, Target) else None
 
-    def _busy_target(self, row: Row, job: RunningJob) -> Target | None:
+    def _busy_target(self, row: Row, uses_dependency: Callable[[], bool], job: RunningJob) -> Target | None:
         """The row's target, if each fault would meet work there."""
         nodes = self._context.lab.nodes
         try:
@@ -201,11 +219,12 @@ class SubmittedJob:
         except NoSuchNodeError:  # an actor that has not started yet
             return None
         parts = [self._affected(part.nodes(nodes)) for _, part in row.faults.paired_with(target)]
-        return target if all(any(map(job.titles_on, part)) for part in parts) else None
+        return target if uses_dependency() and all(any(map(job.titles_on, part)) for part in parts) else None
 
     def _affected(self, targets: Sequence[str]) -> Sequence[str]:
-        """The nodes whose work a fault on these targets meets: the job's driver and the GCS are on the head."""
-        return [node.name for node in members(self._context)] if "head" in targets else targets
+        """The nodes whose work a fault on these targets meets. All nodes need the head and the dependencies."""
+        central = {"head", *(server.node.name for server in self._context.dependencies.values())}
+        return [node.name for node in members(self._context)] if central.intersection(targets) else targets
 
     def _has_hit_work(self, injection: _Injection, run: JobRun) -> bool:
         return bool(injection.faults) and all(
@@ -214,6 +233,8 @@ class SubmittedJob:
         )
 
     def _check_that_work_was_hit(self, row: Row, injection: _Injection, run: JobRun) -> None:
+        if not injection.faults and (servers := dependencies_in(self._context, row.target)):
+            raise unused_error(servers[0])
         if not injection.faults:
             raise InconclusiveError(
                 f"the job ended before it had work on {row.target}, so '{row.faults}' was not injected; "

@@ -66,7 +66,7 @@ class JobRunner:
     def __init__(self, context: Context, job: Job) -> None:
         self._context, self._job = context, job
         uses = " ".join([job.command, *job.results, *job.sources.environment.values()])
-        self._stage = Stage(context, job.sources, needs_shared_directory=SHARED in uses)
+        self.stage = Stage(context, job.sources, needs_shared_directory=SHARED in uses)
 
     def run(self, meanwhile: Callable[[RunningJob], object], seconds: float) -> JobRun:
         """Start the job, call ``meanwhile``, and give it ``seconds`` more. An interrupted run keeps its output."""
@@ -76,7 +76,7 @@ class JobRunner:
         logger.info(f"{STEP}running the job")
         samplers, gcs = ActivityWatch(context.lab, list(of_others)), watch_gcs(context)
         try:
-            driver = self._stage.launch(self._job.command)
+            driver = self.stage.launch(self._job.command)
             try:
                 meanwhile(RunningJob(context, driver, gcs, of_others))
                 deadline = Deadline(seconds)
@@ -96,7 +96,7 @@ class JobRunner:
         )
 
     def _collect(self, driver: Driver) -> Ended:
-        patterns = {pattern: self._stage.expanded(pattern) for pattern in self._job.results}
+        patterns = {pattern: self.stage.expanded(pattern) for pattern in self._job.results}
         ended = driver.wait(0, list(patterns.values()))
         ended = replace(ended, results={name: ended.results[expanded] for name, expanded in patterns.items()})
         self._keep(ended)
@@ -126,5 +126,5 @@ class JobRunner:
 
     def _relative(self, name: str) -> Path:
         """A result file's path below the directory of its run, whatever path the node has given it."""
-        parts = PurePosixPath(name.removeprefix(self._stage.expanded(f"${SHARED}"))).parts
+        parts = PurePosixPath(name.removeprefix(self.stage.expanded(f"${SHARED}"))).parts
         return Path(*(part for part in parts if part not in {"/", ".."}))

@@ -34,7 +34,7 @@ class Moments:
         The operation is let end afterwards. InconclusiveError when the moment does not come.
         """
         written = self._written(when.log)
-        began, deadline = time.monotonic(), Deadline(scaled(LONGEST_SECONDS))
+        began, deadline = time.monotonic(), Deadline(when.seconds + scaled(LONGEST_SECONDS))
 
         def has_come() -> bool:
             nonlocal written

@@ -9,38 +9,47 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
-from functools import cached_property, partial
+from functools import cached_property
 
 from robot.api import logger
 
-from sage_cli.waiting import Deadline, poll
+from sage_cli.waiting import Deadline, wait_while
 from sage_results.recording.events import Event, of_text
 from sage_results.recording.findings import with_advice
 from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
-from sage_results.recording.work import WorkFigures
 from SageLibrary.application.access_log import without_successful_requests
 from SageLibrary.application.advice import LOST_ACTOR, Conditions, advice_for
 from SageLibrary.application.capacity import overload_in
+from SageLibrary.application.command_check import AFTER, DURING, run_check
 from SageLibrary.application.components import ACTOR, HEAD, Placement, PlacementHistory, components_on, worker_with
 from SageLibrary.application.coverage import Coverage
 from SageLibrary.application.gcs_watch import GcsWatch
+from SageLibrary.application.probe import Endpoint
+from SageLibrary.application.read_back import ReadBack
+from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
+from SageLibrary.application.service_summary import describe
 from SageLibrary.application.shortage import lasting_shortage
 from SageLibrary.application.sources import SHARED
-from SageLibrary.application.traffic import Probe, Traffic
+from SageLibrary.application.traffic import Traffic
+from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import EACH_COMPONENT, Target
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import replicas_on, titles_on
+from SageLibrary.redaction import redact
+from SageLibrary.steps.dependencies import dependencies_in, dependency_variables
 from SageLibrary.steps.faults import need_faults
+from SageLibrary.steps.packages import KEY as REQUIREMENTS
 from SageLibrary.steps.staging import ON_NODE, Stage, await_cluster, members, names_by_address, watch_gcs
+from SageLibrary.steps.upgrade import Upgrade
 from SageLibrary.steps.work import Work
 from SageLibrary.waiting import scaled
 from SageLibrary.work import history
 from SageLibrary.work.driver import Driver, Progress
-from SageLibrary.work.judge import judge
+from SageLibrary.work.judge import Judgement, judge
 from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import by_this_clock
 
@@ -49,6 +58,9 @@ REPLICAS_SECONDS = 120.0
 """How long replicas may take to return when the row sets no longer limit."""
 SHUTDOWN_SECONDS = 45.0
 FIRST_ANSWER_SECONDS = 10.0
+RECONNECT_SECONDS = 60.0
+ROUNDS = 6
+"""How often each request is repeated after a recovery or an upgrade, so that it reaches several replicas."""
 AFTER_SECONDS = 2.0
 """How long requests go on when everything is back."""
 POLL_SECONDS = 1.0
@@ -57,6 +69,7 @@ BASELINE_SECONDS = 4.0
 BASELINE_REQUESTS = 6
 WARM_UP_SECONDS, UPSCALE_SECONDS = 10.0, 60.0
 """How long a service may fail to carry its rate at first. Serve adds replicas after 30 s by default."""
+RECONNECT = "reconnect to the dependency after an error, or let check_health fail so that Serve replaces the replica"
 LOST_REQUESTS = (
     "Serve does not repeat the requests that a lost replica had accepted: retry them in the client, "
     "and lower health_check_period_s and health_check_timeout_s so that it is replaced sooner"
@@ -66,19 +79,20 @@ LOST_REQUESTS = (
 class ServedApplication:
     """A service that runs until the test, or else the suite, ends."""
 
-    def __init__(self, context: Context, service: Service, probe: Probe, timeout: timedelta) -> None:
+    def __init__(self, context: Context, service: Service, mix: RequestMix, timeout: timedelta) -> None:
         """Deploy it, and wait for its first right answer. Raises ApplicationError."""
-        self._context, self._service, self._probe = context, service, probe
+        self._context, self._service, self._mix = context, service, mix
         self._timeout = scaled(timeout)
         needs_shared = SHARED in " ".join(service.sources.environment.values())
         self._stage = Stage(context, service.sources, needs_shared_directory=needs_shared)
         self._driver: Driver | None = None
         self._progress = Progress(is_running=False, output="", errors="")
-        self._has_failed = False
+        self._has_failed = self._is_upgraded = False
         self._spread: set[str] = set()
         """The deployments that began with replicas on several nodes."""
         context.cleanups.add(self.shut_down)
         self._deploy()
+        self._read_back = ReadBack(mix.writes, self._endpoint())
 
     def shut_down(self) -> None:
         """Delete the service, if it runs."""
@@ -92,14 +106,19 @@ class ServedApplication:
         Raises AssertionError, or InconclusiveError when the faults met no replica.
         """
         need_faults(self._context, row.faults)
+        dependencies_in(self._context, row.target)  # refuses an unknown one
+        upgrade = self._prepare_upgrade(row.upgrade) if row.upgrade else None
         self._restore()
-        self._check_baseline(should)
+        if row.faults == NO_FAULT:
+            row = replace(row, target=Target("every node"))
+        if row.faults != NO_FAULT or upgrade:
+            self._check_baseline(should)
         if row.target != EACH_COMPONENT:
-            return self._describe([self._hit(row, should)])
-        coverage, figures = Coverage(), list[WorkFigures]()
+            return describe(self._mix, [self._hit(row, should, upgrade)])
+        coverage, judgements = Coverage(), list[Judgement]()
         with coverage.row():
-            while not figures or coverage.remaining:
-                if self._crowded():  # else this fault would be judged for the last one's effect
+            while not judgements or coverage.remaining:
+                if self._is_upgraded or self._crowded():  # else this fault would be judged for the last one's effect
                     self._deploy()
                 placement = self._placement()
                 copies = Counter({component: nodes.total() for component, nodes in placement.items()})
@@ -110,13 +129,21 @@ class ServedApplication:
                     hit = components_on(placement, [worker])
                     coverage.hit |= hit
                     advice = [LOST_ACTOR for one in hit if one.kind == ACTOR]
-                    figures.append(self._hit(replace(row, target=Target(worker)), should, advice))
-        if not figures:
+                    judgements.append(self._hit(replace(row, target=Target(worker)), should, upgrade, advice))
+        if not judgements:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
             f"all replicas of {name} share one node afterwards: set max_replicas_per_node" for name in self._crowded()
         ]
-        return with_advice(self._describe(figures) + coverage.summary, *advice)
+        return with_advice(describe(self._mix, judgements) + coverage.summary, *advice)
+
+    def _prepare_upgrade(self, version: str) -> Upgrade:
+        config = self._context.cluster.config
+        installed = config.get(REQUIREMENTS)
+        upgrade = Upgrade(self._context, self._service.next_version(version), self._stage)
+        if config.get(REQUIREMENTS) != installed:  # the cluster was restarted
+            self.shut_down()
+        return upgrade
 
     def _nodes_of_replicas(self) -> dict[str, Counter[str]]:
         found: dict[str, Counter[str]] = defaultdict(Counter)
@@ -131,10 +158,12 @@ class ServedApplication:
         return sorted(name for name in self._spread if len(found[name]) == 1 < found[name].total())
 
     def _restore(self) -> None:
-        """Deploy again if an earlier row, or a restart, has ended or broken the service."""
+        """Deploy again if an earlier row, or a restart, has ended, broken or upgraded the service."""
         await_cluster(self._context)
-        if not self._await_replicas(0.0 if self._has_failed else scaled(REPLICAS_SECONDS)) or (
-            self._has_failed and self._first_answer_problem()
+        if (
+            self._is_upgraded
+            or not self._await_replicas(0.0 if self._has_failed else scaled(REPLICAS_SECONDS))
+            or (self._has_failed and self._await_answers(self._endpoint(), rounds=ROUNDS))
         ):
             self._deploy()
         self._has_failed = False
@@ -145,16 +174,16 @@ class ServedApplication:
         logger.info(f"{STEP}measuring the service without faults")
         deadline = Deadline(scaled(UPSCALE_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
         while True:
-            traffic = Traffic(self._probe, self._proxy_outside_of([]), self._port)
+            traffic = Traffic(self._mix, self._endpoint(), self._read_back)
             try:
-                time.sleep(scaled(max(BASELINE_SECONDS, BASELINE_REQUESTS / self._probe.rate)))
+                time.sleep(scaled(max(BASELINE_SECONDS, BASELINE_REQUESTS / self._mix.rate)))
             finally:
                 measured = history.history_of(traffic.end())
-            if not overload_in(measured, self._probe.rate) or deadline.passed():
+            if not overload_in(measured, self._mix.rate) or deadline.passed():
                 return measured
 
     def _check_baseline(self, should: Sequence[Promise]) -> None:
-        if overload := overload_in(self._baseline, self._probe.rate):
+        if overload := overload_in(self._baseline, self._mix.rate):
             raise InconclusiveError(overload)
         judgement = judge(self._baseline)
         for broken in (
@@ -166,56 +195,80 @@ class ServedApplication:
 
     def _placement(self) -> Placement:
         if self._status.autoscales:  # it may have scaled to zero
-            self._first_answer_problem()
+            self._await_answers(self._endpoint())
         gcs = watch_gcs(self._context, all_jobs=True)
         try:
             return PlacementHistory.of(gcs.await_events(), {}, names_by_address(self._context)).latest
         finally:
             gcs.end()
 
-    def _describe(self, figures: Sequence[WorkFigures]) -> str:
-        how = "answered correctly" if self._probe.expect else f"got status {self._probe.status}"
-        counts = " and ".join(f"{one.answered} of {one.asked}" for one in figures)
-        return f"{counts} requests {how}, longest gap {max(one.stall for one in figures):.1f} s"
-
-    def _hit(self, row: Row, should: Sequence[Promise], advice: Sequence[str] = ()) -> WorkFigures:
+    def _hit(
+        self, row: Row, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
+    ) -> Judgement:
         context = self._context
         self._await_replicas(0.0)  # for a current status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
-        targets = row.target.nodes(context.lab.nodes)
+        targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
+        hits_dependency = bool(dependencies_in(context, row.target))
         advice = [*self._status.advice(self._most_replicas_on(targets)), *advice]
-        address = self._proxy_outside_of(targets)
-        logger.info(f"{STEP}sending requests, with the fault on {row.target}")
+        endpoint = self._endpoint(targets)
+        variables = {**dependency_variables(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
+        logger.info(f"{STEP}sending requests" + (f", with the fault on {row.target}" if targets else ""))
         limits = [scaled(one.replicas) for one in should if one.replicas is not None]
         work = Work(context)
 
+        def report(problem: str) -> None:
+            if problem:
+                work.record(Event(time.monotonic(), history.CHECK_FAILED, "", {"message": problem}))
+
+        def disturb() -> None:
+            if upgrade and self._driver:
+                self._is_upgraded = True
+                work.record(upgrade.begin(self._driver))
+            work.disturb(row, *should, meanwhile=lambda: report(run_check(row.check_during, variables, DURING)))
+
         def await_recovery() -> None:
+            if upgrade and self._driver:
+                work.record(ended := upgrade.await_end(self._driver, self._timeout))
+                if ended.name != history.UPGRADE_ENDED:
+                    self._progress = self._driver.watch()
+                    return
             work.record(self._replicas_event(max([scaled(REPLICAS_SECONDS), *limits])))
             if self._progress.is_running:
+                # Serve's status shows neither a dead connection to a database nor a wrong answer to a rare request.
+                seconds = RECONNECT_SECONDS if hits_dependency else FIRST_ANSWER_SECONDS
+                if (hits_dependency or upgrade) and (problem := self._await_answers(endpoint, seconds, ROUNDS)):
+                    report(
+                        with_advice(f"afterwards, the service still answered {problem}", *[RECONNECT] * hits_dependency)
+                    )
                 time.sleep(scaled(AFTER_SECONDS))
             work.record(Event(time.monotonic(), "driver ended", "head", {"said": self._description()}))
 
+        self._has_failed = True
         try:
             judgement = work.live_through(
-                lambda: Traffic(self._probe, address, self._port),
+                lambda: Traffic(self._mix, endpoint, self._read_back),
                 should,
-                lambda: work.disturb(row, *should),
+                disturb,
                 await_recovery,
+                afterwards=lambda: report(run_check(row.check, variables, AFTER)),
             )
         finally:
             self._record_output()
         (figures,) = judgement.figures
         self._has_failed = bool(judgement.broken)
-        advice = advice or [LOST_REQUESTS] * bool(figures.lost)
+        advice = advice or [LOST_REQUESTS] * bool(figures.lost and targets and not hits_dependency)
         own_stall = context.pulse.usable_seconds(figures.stalled, figures.stall)
         if judgement.broken and any(one.stall is not None and own_stall > scaled(one.stall) for one in should):
             raise WrongResultError(with_advice(judgement.report(), *advice))  # a busy machine does not explain it
         judgement.prove(*advice)
-        return figures
+        self._stage.check_storage_was_used(row.faults)
+        return judgement
 
     def _deploy(self) -> None:
         self.shut_down()
         await_cluster(self._context)
+        self._is_upgraded = False
         logger.info(f"{STEP}deploying the service")
         config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
         self._driver = self._stage.launch(
@@ -231,8 +284,8 @@ class ServedApplication:
                     f"the application {self._service.name} did not start{how}, without any fault: "
                     + self._description(Conditions.NO_FAULT)
                 )
-            if problem := self._first_answer_problem():
-                message = f"without any fault, {self._service.name} answered '{self._probe.call}' with {problem}"
+            if problem := self._await_answers(self._endpoint()):
+                message = f"without any fault, {self._service.name} answered {problem}"
                 raise ApplicationError(
                     with_advice(message, "check the request in ask= and body=, and its answer in expect=")
                 )
@@ -241,18 +294,16 @@ class ServedApplication:
             self._record_output()
         self._spread = {name for name, nodes in self._nodes_of_replicas().items() if len(nodes) > 1}
 
-    def _first_answer_problem(self) -> str:
-        """Proxies learn of routes a moment after the application runs."""
-        send = partial(self._probe.send, self._proxy_outside_of([]), self._port)
-        deadline, pause = Deadline(scaled(FIRST_ANSWER_SECONDS)), scaled(POLL_SECONDS / 4)
-        end, details = poll(send, deadline, lambda reply: reply[0] == history.End.ANSWERED, every=pause)
-        problem = ""
-        if end != history.End.ANSWERED:
-            problem = f"{details['error']} {details['said']}, should be status {self._probe.status}"
-        elif details["answer"] != self._probe.expect:
-            where = f" in the field {self._probe.field}" if self._probe.field else ""
-            problem = f"{details['answer']}, should have '{self._probe.expect}'{where}"
-        return problem
+    def _await_answers(self, endpoint: Endpoint, seconds: float = FIRST_ANSWER_SECONDS, rounds: int = 1) -> str:
+        """Wait until every request is answered correctly ``rounds`` times in a row. Returns the problem, if any."""
+
+        def problem() -> str:
+            problems = (
+                one.problem_of(one.send(endpoint), is_upgraded=self._is_upgraded) for one in self._mix.each(rounds)
+            )
+            return next(filter(None, problems), "")
+
+        return wait_while(problem, Deadline(scaled(seconds)), every=scaled(POLL_SECONDS / 4))
 
     def _await_replicas(self, seconds: float, gcs: GcsWatch | None = None) -> bool:
         """Whether all replicas run in time, by Serve's status and by the nodes: Serve notices a loss only later."""
@@ -281,14 +332,13 @@ class ServedApplication:
         events = of_text(self._progress.output).events
         return ServeStatus(events[-1].details["status"] if events else {})
 
-    @property
-    def _port(self) -> int:
+    def _endpoint(self, targets: Sequence[str] = ()) -> Endpoint:
         events = of_text(self._progress.output).events
-        return int((events and events[-1].details.get("port")) or self._service.port)
+        return self._proxy_outside_of(targets), int((events and events[-1].details.get("port")) or self._service.port)
 
     def _description(self, conditions: Conditions = Conditions.FAULT) -> str:
         """The status, the end of the reason for it, and advice."""
-        reason = self._status.messages if self._progress.is_running else self._progress.errors
+        reason = redact(self._status.messages if self._progress.is_running else self._progress.errors)
         status = str(self._status) if self._progress.is_running else "Serve has ended"
         return with_advice(
             "\n".join([status, *reason.strip().splitlines()[-MESSAGE_LINES:]]), *advice_for(reason, conditions)
@@ -314,5 +364,5 @@ class ServedApplication:
         )
 
     def _record_output(self) -> None:
-        output = without_successful_requests(self._progress.errors)
+        output = without_successful_requests(redact(self._progress.errors))
         self._context.timeline.record_output(f"service {self._service.name}", output)

@@ -17,15 +17,18 @@ from robot.api import SkipExecution, logger
 import SageLibrary.application
 from sage_cluster.deployment.archive import Archive
 from sage_lab.errors import NodeStateError
+from sage_lab.faults.families import shared_directory
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
 from sage_results.recording.progress import STEP
-from sage_results.recording.verdict import InfraError
+from sage_results.recording.verdict import InconclusiveError, InfraError
 from SageLibrary.application.files import pack
 from SageLibrary.application.gcs_watch import GcsWatch
 from SageLibrary.application.sources import SHARED, Sources
+from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
 from SageLibrary.observers.log_search import LogOffsets
+from SageLibrary.steps.dependencies import dependency_variables, restore_dependencies
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.steps.health import await_seen_running
 from SageLibrary.steps.operations import ensure_running
@@ -67,6 +70,7 @@ def await_cluster(context: Context) -> None:
         ensure_running(context)
         context.last_result = last_result
     await_seen_running(context)
+    restore_dependencies(context)
 
 
 class Stage:
@@ -91,7 +95,12 @@ class Stage:
                 f"mount one at the same path on all of them, and set {OWN_SHARED_DIRECTORY} to that path"
             )
         shared = {SHARED: self._shared} if self.has_shared_directory else {}
-        self.environment = {**shared, **{name: self.expanded(value) for name, value in sources.environment.items()}}
+        self._addresses = dependency_variables(context)
+        self.environment = {
+            **shared,
+            **self._addresses,
+            **{name: self.expanded(value) for name, value in sources.environment.items()},
+        }
         if sources.python_path:
             self.environment["PYTHONPATH"] = self.expanded(":".join(sources.python_path))
         install_requirements(context, sources.requirements)
@@ -106,8 +115,23 @@ class Stage:
         return f"file://{self._archive}"
 
     def expanded(self, text: str) -> str:
-        """A text with the shared directory in the place of its variable."""
-        return text.replace(f"${{{SHARED}}}", self._shared).replace(f"${SHARED}", self._shared)
+        """Replace the variables of the shared directory and the dependencies in a text, and keep all others."""
+        for name, value in {SHARED: self._shared, **self._addresses}.items():
+            text = text.replace(f"${{{name}}}", value).replace(f"${name}", value)
+        return text
+
+    @property
+    def uses_shared_directory(self) -> bool:
+        """Whether the application has left files in the lab's own shared directory."""
+        is_own = self._shared.startswith(f"{SHARED_DIRECTORY}/")
+        return is_own and bool(self._context.lab.run("head", ["ls", "-A", self._shared], user="sage").stdout)
+
+    def check_storage_was_used(self, faults: Faults) -> None:
+        """Raise InconclusiveError if a fault of the shared directory cannot have affected the application."""
+        if any(kind.name in faults.names for kind in shared_directory.KINDS) and not self.uses_shared_directory:
+            raise InconclusiveError(
+                f"'{faults}' tested nothing: the lab's shared directory is empty; let the application use ${SHARED}"
+            )
 
     def launch(self, command: str, programs: Sequence[Path] = (), variables: Mapping[str, str] | None = None) -> Driver:
         """Run a shell command in a fresh copy of the working directory, with an empty shared directory.

@@ -5,24 +5,26 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Protocol
 
 from robot.api import SkipExecution, logger
 
-from sage_cli.waiting import Deadline, wait_while
+from sage_cli.waiting import Deadline, poll, wait_while
 from sage_cluster import NodeState
 from sage_lab.errors import NodeStateError
 from sage_lab.faults.events import FILE
 from sage_results.recording.events import Event
 from sage_results.report.log import links, work_table
-from SageLibrary.arguments.faults import ROLLING_RESTART
+from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_executed_work
+from SageLibrary.steps.dependencies import dependencies_in, unused_error, watch_use
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.steps.faults import disturb
 from SageLibrary.steps.health import HEALTHY, await_healthy, await_seen_running, await_state_of_all
@@ -83,7 +85,8 @@ class Work:
                         return False
             return True
 
-        if "head" not in nodes:  # the work's driver runs there
+        # The head runs the work's driver, and a dependency's node runs no Ray.
+        if {"head", *(server.node.name for server in context.dependencies.values())}.isdisjoint(nodes):
             wait_while(is_absent, deadline, every=scaled(POLL_SECONDS))
 
     def _start(self, workload: Workload) -> Running:
@@ -114,8 +117,12 @@ class Work:
         should: Sequence[Promise],
         disturb: Callable[[], None],
         await_recovery: Callable[[], None] = lambda: None,
+        afterwards: Callable[[], None] = lambda: None,
     ) -> Judgement:
-        """Let work run while something disturbs it, and until everything runs again. Returns what became of it."""
+        """Let work run while something disturbs it, and until everything runs again. Returns what became of it.
+
+        ``afterwards`` is called when the last request has ended.
+        """
         watched = self._context.is_supervised
         if watched:
             await_seen_running(self._context)
@@ -128,23 +135,33 @@ class Work:
                 await_state_of_all(self._context, NodeState.RUNNING, HEALTHY)
                 await_healthy(self._context)
             await_recovery()
+            self._more += self._stop()
+            afterwards()
         finally:
-            judgement = self.end(should)
+            judgement = self.end(should) if self._running else self._judge(should)
             if not watched:
                 self._context.cluster.start_cluster()
         return judgement
 
-    def disturb(self, row: Row, *cells: object) -> None:
+    def disturb(self, row: Row, *cells: object, meanwhile: Callable[[], object] = lambda: None) -> None:
         """Apply a row's faults at its moment. ``cells`` follow the row's duration where it is written again."""
         with self._moments.during(row.during, row.when) as passed:
             found = row.target.resolved(self._context.lab.nodes)
-            again = [row.faults, found, f"{row.lasting.total_seconds():g} s", *cells]
-            again += [f"during={row.during}"] if row.during else []
-            again += [f"when={Moment.after(passed)}"] if row.during or row.when != Moment() else []
-            again += [f"{name}={value}" for name, value in row.options.items()]
-            self.record(history.same_again(time.monotonic(), again))
-            happened = disturb(self._context, row.faults, found, row.lasting, row.options)
+            when = Moment.after(passed) if row.during or row.when != Moment() else row.when
+            self.record(history.same_again(time.monotonic(), replace(row, target=found, when=when).cells(*cells)))
+            if row.faults != NO_FAULT:
+                self._await_use_of_dependencies(row)
+            happened = disturb(self._context, row.faults, found, row.lasting, row.options, meanwhile)
         self._more += [history.as_event(one) for one in happened if one.kind == ROLLING_RESTART]
+
+    def _await_use_of_dependencies(self, row: Row) -> None:
+        for _, target in row.faults.paired_with(row.target):
+            servers = dependencies_in(self._context, target)
+            if servers and not poll(
+                watch_use(servers), Deadline(scaled(PLACEMENT_SECONDS)), every=scaled(POLL_SECONDS)
+            ):
+                raise unused_error(servers[0])
+            self._more += [Event(time.monotonic(), history.RAN, server.node.name, {}) for server in servers]
 
     def _needed_by(self, program: Path) -> list[Path]:
         """The packages that a workload names in a file beside it. The test is skipped where this Python has none."""
@@ -160,7 +177,11 @@ class Work:
 
     def end(self, should: Sequence[Promise]) -> Judgement:
         """End the work, write its history, and judge it. Raises AssertionError when none runs."""
-        events = [*self._stop(), Event(self._context.timeline.test_began, history.TEST_BEGAN, "", {})]
+        self._more += self._stop()
+        return self._judge(should)
+
+    def _judge(self, should: Sequence[Promise]) -> Judgement:
+        events = [Event(self._context.timeline.test_began, history.TEST_BEGAN, "", {})]
         faults = self._context.timeline.recording(self._began, faults=self._context.lab.directory / FILE).faults
         events += [history.as_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.results() / "work"

@@ -37,10 +37,21 @@ def cut_short(history: History) -> Iterator[Broken]:
 
 
 def wrong_answers(history: History) -> Iterator[Broken]:
-    """An answer is the right one."""
+    """An answer is the right one. During an upgrade, the answers of both versions are."""
     for one in history.requests:
-        if one.end is End.ANSWERED and one.expects is not None and one.answer != one.expects:
-            yield Broken(f"{one.id} was answered '{one.answer}', should be '{one.expects}'", (one,))
+        accepted, when = [(one.expects, one.answer)], ""
+        if one.upgraded and one.ended >= history.upgrade_began:
+            accepted.append((one.upgraded[0], one.upgraded[1]))
+            if one.asked > history.upgrade_ended:
+                accepted, when = accepted[1:], " after the upgrade"
+        if one.end is End.ANSWERED and all(expects is not None and answer != expects for expects, answer in accepted):
+            right = " or ".join(f"'{expects}'" for expects, _ in accepted)
+            yield Broken(f"{one.id} was answered '{accepted[0][1]}'{when}, should be {right}", (one,))
+
+
+def failed_checks(history: History) -> Iterator[Broken]:
+    """The checks beside the requests pass."""
+    return map(Broken, history.failed_checks)
 
 
 def executed_twice(history: History) -> Iterator[Broken]:
@@ -112,6 +123,7 @@ def replicas_missing(history: History) -> Iterator[Broken]:
 
 CHECKS: tuple[Check, ...] = (
     cut_short,
+    failed_checks,
     wrong_answers,
     executed_twice,
     counts_lost,

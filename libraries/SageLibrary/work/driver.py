@@ -91,6 +91,12 @@ class Driver:
         """Its ``output`` so far, or its ``status`` once it has ended. This is much cheaper than `watch`."""
         return self._lab.run(self._node, ["cat", f"{self._directory}/{name}"], user="sage").stdout
 
+    def send(self, name: str, text: str) -> None:
+        """Create a file in the program's directory atomically. Raises InfraError."""
+        argv = ["sh", "-c", 'cat >"$0.new" && mv "$0.new" "$0"', f"{self._directory}/{name}"]
+        if (done := self._lab.run(self._node, argv, user="sage", stdin=text)).returncode:
+            raise InfraError(f"{name} cannot be written on {self._node}: {done.stderr.strip()}")
+
     def await_output(self, matches: Callable[[Progress], bool], seconds: float) -> bool:
         """Return whether the output matches before the program ends or the time is up."""
         deadline, progress = Deadline(seconds), self.watch()

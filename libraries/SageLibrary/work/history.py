@@ -17,6 +17,8 @@ from sage_results.recording.recording import Fault
 
 RAN, WARM, TEST_BEGAN = "ran", "warm", "test began"
 REPLICAS_RETURNED, REPLICAS_MISSING = "replicas returned", "replicas missing"
+READ_BACK, CHECK_FAILED = "read back", "check failed"
+UPGRADE_BEGAN, UPGRADE_ENDED = "upgrade began", "upgrade ended"
 
 
 class End(StrEnum):
@@ -60,6 +62,22 @@ class Request:
     message: str = ""
     by_ray: bool = False
     executions: tuple[Execution, ...] = ()
+    upgraded: tuple[str, ...] = ()
+    """The pair of ``expects`` and ``answer`` for a service's next version, if that version answers differently."""
+
+
+@dataclass(frozen=True)
+class Write:
+    """A request that stores a ``unique`` value. ``copies`` is None if reading it back ended with an ``error``."""
+
+    request: Request
+    unique: str
+    copies: int | None
+    error: str = ""
+
+    @property
+    def is_acknowledged(self) -> bool:
+        return self.request.end is End.ANSWERED
 
 
 @dataclass(frozen=True)
@@ -99,6 +117,11 @@ class History:
     warm: float | None = None
     """When the warm-up was declared over."""
     test_began: float | None = None
+    writes: tuple[Write, ...] = ()
+    failed_checks: tuple[str, ...] = ()
+    """The messages of checks that were made beside the requests, such as a user's command."""
+    upgrade_began: float = math.inf
+    upgrade_ended: float = math.inf
 
     @property
     def zero(self) -> float:
@@ -155,8 +178,10 @@ def history_of(events: Sequence[Event]) -> History:
     unannounced = [end for request, end in ends.items() if request not in asked]
     starts = sorted([*asked.values(), *unannounced], key=lambda event: event.at)
     moments = {event.name: event.at for event in events}
+    requests = tuple(_request(start, ends.get(start.details["request"]), executions, last) for start in starts)
+    reads = {event.details["request"]: event.details for event in events if event.name == READ_BACK}
     return History(
-        tuple(_request(start, ends.get(start.details["request"]), executions, last) for start in starts),
+        requests,
         _lives(events),
         tuple(
             Fault("", e.details["kind"], tuple(e.details["targets"]), e.at, healed=e.details["healed"])
@@ -174,6 +199,14 @@ def history_of(events: Sequence[Event]) -> History:
         replicas_returned=math.inf if REPLICAS_MISSING in moments else moments.get(REPLICAS_RETURNED),
         warm=moments.get(WARM),
         test_began=moments.get(TEST_BEGAN),
+        writes=tuple(
+            Write(one, read["unique"], read["copies"], read.get("error", ""))
+            for one in requests
+            if (read := reads.get(one.id))
+        ),
+        failed_checks=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED),
+        upgrade_began=moments.get(UPGRADE_BEGAN, math.inf),
+        upgrade_ended=moments.get(UPGRADE_ENDED, math.inf),
     )
 
 
@@ -194,6 +227,7 @@ def _request(asked: Event, end: Event | None, executions: dict[str, list[Executi
         became.get("said", ""),
         became.get("by_ray", False),
         tuple(executions[begun["request"]]),
+        tuple(became.get("upgraded", ())),
     )
 
 

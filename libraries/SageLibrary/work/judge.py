@@ -94,6 +94,8 @@ def _untested(history: History) -> str:
         until = max(fault.healed or fault.injected, fault.injected + AFTERMATH_SECONDS)
         if not any(one.asked <= until and one.ended >= fault.injected for one in history.requests):
             return f"no request ran while '{fault.kind}' lasted"
+        if fault.injected > history.upgrade_ended:
+            return f"the upgrade had ended before '{fault.kind}' was injected; choose an earlier moment with when="
         if not _nodes(history, fault.injected) & set(fault.targets):
             return f"nothing of the work ran on {', '.join(fault.targets)} before '{fault.kind}' was injected there"
     return ""

@@ -14,6 +14,7 @@ from sage_results.recording.work import WorkFigures
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.waiting import scaled
+from SageLibrary.work import writes
 from SageLibrary.work.checks import Broken, is_count
 from SageLibrary.work.history import End, History
 
@@ -46,13 +47,20 @@ def undocumented(history: History) -> Iterable[Broken]:
             yield Broken(f"{one.id} failed by {one.error}, which is no error of Ray's: {one.message}", (one,))
 
 
-WORDS: dict[str, Judge] = {"be right": nothing_more, "lose nothing": lost, "fail as documented": undocumented}
+WORDS: dict[str, Judge] = {
+    "be right": nothing_more,
+    "lose nothing": lost,
+    "fail as documented": undocumented,
+    writes.LOSE_NO_WRITE: writes.lost_writes,
+    writes.DUPLICATE_NO_WRITE: writes.duplicated_writes,
+}
 
 
 @dataclass(frozen=True)
 class Promise:
     """``be right``, ``lose nothing``, ``fail as documented``, ``stall at most 10 s``, ``answer at least 99 %``,
-    ``p99 at most 500 ms`` (any percentile of the latency), or ``replicas return within 60 s``.
+    ``p99 at most 500 ms`` (any percentile of the latency), ``replicas return within 60 s``, ``lose no write``, or
+    ``duplicate no write``.
     """
 
     phrase: str
@@ -104,6 +112,8 @@ class Promise:
     def unobserved(self, history: History) -> str:
         """Why the history has nothing that this promise could be judged by; empty when it has."""
         requests = history.requests
+        if self.phrase in writes.WRITE_PROMISES and (reason := writes.why_unverified(history)):
+            return f"'{self}' {reason}"
         if self.phrase == "lose nothing" and not any(one.again for one in requests):
             return f"'{self}' applies to no request: Ray may execute none of them again; use '{ANSWER} 100 %'"
         if self.phrase == "be right" and not any(one.expects is not None or is_count(one) for one in requests):

@@ -12,9 +12,9 @@ from sage_lab.faults.kinds import Kind, Option
 from sage_test.reference.arguments import ARGUMENTS
 from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT
 from SageLibrary.arguments import times
-from SageLibrary.arguments.faults import ROLLING_RESTART
+from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import LOG
-from SageLibrary.arguments.target import ACTOR, LABEL, REPLICA_OF
+from SageLibrary.arguments.target import ACTOR, DEPENDENCY, LABEL, REPLICA_OF
 from SageLibrary.arguments.vocabulary import plain, word_of
 from SageLibrary.arguments.workload import Workload, names
 from SageLibrary.chinese.words import words
@@ -33,6 +33,7 @@ TARGETS = {
     REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
     "a node with a gpu": "The first worker with a GPU; see 'Declare Worker'.",
     LABEL: "The first worker with this label: 'a node with label zone=east'.",
+    DEPENDENCY: "The spare node of a server from 'Start Dependency': 'dependency postgresql'.",
     ACTOR: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
 }
 PROMISES = {
@@ -43,6 +44,8 @@ PROMISES = {
     STALL: "After the warm-up, no wait for an answer is longer than this: 'stall at most 10 s'.",
     LATENCY: "A limit for any latency percentile; failed requests count as the slowest: 'p99 at most 500 ms'.",
     REPLICAS: "A service has all its replicas this soon after the fault ends: 'replicas return within 60 s'.",
+    "lose no write": "Every write that a service acknowledged can be read back afterwards.",
+    "duplicate no write": "No write to a service is stored twice, whether it was acknowledged or not.",
     SAME_OUTPUT: "A job's driver prints the same lines as without faults.",
     FINISH: "A job takes at most this long, including the fault: 'finish within 60 s'.",
 }
@@ -106,6 +109,8 @@ def values() -> list[Value]:
         found.append(Value(f"{kind.family.value} fault", kind.name, kind.does + options, word))
     restart = "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
     found.append(Value("operation as a fault", ROLLING_RESTART, restart, chinese.operations[ROLLING_RESTART]))
+    baseline = "Injects nothing, for a baseline or an upgrade. Only for workloads, jobs and services."
+    found.append(Value("operation as a fault", NO_FAULT, baseline, chinese.operations[NO_FAULT]))
     found += [Value("target", word, meaning, chinese.targets.get(word, "")) for word, meaning in TARGETS.items()]
     found += [Value("node", word, meaning) for word, meaning in NODES.items()]
     for path in Workload.parse(", ".join(names())).programs:

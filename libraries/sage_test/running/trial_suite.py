@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -12,6 +11,7 @@ from sage_cli.data import shipped
 from sage_cluster.config import schema
 from sage_results.recording.findings import APPLICATION
 from SageLibrary.application.advice import KEEPALIVE
+from SageLibrary.arguments.cell import escaped
 from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
 from SageLibrary.arguments.target import EACH_COMPONENT
 
@@ -116,10 +116,3 @@ def suite_text(
         *(SEPARATOR + SEPARATOR.join(step) for step in steps),
     ]
     return "\n".join(lines) + "\n"
-
-
-def escaped(text: str) -> str:
-    """A text as a cell that Robot reads back unchanged."""
-    text = re.sub(r"(\\|[$@&%](?=\{)|^#|^\.\.\.$)", r"\\\1", text)
-    text = re.sub(r"^ | $|(?<= ) ", "${SPACE}", text)
-    return re.sub(r"[^\S ]", lambda space: f"\\u{ord(space[0]):04x}", text)

@@ -1,7 +1,7 @@
 """Deploys a Ray Serve application, and writes each change of its status as a line of JSON.
 
 Usage: sage_serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH]; by default it deploys the config in SAGE_SERVE_CONFIG.
-It shuts Serve down when the file ``enough`` appears beside it.
+It shuts Serve down when the file ``enough`` appears beside it, and deploys ``upgrade.json`` when that does.
 """
 
 from __future__ import annotations
@@ -57,6 +57,7 @@ class Host:
         self._serve: Any = importlib.import_module("ray.serve")
         self._start, self._shutdown = self._serve.start, self._serve.shutdown
         self._is_started = False
+        self._upgrade: dict[str, Any] = {}
 
     def run_config(self, text: str) -> None:
         (HERE / "serve.json").write_text(text, encoding="utf-8")
@@ -83,6 +84,7 @@ class Host:
         written = None
         try:
             while not (HERE / "enough").exists():
+                self._upgrade_if_asked()
                 if time.monotonic() >= self.ready_at and (status := self._status()) != written:
                     with contextlib.suppress(OSError):  # on a full disk, the next round tries again
                         events.write(json.dumps({"monotonic": time.monotonic(), "event": "status", **status}) + "\n")
@@ -101,10 +103,22 @@ class Host:
             sys.stderr.flush()
             os._exit(0)  # the script may never return
 
+    def _upgrade_if_asked(self) -> None:
+        """Submit the new config as ``serve deploy`` does, which would need the dashboard."""
+        file = HERE / "upgrade.json"
+        if self._upgrade or not file.exists():
+            return
+        self._upgrade = {"upgraded": True}
+        try:
+            config = importlib.import_module("ray.serve.schema").ServeDeploySchema(**json.loads(file.read_bytes()))
+            self._serve.context._get_global_client().deploy_apps(config)
+        except Exception as error:  # noqa: BLE001 - the row reports it, and the old version keeps running
+            self._upgrade["refusal"] = str(error)
+
     def _status(self) -> dict[str, Any]:
         # serve.status() lacks the port and the autoscaling config.
         details = self._serve.context._get_global_client().get_serve_details()
-        return {"status": status_of(details), "port": (details.get("http_options") or {}).get("port")}
+        return {"status": status_of(details), "port": (details.get("http_options") or {}).get("port"), **self._upgrade}
 
     def _intercept(self) -> None:
         self._serve.start = self._start_reachable

@@ -1,0 +1,44 @@
+"""Runs a user's own check: a shell command on this machine, inside the lab's network."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import tempfile
+from collections.abc import Mapping
+from contextlib import suppress
+
+from sage_results.recording.verdict import InconclusiveError
+from SageLibrary.redaction import redact
+from SageLibrary.waiting import scaled
+
+CHECK_SECONDS = 60.0
+CANNOT_RUN = (126, 127)
+SHOWN = 1000
+DURING, AFTER = "during the fault", "after the recovery"
+
+
+def run_check(command: str, variables: Mapping[str, str], when: str) -> str:
+    """Return the failure of a check, if any. Raises InconclusiveError if the shell cannot run the command."""
+    if not command:
+        return ""
+    environ = {**os.environ, **variables, "no_proxy": "*", "NO_PROXY": "*"}  # no proxy reaches the lab
+    status, seconds = None, scaled(CHECK_SECONDS)
+    # A pipe would stay open for as long as any child of the command runs.
+    with tempfile.TemporaryFile() as file:
+        with subprocess.Popen(
+            ["sh", "-c", command], env=environ, stdin=subprocess.DEVNULL, stdout=file, stderr=file, process_group=0
+        ) as process:
+            try:
+                with suppress(subprocess.TimeoutExpired):
+                    status = process.wait(seconds)
+            finally:
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+        file.seek(0)
+        output = redact(file.read().decode(errors="replace")).strip()[-SHOWN:] or "no output"
+    if status in CANNOT_RUN:
+        raise InconclusiveError(f"the check '{redact(command)}' cannot run on this machine: {output}; check its path")
+    outcome = f"did not end within {seconds:g} s" if status is None else f"ended with status {status}"
+    return "" if status == 0 else f"{when}, the check '{redact(command)}' {outcome}: {output}"

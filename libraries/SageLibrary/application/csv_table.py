@@ -1,0 +1,47 @@
+"""Reads CSV files as spreadsheets save them."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import re
+from pathlib import Path
+
+DELIMITERS = ",;\t"
+
+
+def read_table(path: Path) -> dict[int, dict[str, str]]:
+    """Return each row's cells by column name, keyed by its number in a spreadsheet. Raises ValueError."""
+    text = _decode(path)
+    if declared := re.match(r"sep=(.)\r?\n", text):
+        delimiter, text = declared[1], text[declared.end() :]
+    else:
+        delimiter = max(DELIMITERS, key=re.sub(r'"[^"]*"', "", text.lstrip().partition("\n")[0]).count)
+    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, strict=True)
+    try:
+        rows = {number: cells for number, cells in enumerate(reader, start=1) if any(map(str.strip, cells))}
+    except csv.Error as error:
+        raise ValueError(f"{path}, line {reader.line_num}: {error}; check the quotes") from error
+    names = [name.strip() for name in rows.pop(min(rows, default=0), [])]
+    if not rows:
+        raise ValueError(f"{path} has no data; write the column names in the first row, and values below them")
+    if repeated := [name for name in names if name and names.count(name) > 1]:
+        raise ValueError(f"{path} has two columns '{repeated[0]}'; rename one")
+    for number, cells in rows.items():
+        if any(cells[len(names) :]):
+            raise ValueError(f"{path}, row {number}: more cells than columns; quote a value that has '{delimiter}'")
+        cells.extend([""] * (len(names) - len(cells)))
+    return {
+        number: {name: cell for name, cell in zip(names, cells, strict=False) if name} for number, cells in rows.items()
+    }
+
+
+def _decode(path: Path) -> str:
+    try:
+        data = path.read_bytes()
+        return data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+    except OSError as error:
+        raise ValueError(f"{path} cannot be read: {error.strerror}") from error
+    except UnicodeDecodeError as error:  # a guessed code page would send wrong values unnoticed
+        raise ValueError(f"{path} is not Unicode text; save it as 'CSV UTF-8'") from error

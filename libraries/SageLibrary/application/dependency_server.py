@@ -1,0 +1,112 @@
+"""Runs a dependency on a spare node."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from sage_cli.waiting import Deadline, poll
+from sage_lab import Completed, Lab
+from sage_lab.errors import NodeStateError
+from sage_lab.faults.agent import call
+from sage_lab.faults.on_node import dependency_faults
+from sage_lab.providers import Machine
+from sage_results.recording.findings import with_advice
+from sage_results.recording.verdict import ApplicationError, InfraError
+from SageLibrary.application.connections import Connections, connections_in
+from SageLibrary.application.dependency import Dependency
+from SageLibrary.waiting import POLL_SECONDS, scaled
+
+PREAMBLE = """
+umask 077; mkdir -p "$0"; cd "$0"
+PATH="$PATH:/usr/sbin:$(printf '%s\\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)"
+"""
+"""Debian keeps PostgreSQL's server off the path."""
+START = """rm -f exited; setsid sh -c 'sh -c "$0" || touch exited' "$1" </dev/null >>server.log 2>&1 &"""
+LISTENS = """ss -Htln "sport = :$PORT" | grep -qF -e "$HOST:" -e "$HOST]:" -e "0.0.0.0:$PORT" -e "*:$PORT\""""
+
+
+class DependencyServer:
+    """A dependency that runs as the cluster's user, and keeps its data on the node's disk."""
+
+    def __init__(self, lab: Lab, node: Machine, dependency: Dependency, timeout: float) -> None:
+        self._lab, self._timeout = lab, timeout
+        self.node, self.dependency = node, dependency
+        self._directory = f"{dependency_faults.DEPENDENCY_HOME}/{dependency.name}"
+
+    def __str__(self) -> str:
+        return f"the dependency {self.dependency.name} on {self.node.name}"
+
+    def create(self) -> None:
+        """Start the server with new data. Raises InfraError if its program is missing, else ApplicationError."""
+        dependency = self.dependency
+        self.remove()  # a run that was killed may have left it
+        if self._shell('command -v "$1"', dependency.program).returncode:
+            advice = (
+                f"install its package on {self.node.name}, or for a container lab on this machine: "
+                f"sudo apt-get install {dependency.package}"
+            )
+            raise InfraError(with_advice(f"{self} needs the program {dependency.program}, which is missing", advice))
+        if not self._shell(LISTENS).returncode:
+            raise ApplicationError(f"{self} cannot start: port {dependency.port} is taken; choose another with port=")
+        if problem := self._start():
+            advice = "its command has to listen on $HOST and $PORT; a slow start needs a longer timeout="
+            raise ApplicationError(with_advice(f"{self} did not start: {problem}", advice))
+        if dependency.init:
+            done = self._shell(dependency.client, stdin=dependency.init.read_text(encoding="utf-8-sig") + "\n")
+            if done.returncode:
+                raise ApplicationError(f"{self} rejected {dependency.init}: {(done.stderr or done.stdout).strip()}")
+
+    def restore(self) -> None:
+        """Restart the server with its data if a fault has ended it. Raises AssertionError."""
+        if self._shell(LISTENS).returncode:
+            self._kill()
+            if problem := self._start():
+                raise AssertionError(f"{self} did not come back after the fault: {problem}")
+
+    def remove(self) -> None:
+        """Kill the server and delete its data."""
+        with suppress(NodeStateError):
+            self._kill()
+            self.node.run(["rm", "-rf", "--", self._directory], user="sage")
+
+    def connections(self) -> Connections:
+        """List the connections on all nodes: a closed one stays visible only on the side that closed it first."""
+        port = self.dependency.port
+
+        def sockets(node: Machine) -> str:
+            try:
+                return node.run(["ss", "-HOtina", f"sport = :{port} or dport = :{port}"]).stdout
+            except NodeStateError:
+                return ""
+
+        clients = {node.cluster_address for node in self._lab.nodes} - {self.node.cluster_address}
+        with ThreadPoolExecutor() as pool:
+            output = "".join(pool.map(sockets, self._lab.nodes))
+        return connections_in(output, f"{self.node.cluster_address}:{port}", clients)
+
+    def _start(self) -> str:
+        """Start the server and wait until it is ready. Returns the problem, if any."""
+        done = self._shell(f"{self.dependency.prepare}\n{START}", self.dependency.command)
+        if done.returncode:
+            return done.stderr.strip() or f"its preparation ended with status {done.returncode}"
+        ready = f"{LISTENS} && {self.dependency.ready} >/dev/null"
+        script = f"if [ -e exited ]; then echo exited; elif {ready}; then echo ready; fi"
+        seconds = scaled(self._timeout)
+        done = poll(
+            lambda: self._shell(script), Deadline(seconds), lambda one: bool(one.stdout), every=scaled(POLL_SECONDS)
+        )
+        state = done.stdout.strip()
+        if state == "ready":
+            return ""
+        problem = "its command failed" if state else f"port {self.dependency.port} was not ready within {seconds:g} s"
+        return f"{problem}\n{self._shell('tail -n 10 server.log').stdout}".strip()
+
+    def _kill(self) -> None:
+        call(self._lab, self.node.name, dependency_faults.kill, {"name": self.dependency.name})
+
+    def _shell(self, script: str, *arguments: str, stdin: str | None = None) -> Completed:
+        clients = " ".join([self._lab.controller_address, *(node.cluster_address for node in self._lab.nodes)])
+        variables = [f"HOST={self.node.cluster_address}", f"PORT={self.dependency.port}", f"CLIENTS={clients}"]
+        argv = ["env", *variables, "sh", "-ec", PREAMBLE + script, self._directory, *arguments]
+        return self.node.run(argv, user="sage", timeout=self._timeout, stdin=stdin)

@@ -1,0 +1,113 @@
+"""One HTTP request to a service, and the comparison of its response."""
+
+from __future__ import annotations
+
+import dataclasses
+import http.client
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from SageLibrary.application.matching import contains
+from SageLibrary.arguments.http_call import HttpCall
+from SageLibrary.redaction import redact
+from SageLibrary.waiting import scaled
+
+REQUEST_SECONDS = 45.0
+"""Longer than Ray takes to declare a node dead, after which Serve sends its requests elsewhere."""
+SHOWN = 300
+Endpoint = tuple[str, int]
+
+
+@dataclass(frozen=True)
+class Response:
+    """An HTTP response, or with status 0 the ``error`` that came instead."""
+
+    status: int
+    text: str
+    error: str = ""
+
+    @property
+    def outcome(self) -> str:
+        return self.error or f"HTTP {self.status}"
+
+    @property
+    def head(self) -> str:
+        return redact(self.text)[:SHOWN]
+
+    @property
+    def tail(self) -> str:
+        return redact(self.text).strip()[-SHOWN:]
+
+    def field(self, path: str) -> object:
+        """Return a JSON field such as ``items.0.id``. Raises LookupError."""
+        value = _as_json(self.text)
+        try:
+            for key in path.split("."):
+                value = value[int(key) if isinstance(value, list) else key]
+        except (TypeError, ValueError) as error:
+            raise LookupError(path) from error
+        return value
+
+    def has(self, expect: str, field: str) -> bool:
+        """Whether the body has the expected text, or the expected value in its JSON ``field``."""
+        if not field or not expect:
+            return contains(self.text, expect)
+        try:
+            value, expected = self.field(field), _as_json(expect)
+        except LookupError:
+            return False
+        return value == expect or (value == expected and isinstance(value, bool) == isinstance(expected, bool))
+
+
+@dataclass(frozen=True)
+class Probe:
+    """A request and its expected answer. A write also has the request that reads its ``unique`` value back."""
+
+    call: HttpCall
+    body: str = ""
+    headers: Mapping[str, str] = dataclasses.field(default_factory=dict, repr=False)
+    status: int = 200
+    expect: str = ""
+    field: str = ""
+    expect_upgraded: str = ""
+    read_back: HttpCall | None = None
+    unique: str = ""
+
+    def send(self, endpoint: Endpoint) -> Response:
+        """Send the request once, without retries."""
+        connection = http.client.HTTPConnection(*endpoint, timeout=scaled(REQUEST_SECONDS))
+        kind = "text/plain; charset=utf-8" if _as_json(self.body) is self.body else "application/json"
+        headers = {**({"Content-Type": kind} if self.body else {}), **self.headers}
+        try:
+            connection.request(
+                self.call.method,
+                self.call.encoded_path,
+                self.body.encode(errors="surrogateescape") or None,
+                {name: value.encode() for name, value in headers.items()},
+            )
+            response = connection.getresponse()
+            return Response(response.status, response.read().decode(errors="replace"))
+        except (OSError, http.client.HTTPException) as error:
+            return Response(0, str(error), type(error).__name__)
+        finally:
+            connection.close()
+
+    def problem_of(self, response: Response, *, is_upgraded: bool = False) -> str:
+        """Describe a wrong response; empty for a right one."""
+        if response.status != self.status:
+            return f"'{self.call}' with {response.outcome} {response.tail}, should be status {self.status}"
+        expect = self.expect_upgraded if is_upgraded else self.expect
+        if response.has(expect, self.field):
+            return ""
+        where = f" in the field {self.field}" if self.field else ""
+        return f"'{self.call}' with the body {response.head}, should have '{expect}'{where}"
+
+
+def _as_json(text: str) -> Any:  # noqa: ANN401 - any JSON value
+    """The value of a text that is JSON, else the text itself."""
+    try:
+        return json.loads(text)
+    except ValueError:
+        return text

@@ -1,0 +1,76 @@
+"""Starts an application's dependencies, and finds those that a fault targets."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from datetime import timedelta
+
+from robot.api import logger
+
+from sage_lab.faults import active
+from sage_results.recording.findings import with_advice
+from sage_results.recording.progress import STEP
+from sage_results.recording.verdict import InconclusiveError
+from SageLibrary.application.connections import Connections, has_traffic
+from SageLibrary.application.dependency import Dependency
+from SageLibrary.application.dependency_server import DependencyServer
+from SageLibrary.arguments.spare import need_spare
+from SageLibrary.arguments.target import Target
+from SageLibrary.arguments.vocabulary import nearest
+from SageLibrary.context import Context
+
+
+def start_dependency(context: Context, dependency: Dependency, node: str, timeout: timedelta) -> None:
+    """Run a dependency until the test, or else the suite, ends. Raises ValueError, or as `DependencyServer.create`."""
+    need_spare(context.lab, [node])
+    machine = context.lab.node(node)
+    if machine.role != "spare":
+        raise ValueError(f"{node} belongs to the cluster; run the dependency on a spare, such as new-worker")
+    if dependency.name in context.dependencies:
+        raise ValueError(f"the dependency {dependency.name} runs already; start it once, or use another name")
+    logger.info(f"{STEP}starting {dependency.name}")
+    server = DependencyServer(context.lab, machine, dependency, timeout.total_seconds())
+    context.allow_files()
+    context.cleanups.add(server.remove)
+    server.create()
+    context.dependencies[dependency.name] = server
+    context.cleanups.add(lambda: context.dependencies.pop(dependency.name))
+
+
+def dependency_variables(context: Context) -> dict[str, str]:
+    """Return the addresses of all dependencies as environment variables."""
+    each = (one.dependency.variables(one.node.cluster_address) for one in context.dependencies.values())
+    return {name: value for variables in each for name, value in variables.items()}
+
+
+def dependencies_in(context: Context, target: Target) -> list[DependencyServer]:
+    """Return the dependencies that a target names, itself or by their node. Raises ValueError for an unknown one."""
+    known = context.dependencies
+    if unknown := next((name for name in target.dependencies if name not in known), ""):
+        raise ValueError(f"unknown dependency '{unknown}'{nearest(unknown, known)} Use 'Start Dependency' first")
+    return [one for name, one in known.items() if name in target.dependencies or one.node.name in target.parts]
+
+
+def restore_dependencies(context: Context) -> None:
+    """Restart the dependencies that healed faults have ended, as a service manager would."""
+    for server in context.dependencies.values():
+        if not any(server.node.name in fault.targets for fault in active(context.lab)):
+            server.restore()
+
+
+def watch_use(servers: Sequence[DependencyServer]) -> Callable[[], bool]:
+    """Return a function that tells whether the cluster has used one of these servers since its previous call."""
+    latest: list[Connections] | None = None
+
+    def is_used() -> bool:
+        nonlocal latest
+        before, latest = latest, [server.connections() for server in servers]
+        return before is not None and any(map(has_traffic, before, latest))
+
+    return is_used
+
+
+def unused_error(server: DependencyServer) -> InconclusiveError:
+    variables = ", ".join(server.dependency.variables(""))
+    advice = f"let it read the address from {variables}, and give it work that needs the dependency"
+    return InconclusiveError(with_advice(f"the application was not using {server}, so no fault was injected", advice))

@@ -1,0 +1,56 @@
+"""Deploys another version of a running service."""
+
+from __future__ import annotations
+
+import json
+import time
+
+from sage_results.recording.events import Event, of_text
+from SageLibrary.application.serve_status import ServeStatus
+from SageLibrary.application.service import Service
+from SageLibrary.context import Context
+from SageLibrary.redaction import redact
+from SageLibrary.steps.staging import Stage
+from SageLibrary.work import history
+from SageLibrary.work.driver import Driver
+from SageLibrary.work.running import by_this_clock
+
+MESSAGE_LINES = 12
+
+
+class Upgrade:
+    """A version whose files and packages are on the nodes. New packages restart the cluster."""
+
+    def __init__(self, context: Context, version: Service, running: Stage) -> None:
+        self._context, self._name = context, version.name
+        stage = Stage(context, version.sources, needs_shared_directory=False)
+        # The running version's variables win, so that both versions have the same shared directory.
+        self._config = version.config_for(stage.uri, stage.environment | running.environment)
+
+    def begin(self, driver: Driver) -> Event:
+        """Start Serve's rolling update, and return the event for the history."""
+        began = Event(time.monotonic(), history.UPGRADE_BEGAN, "", {"version": self._name})
+        driver.send("upgrade.json", json.dumps(self._config, default=str))
+        return began
+
+    def await_end(self, driver: Driver, seconds: float) -> Event:
+        """Return the event of the rollout's end, or of its failure. Raises AssertionError if it takes too long."""
+        driver.await_output(lambda progress: any(map(_is_final, of_text(progress.output).events)), seconds)
+        events = by_this_clock(self._context.lab, "head", driver.watch().output)
+        last = next(filter(_is_final, events), events[-1])
+        status = ServeStatus(last.details["status"])
+        if not _is_final(last):
+            raise AssertionError(
+                f"the upgrade to {self._name} did not finish within {seconds:g} s: {status}; "
+                "give the cluster room for the new replicas, or raise timeout="
+            )
+        if "refusal" not in last.details and not status.has_failed:
+            return Event(last.at, history.UPGRADE_ENDED, "", {})
+        reason = redact(last.details.get("refusal") or status.messages).splitlines()[-MESSAGE_LINES:]
+        message = "\n".join([f"the upgrade to {self._name} failed:", *reason])
+        return Event(last.at, history.CHECK_FAILED, "", {"message": message})
+
+
+def _is_final(event: Event) -> bool:
+    status = ServeStatus(event.details["status"])
+    return "upgraded" in event.details and ("refusal" in event.details or status.has_failed or status.is_rolled_out)

@@ -1,0 +1,70 @@
+"""Finds lost and duplicated writes in a history."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from sage_results.recording.findings import with_advice
+from SageLibrary.work.checks import LISTED, Broken
+from SageLibrary.work.history import History, Write
+
+LOSE_NO_WRITE, DUPLICATE_NO_WRITE = "lose no write", "duplicate no write"
+WRITE_PROMISES = (LOSE_NO_WRITE, DUPLICATE_NO_WRITE)
+COMMIT_FIRST = "acknowledge a write only after it is committed to durable storage"
+IDEMPOTENT = "make the write idempotent, for example with a unique key: an attempt that timed out may have succeeded"
+
+
+def lost_writes(history: History) -> Iterator[Broken]:
+    """Every acknowledged write can be read. One that failed or timed out may be stored or not."""
+    acknowledged = [write for write in history.writes if write.is_acknowledged]
+    if lost := [write for write in acknowledged if write.copies == 0]:
+        heading = f"lost {len(lost)} of {len(acknowledged)} acknowledged writes"
+        yield Broken(with_advice(_listing(heading, lost, history), COMMIT_FIRST))
+    if unread := [write for write in acknowledged if write.copies is None]:
+        heading = f"could not read {len(unread)} of {len(acknowledged)} acknowledged writes ({unread[0].error})"
+        yield Broken(_listing(heading, unread, history))
+
+
+def duplicated_writes(history: History) -> Iterator[Broken]:
+    """No write is stored twice, whether it was acknowledged or not."""
+    if duplicated := [write for write in history.writes if (write.copies or 0) > 1]:
+        heading = f"duplicated {len(duplicated)} of {len(history.writes)} writes"
+        yield Broken(with_advice(_listing(heading, duplicated, history), IDEMPOTENT))
+
+
+def why_unverified(history: History) -> str:
+    """Explain why the history says too little about writes; empty if it says enough."""
+    if not any(write.is_acknowledged for write in history.writes):
+        return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"
+    errors = (write.error for write in history.writes if write.copies is None)
+    return next((f"cannot be checked: reading a write back ended with {error}" for error in errors), "")
+
+
+def summary(writes: Sequence[Write]) -> str:
+    acknowledged = [write.copies for write in writes if write.is_acknowledged]
+    others = [bool(write.copies) for write in writes if not write.is_acknowledged]
+    text = f"{acknowledged.count(1)} of {len(acknowledged)} acknowledged writes stored once"
+    return text + (f", and {sum(others)} of {len(others)} unacknowledged ones stored" if others else "")
+
+
+def _listing(heading: str, writes: Sequence[Write], history: History) -> str:
+    """List the first and the last writes, which bound the time of the damage."""
+    lines = [_describe(write, history) for write in writes]
+    if len(lines) > LISTED:
+        lines[LISTED // 2 : -LISTED // 2] = [f"{len(lines) - LISTED} more, listed under 'every request' in the log"]
+    faults = " and ".join(f"'{fault.kind}' on {', '.join(fault.targets)}" for fault in history.faults)
+    return "\n  ".join([f"{heading} under {faults}:" if faults else f"{heading}:", *lines])
+
+
+def _describe(write: Write, history: History) -> str:
+    request = write.request
+    if history.faults:
+        origin, event = min(fault.injected for fault in history.faults), "the fault began"
+    else:
+        origin, event = history.begun[request.work], "the traffic began"
+    sent = f"{abs(request.asked - origin):.2f} s {'before' if request.asked < origin else 'after'} {event}"
+    outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error}"
+    stored = f", stored {write.copies} times" if write.copies else ""
+    return (
+        f"{request.id}, value {write.unique}: sent {sent}, {outcome} in {request.ended - request.asked:.2f} s{stored}"
+    )

@@ -1,0 +1,6 @@
+# The correct shop.
+applications:
+  - name: shop
+    import_path: orders:app
+    runtime_env:
+      pip: [asyncpg]

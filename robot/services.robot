@@ -1,0 +1,51 @@
+*** Settings ***
+Documentation     A Ray Serve shop keeps its orders in PostgreSQL through faults and upgrades. Its faulty variants must fail.
+...               The shop is in 'resources/applications/orders'.
+
+Resource          ../resources/cluster.resource
+
+Suite Setup       Bring The Lab Up With A Running Cluster    head.num_cpus=0
+Suite Teardown    Leave The Lab With A Timeline
+Test Teardown     Heal Every Fault
+Test Timeout      15 minutes
+
+Test Tags         applications    orchestration    destructive
+
+
+*** Test Cases ***
+The Shop Keeps Every Order
+    [Setup]    Open The Shop    orders/serve.yaml
+    [Template]    Service Should Survive
+    # FAULT    TARGET    LASTING    SHOULD
+    no fault    every node    5 s    lose nothing    lose no write
+    power cut    dependency postgresql    3 s    lose no write    duplicate no write
+    dependency stopped    dependency postgresql    4 s    lose no write    duplicate no write
+    port cut    dependency postgresql    4 s    lose no write    duplicate no write
+    unplugged    dependency postgresql    4 s    lose no write    duplicate no write
+    dependency killed    dependency postgresql    2 s    lose no write
+    ...    check_during=! pg_isready -d $POSTGRESQL_URL    check=pg_isready -d $POSTGRESQL_URL
+
+The Shop Is Upgraded Under Traffic
+    [Setup]    Open The Shop    orders/serve.yaml
+    [Template]    Service Should Survive
+    # FAULT    TARGET    LASTING    SHOULD
+    no fault    every node    0 s    lose nothing    lose no write    upgrade=orders/v2.yaml
+    raylet killed    a node with a replica    0 s    lose no write    upgrade=orders/v2.yaml    when=2 s
+
+An Early Acknowledgement Loses Orders
+    Given Open The Shop    orders/early-ack.yaml
+    Then Run Keyword And Expect Error    lost * acknowledged writes under 'dependency killed'*before the fault began*
+    ...    Service Should Survive    dependency killed    dependency postgresql    2 s    lose no write
+
+A Blind Retry Duplicates Orders
+    Given Open The Shop    orders/blind-retry.yaml
+    Then Run Keyword And Expect Error    duplicated * writes under 'frozen'*stored 2 times*
+    ...    Service Should Survive    frozen    dependency postgresql    5 s    duplicate no write
+
+
+*** Keywords ***
+Open The Shop
+    [Documentation]    Deploys a variant of the shop with a new database.
+    [Arguments]    ${config}
+    Start Dependency    postgresql    init=orders/schema.sql
+    Serve Application    ${config}    requests=requests.csv
