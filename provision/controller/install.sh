@@ -44,6 +44,7 @@ declare -A package_of=(
 # A rootless lab needs none of these.
 [[ $EUID -eq 0 ]] || unset "package_of[runc]" "package_of[sshd]" "package_of[tini]"
 [[ "$extra" != dev* ]] || package_of+=([sudo]=sudo [zsh]=zsh [tcsh]=tcsh [fish]=fish [chromium]=chromium [shellcheck]=shellcheck)
+[[ "$extra" != dev* || -z "${NIGHTLY:-}" ]] || package_of[redis-server]=redis-server
 [[ "$extra" != *bench ]] || package_of[rsync]=rsync
 [[ "$extra" != fresh ]] || package_of=([mmdebstrap]=mmdebstrap [git]=git [unshare]=util-linux)
 [[ "$extra ${2:-}" != "fresh runner" ]] || package_of+=([qemu-system-x86_64]=qemu-system-x86 [mke2fs]=e2fsprogs [faketime]=faketime)
@@ -61,6 +62,7 @@ missing=()
 for program in "${!package_of[@]}"; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "$program" >/dev/null || missing+=("${package_of[$program]}")
 done
+[[ "$extra" != dev* ]] || compgen -G "/usr/lib/postgresql/*/bin/postgres" >/dev/null || missing+=(postgresql)
 # Playwright's driver, which runs the browser tests, needs this library.
 [[ "$extra" != dev* ]] || PATH="$PATH:/usr/sbin:/sbin" ldconfig -p | grep -c libatomic >/dev/null || missing+=(libatomic1)
 # mmdebstrap needs Debian's keys, which Ubuntu does not bring. Its apt does not trust them either, and mmdebstrap notices that
@@ -111,7 +113,13 @@ if ((${#missing[@]})); then
         split_off_unavailable
         if ((${#missing[@]})); then
             say "installing ${missing[*]} with apt-get"
-            "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${missing[@]}" >/dev/null
+            servers=() others=()
+            for package in "${missing[@]}"; do
+                if [[ "$package" == @(postgresql|redis-server) ]]; then servers+=("$package"); else others+=("$package"); fi
+            done
+            ((${#others[@]} == 0)) ||
+                "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${others[@]}" >/dev/null
+            ((${#servers[@]} == 0)) || "${as_root[@]}" provision/controller/install-servers.sh "${servers[@]}"
         fi
         missing=()
     else
