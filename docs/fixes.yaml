@@ -13,6 +13,8 @@ fix:
   # The command line
   "--… does not apply to a …": Leave it out; `sage-test try --help` says which options are for jobs and which for services.
   "… exists already; name a new file for --save": Choose another file name, or delete the file first.
+  "… is given twice; …": Give the option once. Several requests belong in a CSV file for `--requests`.
+  "… needs an APPLICATION; name your script or Serve config": Name the application, or leave the option out.
   "… is not supported": Name bash, zsh or fish.
   "--runtime-env and --runtime-env-json conflict; use only one": Merge them into the file.
   "… is not a runtime environment; write keys such as 'env_vars:'": Make the file a YAML mapping.

@@ -16,10 +16,18 @@ Test Tags         applications    orchestration    destructive
 *** Test Cases ***
 A Service Survives A Killed Raylet
     [Tags]    smoke
+    # The next test needs asyncpg; installing it now saves a restart of the cluster.
     [Setup]    Serve Application    shop/serve.yaml    ask=GET /price?item=3    field=price    expect=42
+    ...    requirements=asyncpg
     [Template]    Service Should Survive
     # FAULT    TARGET    LASTING    SHOULD
     raylet killed    a node with a replica    0 s    answer at least 90 %    replicas return within 90 s
+
+A Service Loses No Write When Its Database Is Killed
+    [Tags]    smoke
+    Given Start Dependency    postgresql    init=orders/schema.sql
+    And Serve Application    orders/serve.yaml    requests=requests.csv
+    Then Service Should Survive    dependency killed    dependency postgresql    1 s    lose no write
 
 A Job Survives A Killed Raylet
     [Tags]    smoke
@@ -92,6 +100,13 @@ Tuning Without Restarts Fails With Advice
     Given Submit The Tuning Job    --max-failures 0
     Then Run Keyword And Expect Error    *a trial of Ray Tune was not run again: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s
+
+Training Without Restarts Ends At A Storage Error
+    Given Submit The Training Job    --max-failures 0
+    Then Run Keyword And Expect Error    *storage was full or away*
+    ...    Job Should Survive    shared directory full    the head    4 s    when=log says 'finished epoch 4'
+    And Run Keyword And Expect Error    *storage was full or away*
+    ...    Job Should Survive    shared directory gone    the head    4 s    when=log says 'finished epoch 4'
 
 A Service Shows In Logs And Metrics
     Given Install Requirements    ray[serve]

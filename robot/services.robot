@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation     A Ray Serve shop keeps its orders in PostgreSQL through faults and upgrades. Its faulty variants must fail.
-...               The shop is in 'resources/applications/orders'.
+Documentation     A Ray Serve shop keeps its orders in PostgreSQL through faults and upgrades.
+...               Its faulty variants must fail. The shop is in 'resources/applications/orders'.
 
 Resource          ../resources/cluster.resource
 
@@ -41,6 +41,21 @@ A Blind Retry Duplicates Orders
     Given Open The Shop    orders/blind-retry.yaml
     Then Run Keyword And Expect Error    duplicated * writes under 'frozen'*stored 2 times*
     ...    Service Should Survive    frozen    dependency postgresql    5 s    duplicate no write
+
+A Search Finds The Lost Orders
+    Given Open The Shop    orders/early-ack.yaml
+    Then Run Keyword And Expect Error    lost * acknowledged writes*this row failed in 3 of 3 runs*
+    ...    Application Should Survive Random Faults    1 s    lose no write    faults=dependency killed
+
+A Job Keeps Its Results In Redis
+    Given Start Dependency    redis
+    And Start Dependency    files    command=python3 -m http.server --bind $HOST $PORT    port=8080
+    And Submit Job    python visits.py    working_dir=visits    requirements=redis    expect=80 visits
+    Then Job Should Survive    power cut    dependency redis    2 s
+    And Job Should Survive    dependency killed    dependency redis    2 s
+    ...    check_during=! redis-cli -u $REDIS_URL ping    check=redis-cli -u $REDIS_URL ping
+    And Run Keyword And Expect Error    *was not using the dependency files*
+    ...    Job Should Survive    dependency killed    dependency files    2 s
 
 
 *** Keywords ***

@@ -16,7 +16,10 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 # No test takes the machines of a developer's `vagrant up` for its lab.
 os.environ["VAGRANT_DOTFILE_PATH"] = os.devnull
 
-GUIDES = [Path(__file__).parents[1] / "docs" / page for page in ("writing-tests.md", "your-application.md")]
+GUIDES = [
+    Path(__file__).parents[1] / "docs" / page
+    for page in ("writing-tests.md", "your-application.md", "real-services.md")
+]
 
 
 @pytest.fixture(scope="session")

@@ -17,6 +17,7 @@ from sage_cluster.operations.operations import Operations
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from SageLibrary.application.dependency_server import DependencyServer
+from SageLibrary.application.search_space import Searchable
 from SageLibrary.cleanups import Cleanups
 from SageLibrary.managers.by_command import ManagersByCommand
 from SageLibrary.managers.choice import chosen, cluster_manager
@@ -52,6 +53,8 @@ class Context:
         """Each is called with the targets of a fault, just before it is injected."""
         self.application_logs = LogOffsets()
         """Where the logs ended when the current application started."""
+        self.applications: list[Searchable] = []
+        """The jobs and services of the current test and suite, oldest first."""
         self.dependencies: dict[str, DependencyServer] = {}
         self._lab: Lab | None = None
         self.requested_packages: dict[tuple[str, ...], list[str]] = {}

@@ -13,7 +13,7 @@ from robotlibcore import DynamicCore
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
 from SageLibrary.arguments.checks import check_arguments
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
@@ -43,6 +43,7 @@ from SageLibrary.keywords.lab import LabKeywords
 from SageLibrary.keywords.nodes import NodeKeywords
 from SageLibrary.keywords.own_job import OwnJobKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
+from SageLibrary.keywords.search import SearchKeywords
 from SageLibrary.keywords.service import ServiceKeywords
 from SageLibrary.keywords.soak import SoakKeywords
 from SageLibrary.keywords.stress import StressKeywords
@@ -90,6 +91,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         Workload: Workload.parse,
         Promise: Promise.parse,
         JobPromise: JobPromise.parse,
+        ApplicationPromise: ApplicationPromise.parse,
         Faults: Faults.parse,
         HttpCall: HttpCall.parse,
         Metric: Metric.parse,
@@ -129,6 +131,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 OwnJobKeywords(context),
                 ServiceKeywords(context),
                 ApplicationKeywords(context),
+                SearchKeywords(context),
                 ExplorationKeywords(context),
                 SupervisorKeywords(context),
                 BackgroundKeywords(context),

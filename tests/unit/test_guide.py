@@ -26,11 +26,11 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def followed(guide: Guide, project: Path) -> Path:
-    """The project with all that the guide tells a tester to write: a row, a test, four suites and a keyword."""
+    """The project with all that the guide tells a tester to write: a row, a test, five suites and a keyword."""
     add_row(project / "robot/failure.robot", "Processes", guide("row of Processes in robot/failure.robot"))
     with (project / "robot/recovery.robot").open("a", encoding="utf-8") as suite:
         suite.write(f"\n{guide('test in robot/recovery.robot')}")
-    for name in ("morning", "by-hand", "own", "zh-CN/morning"):
+    for name in ("morning", "by-hand", "own", "orders", "zh-CN/morning"):
         text = guide(f"suite robot/{name}.robot")
         (project / f"robot/{name}.robot").write_text(text, encoding="utf-8")
     own_word = guide("suite robot/morning.robot") + guide("keyword in robot/morning.robot")
@@ -50,7 +50,7 @@ def add_row(suite: Path, table: str, row: str) -> int:
 
 
 def test_what_the_guide_says_to_write_passes_a_dry_run(followed: Path) -> None:
-    changed = ("failure", "recovery", "morning", "by-hand", "own", "own-word", "zh-CN/morning")
+    changed = ("failure", "recovery", "morning", "by-hand", "own", "orders", "own-word", "zh-CN/morning")
     done = dry_run(*(f"robot/{name}.robot" for name in changed), cwd=followed)
     assert done.returncode == 0, done.stdout
 

@@ -13,6 +13,7 @@ from SageLibrary.application.result_files import Content
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.work.driver import Ended
+from SageLibrary.work.promise import Promise
 
 SAME_OUTPUT = "same output"
 FINISH = "finish within"
@@ -39,6 +40,18 @@ class JobPromise:
 
     def __str__(self) -> str:
         return self.phrase
+
+
+class ApplicationPromise(str):
+    """A promise of a job or of a service."""
+
+    __slots__ = ()
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Parse a promise of either kind. Raises ValueError for an unknown one."""
+        is_of_job = plain(text).split()[:1] in (SAME_OUTPUT.split()[:1], FINISH.split()[:1])
+        return cls((JobPromise if is_of_job else Promise).parse(text))
 
 
 def own_output(ended: Ended, usual: Collection[str] | None = None) -> list[str]:

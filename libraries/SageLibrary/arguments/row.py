@@ -31,7 +31,7 @@ class Row:
     def cells(self, *middle: object) -> list[str]:
         """Return the row as a suite has it. ``middle`` follows the duration: a workload, and promises."""
         when = self.when if self.during or self.when != Moment() else ""
-        named = {"during": self.during, "when": when, "upgrade": self.upgrade, "check": self.check}
+        named: dict[str, object] = {"during": self.during, "when": when, "upgrade": self.upgrade, "check": self.check}
         named |= {"check_during": self.check_during, **self.options}
         cells = [self.faults, self.target, f"{self.lasting.total_seconds():g} s", *middle]
         cells += [f"{name}={value}" for name, value in named.items() if str(value)]

@@ -13,7 +13,7 @@ from robot.utils import eq
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
@@ -23,6 +23,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese.examples import translated_examples
 from SageLibrary.chinese.readers import (
+    read_application_promise,
     read_comparison,
     read_faults,
     read_host,
@@ -57,6 +58,7 @@ class Chinese:
         Workload: read_workload,
         Promise: read_promise,
         JobPromise: read_job_promise,
+        ApplicationPromise: read_application_promise,
         Faults: read_faults,
         HttpCall: HttpCall.parse,
         Metric: Metric.parse,

@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from sage_cli.characters import half_width
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT, JobPromise
+from SageLibrary.application.job_promise import FINISH, SAME_OUTPUT, ApplicationPromise, JobPromise
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import NOT_INJECTED, Faults
 from SageLibrary.arguments.metric import Comparison
@@ -110,6 +110,14 @@ def read_job_promise(text: str) -> JobPromise:
         return JobPromise.parse(_with_english_units(_in_english(text, chinese)))
     except ValueError:
         raise _wrong(text, "对作业的要求", [chinese[SAME_OUTPUT], f"{chinese[FINISH]} 60 秒"]) from None
+
+
+def read_application_promise(text: str) -> ApplicationPromise:
+    """对作业或服务的要求。"""
+    try:
+        return ApplicationPromise(read_job_promise(text))
+    except ValueError:
+        return ApplicationPromise(read_promise(text))
 
 
 def read_comparison(text: str) -> Comparison:

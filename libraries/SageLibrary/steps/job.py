@@ -22,10 +22,12 @@ from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobJudge, JobRun
 from SageLibrary.application.losses import INCOMPLETE
+from SageLibrary.application.search_space import SearchSpace
 from SageLibrary.application.shortage import lasting_shortage, shortage_in
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import dependencies_in, dependency_variables, unused_error, watch_use
@@ -81,6 +83,15 @@ class SubmittedJob:
         self._control = cache(partial(self._runner.run, lambda _: None, self._patience))
         self._coverage = Coverage()
         self._coverage.learn(run.placements.copies(), run.placements.seconds_on_workers(run.end))
+        context.applications.append(self)
+        context.cleanups.add(context.applications.pop)
+
+    def search_space(self) -> SearchSpace:
+        """List the busiest worker and the actors on workers, over the duration of the run without faults."""
+        actors = sorted(one.name for one in self._coverage.seconds if one.kind == ACTOR)
+        targets = [BUSIEST, *(Target.parse(f"{NODE_OF_ACTOR} {name}") for name in actors)]
+        uses_storage = self._runner.stage.uses_shared_directory
+        return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline.seconds)
 
     def survive(self, row: Row, should: Sequence[JobPromise]) -> str:
         """Run it again under a row's faults, and return in words how it went.

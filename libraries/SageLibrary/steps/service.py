@@ -28,6 +28,7 @@ from SageLibrary.application.gcs_watch import GcsWatch
 from SageLibrary.application.probe import Endpoint
 from SageLibrary.application.read_back import ReadBack
 from SageLibrary.application.request_mix import RequestMix
+from SageLibrary.application.search_space import SearchSpace
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
 from SageLibrary.application.service_summary import describe
@@ -36,7 +37,7 @@ from SageLibrary.application.sources import SHARED
 from SageLibrary.application.traffic import Traffic
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.row import Row
-from SageLibrary.arguments.target import EACH_COMPONENT, Target
+from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_OF, Target
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import replicas_on, titles_on
 from SageLibrary.redaction import redact
@@ -64,6 +65,7 @@ ROUNDS = 6
 AFTER_SECONDS = 2.0
 """How long requests go on when everything is back."""
 POLL_SECONDS = 1.0
+SEARCH_SECONDS = 5.0
 MESSAGE_LINES = 12
 BASELINE_SECONDS = 4.0
 BASELINE_REQUESTS = 6
@@ -93,6 +95,14 @@ class ServedApplication:
         context.cleanups.add(self.shut_down)
         self._deploy()
         self._read_back = ReadBack(mix.writes, self._endpoint())
+        context.applications.append(self)
+        context.cleanups.add(context.applications.pop)
+
+    def search_space(self) -> SearchSpace:
+        """List the deployments that run on workers. The traffic is steady, so a few seconds cover its moments."""
+        names = sorted(name for name, nodes in self._nodes_of_replicas().items() if nodes.keys() - {HEAD})
+        targets = [Target.parse(f"{REPLICA_OF} {name}") for name in names]
+        return SearchSpace(targets, list(self._context.dependencies), self._stage.uses_shared_directory, SEARCH_SECONDS)
 
     def shut_down(self) -> None:
         """Delete the service, if it runs."""

@@ -18,6 +18,7 @@ from sage_results.recording.verdict import INTERRUPTED, LEFT_OUT, Outcome
 APPLICATION = "Application"
 """The name of the suite metadata that marks a trial of one application."""
 ADVICE, HIT, NOT_HIT = "  -> ", "hit: ", "not hit: "
+SEARCHED = "search: "
 IN_A_SUITE = " with 'Declare Worker'"
 WITHOUT_FAULTS = "Without Faults"
 SETUP_FAILED = "Parent suite setup failed:"
@@ -25,7 +26,10 @@ MAX_LINES = 16
 _PREFIX = re.compile(rf"(?:{SETUP_FAILED}\s*)?(?:{PLACE})?(?:(?:Application|Inconclusive|Infra)Error: )?")
 _OPTIONS = {
     **{name: f"--{name}" for name in ("cpus", "expect", "gpus", "memory", "rate", "requirements", "results")},
-    **{name: f"--{name}" for name in ("ask", "body", "timeout", "workers")},
+    **{name: f"--{name}" for name in ("ask", "body", "data", "requests", "timeout", "workers")},
+    "body_file": "--body-file",
+    "headers": "--header",
+    "read_back": "--read-back",
     "environment": "--env",
     "head.num_cpus": "--head-cpus",
     "working_dir": "--working-dir",
@@ -61,8 +65,10 @@ class Finding:
         if outcome is Outcome.PASSED:
             effect = effect.split(": ", 1)[-1]  # after the fault's name
         advice = [line.strip()[len(ADVICE.lstrip()) :] for line in lines if line.lstrip().startswith(ADVICE.lstrip())]
-        coverage = [line.strip() for line in lines if line.lstrip().startswith((HIT, NOT_HIT))]
-        details = [line for line in lines if not line.lstrip().startswith((HIT, NOT_HIT, ADVICE.lstrip()))]
+        coverage = [
+            line.strip().removeprefix(SEARCHED) for line in lines if line.lstrip().startswith((HIT, NOT_HIT, SEARCHED))
+        ]
+        details = [line for line in lines if not line.lstrip().startswith((HIT, NOT_HIT, SEARCHED, ADVICE.lstrip()))]
         return cls(
             number,
             name,

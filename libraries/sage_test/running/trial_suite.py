@@ -3,54 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
-from robot import running
-
-from sage_cli.data import shipped
 from sage_cluster.config import schema
 from sage_results.recording.findings import APPLICATION
 from SageLibrary.application.advice import KEEPALIVE
 from SageLibrary.arguments.cell import escaped
-from SageLibrary.arguments.faults import ROLLING_RESTART, Faults
-from SageLibrary.arguments.target import EACH_COMPONENT
 
-SERVICE_PROMISES = ("answer at least 95 %", "stall at most 5 s")
 FAST_KEEPALIVE = str(1000 * schema.FAST_KEEPALIVE)
 OBJECT_STORE = 400_000_000
 """Bytes. The lab's own default suits only the small workloads of its suites."""
-LASTING = "5 s"
 SEPARATOR = "    "
-
-
-@dataclass(frozen=True)
-class TrialRow:
-    """A test of one fault."""
-
-    name: str
-    fault: str
-    target: str
-    lasting: str
-
-
-def rows_for(faults: Sequence[str]) -> list[TrialRow]:
-    """A row for each of these faults, or the default rows. Raises ValueError for an unknown fault."""
-    suite = running.TestSuite.from_file_system(shipped("resources/try.robot"))
-    defaults = {test.body[0].args[0]: TrialRow(test.name, *test.body[0].args) for test in suite.tests}
-    chosen = dict.fromkeys(map(Faults.parse, faults)) or defaults
-    return [
-        defaults.get(fault) or TrialRow(fault.title(), fault, _target_of(fault), _lasting(fault)) for fault in chosen
-    ]
-
-
-def _target_of(fault: str) -> str:
-    if fault == ROLLING_RESTART:
-        return "all workers"
-    return "the head" if fault.startswith(("gcs", "dashboard")) else EACH_COMPONENT
-
-
-def _lasting(fault: str) -> str:
-    return "0 s" if fault.endswith(("killed", "terminated", "reboot", "reset", ROLLING_RESTART)) else LASTING
 
 
 def cluster_settings(resources: Mapping[str, object], keepalive: str, *, has_default_size: bool) -> dict[str, object]:
@@ -69,22 +31,23 @@ def cluster_settings(resources: Mapping[str, object], keepalive: str, *, has_def
 def suite_text(
     application: str,
     arguments: Mapping[str, str],
-    rows: Sequence[TrialRow],
-    should: Sequence[str],
+    tests: Mapping[str, Sequence[str]],
     *,
     is_service: bool,
     workers: int,
     settings: Mapping[str, object],
+    dependencies: Sequence[Sequence[str]],
+    template: str = "",
 ) -> str:
-    """A suite that starts the application with these named ``arguments``, and has a test for each row."""
-    start, template = (
+    """A suite that starts the application with these named ``arguments``, and has a row of cells for each test."""
+    start, survive = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
     )
-    promises = should or (SERVICE_PROMISES if is_service else ())
     steps = [
         ("Bring The Lab Up",),
         *(("Configure", key, str(value)) for key, value in settings.items()),
         ("Keep The Configuration",),
+        *(("Start Dependency", *map(escaped, cells)) for cells in dependencies),
         (start, escaped(application).replace("=", "\\=")),
         *(("...", f"{name}={escaped(value)}") for name, value in arguments.items() if value),
     ]
@@ -98,7 +61,7 @@ def suite_text(
         "Suite Setup       Start The Application",
         "Suite Teardown    Leave The Lab",
         "Test Teardown     Heal Every Fault",
-        f"Test Template     {template}",
+        f"Test Template     {template or survive}",
         "",
         "Test Tags         destructive",
         "\n",
@@ -107,8 +70,8 @@ def suite_text(
         "${CONFIGURATION}    documented",
         "\n",
         "*** Test Cases ***",
-        "# FAULT    TARGET    LASTING    SHOULD",
-        *(SEPARATOR.join([row.name, row.fault, row.target, row.lasting, *map(escaped, promises)]) for row in rows),
+        "# LASTING    SHOULD" if template else "# FAULT    TARGET    LASTING    SHOULD",
+        *(SEPARATOR.join([name, *cells]) for name, cells in tests.items()),
         "\n",
         "*** Keywords ***",
         "Start The Application",

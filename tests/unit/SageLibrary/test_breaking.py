@@ -37,6 +37,7 @@ CALLS = {
     "KILL_ALL",
     "_signal",
     "TeamRun",
+    "FaultSearch",
 }
 """What keywords break things with: calls of the lab and of the managers, programs, a signal."""
 OTHERS = {"everything killed", "supervisor killed", "supervisor stopped", "faults at random"}

@@ -14,7 +14,7 @@ from robot.libdocpkg import LibraryDocumentation
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.arguments.target import ACTOR, LABEL, REPLICA_OF
+from SageLibrary.arguments.target import ACTOR, DEPENDENCY, LABEL, REPLICA_OF
 from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import word_of
 from SageLibrary.chinese import Chinese
@@ -47,7 +47,7 @@ def test_every_keyword_and_argument_has_chinese_words() -> None:
         (plain(NodeState), words().states),
         (plain(Health), words().supervised_states),
         (plain(SshProblem), words().problems),
-        ({*TARGETS, ACTOR, LABEL, REPLICA_OF}, words().targets),
+        ({*TARGETS, ACTOR, DEPENDENCY, LABEL, REPLICA_OF}, words().targets),
     ],
     ids=["faults", "states", "supervised", "problems", "targets"],
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 
@@ -14,7 +15,7 @@ from robot.variables import Variables
 
 from sage_test.running import run
 from sage_test.running.cli import main, try_application
-from sage_test.running.trial_suite import escaped
+from SageLibrary.arguments.cell import escaped
 from tests.support.robot_runs import run_module
 
 
@@ -52,9 +53,40 @@ def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert ("head.num_cpus", "0") in [step.args for step in suite.resource.keywords[0].body]
 
 
+SHOP = "orders/serve.yaml --requests requests.csv --dependency 'postgresql init=orders/schema.sql'"
+
+
+def test_a_dependency_and_an_upgrade_get_rows(tried, tmp_path):
+    done = tried(f"{SHOP} --upgrade orders/v2.yaml")
+    assert done.exit_code == 0, done.output
+    rows = [test.body[0].args for test in running.TestSuite.from_file_system(tmp_path / "results/try/try.robot").tests]
+    assert ("power cut", "dependency postgresql", "5 s", "lose no write", "duplicate no write") in rows
+    assert (rows[-1][0], rows[-1][-1]) == ("no fault", "upgrade=orders/v2.yaml")
+
+
+def test_explore_saves_its_finding_as_a_suite(tried, tmp_path, monkeypatch):
+    row = ["frozen", "dependency postgresql", "3 s", "lose no write"]
+    monkeypatch.setattr(run, "run", lambda to, *_: (to / "search.json").write_text(json.dumps({"found": row})))
+    done = CliRunner().invoke(main, shlex.split(f"explore {SHOP} --seed 0 --fault frozen --save a.robot"))
+    assert done.exit_code == 0, done.output
+    assert "seed=0    faults=frozen" in (tmp_path / "results/explore/try.robot").read_text()
+    assert list(running.TestSuite.from_file_system(tmp_path / "a.robot").tests[0].body[0].args) == row
+    assert CliRunner().invoke(main, ["check", "a.robot", "results/explore/try.robot"]).exit_code == 0
+
+
+def test_explore_refuses_an_applications_options_without_one(tried):
+    assert "--ask needs an APPLICATION" in CliRunner().invoke(main, ["explore", "--ask", "/"]).output
+
+
 @pytest.mark.parametrize(
     ("words", "problem"),
     [
+        ("serve.yaml --ask /a --ask /b", "--ask is given twice"),
+        ("serve.yaml --dependency 'redis port=7000 port=7001'", "'port' is given twice"),
+        ("serve.yaml --dependency 'redis prot=7000'", "did you mean 'port'?"),
+        ("serve.yaml --fault 'dependency killed'", "--dependency"),
+        ("serve.yaml --header 'Authorization: abc'", "would appear in logs"),
+        ("serve.yaml --upgrade v9.yaml", "does not exist"),
         ("jbo.py", "did you mean 'job.py'?"),
         ("job.py --fault 'power cutt'", "did you mean 'power cut'?"),
         ("job.py --should 'same outptu'", "did you mean 'same output'?"),

@@ -6,12 +6,15 @@ import importlib.util
 import os
 import sys
 from pathlib import Path
+from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from sage_cli.data import shipped
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.options import finished_run, outputdir, selection, variables, whole_number
+from sage_test.running.cli.try_application import try_job
 
 OWN_SUITES = shipped("resources")
 """Where the suites of commands are, apart from those that prove a cluster."""
@@ -124,7 +127,14 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
     _judge(outputdir)
 
 
-@click.command("explore")
+@click.command(
+    "explore",
+    params=[one for one in try_job.params if one.name not in {"job", "target", "lasting", "save", "outputdir"}],
+)
+@click.argument("job", nargs=-1, metavar="[APPLICATION]")
+@click.option(
+    "--save", type=click.Path(path_type=Path, dir_okay=False), help="Write the failing suite to this new file."
+)
 @click.option(
     "--minutes",
     type=click.FloatRange(min=0, min_open=True),
@@ -134,16 +144,36 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
 )
 @click.option("--seed", type=click.IntRange(min=0), help="Random seed.  [default: a new one]")
 @outputdir("results/explore")
-def explore(minutes: float, seed: int | None, outputdir: Path) -> None:
-    """Search for random faults that a workload does not survive.
+def explore(
+    minutes: float,
+    seed: int | None,
+    outputdir: Path,
+    **trial: Any,  # noqa: ANN401 - the options of `try`
+) -> None:
+    """Search for a fault that your application does not survive.
 
-    Each finding is reduced to a minimal case that fits in one row of a suite. With the seed of an interrupted search,
-    it resumes where that one stopped.
+    APPLICATION and its options are those of `sage-test try`. Faults, targets and moments are sampled, so a pass does
+    not rule out a bug. A failure is shrunk, replayed, and saved as a suite.
+
+    Without APPLICATION, the standard workloads are searched, and the seed of an interrupted search resumes it.
 
     \b
     Examples:
+      sage-test explore serve.yaml --requests requests.csv --dependency postgresql --minutes 10
       sage-test explore --minutes 60
     """
+    context = click.get_current_context()
+    if trial["job"]:
+        from sage_test.running.trial_search import TrialSearch
+
+        if (save := trial.pop("save")) and save.exists():
+            raise click.UsageError(f"{save} exists already; name a new file for --save")
+        search = TrialSearch(minutes, seed, outputdir, save)
+        context.invoke(try_job, **trial, target="", lasting="", save=None, outputdir=outputdir, search=search)
+        return
+    for option in context.command.params:
+        if option.name in trial and context.get_parameter_source(option.name) is ParameterSource.COMMANDLINE:
+            raise click.UsageError(f"{option.opts[0]} needs an APPLICATION; name your script or Serve config")
     _run_own_suite("explore", outputdir, f"MINUTES:{minutes}", f"SEED:{'' if seed is None else seed}")
     _judge(outputdir)
 

@@ -7,6 +7,7 @@ import re
 import shlex
 import sys
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,10 +17,26 @@ from sage_test.running.cli.options import outputdir
 
 if TYPE_CHECKING:
     from sage_test.running.discovery import Application
+    from sage_test.running.trial_search import TrialSearch
 
 CONSOLE = ("--console", "sage_test.running.trial_console.TrialProgress")
 SUITE = "try.robot"
-FOR_JOBS, FOR_SERVICES = ("results",), ("ask", "body", "field", "rate")
+FOR_JOBS = ("results",)
+FOR_SERVICES = (
+    *("ask", "body", "body_file", "headers", "data", "field", "rate"),
+    *("requests", "read_back", "upgrade", "expect_upgraded"),
+)
+
+
+def _only_once(_: click.Context, option: click.Parameter, values: tuple[str, ...]) -> str:
+    if len(values) > 1:
+        fix = "list several requests in a file for --requests" if option.name == "ask" else "remove one"
+        raise click.UsageError(f"{option.opts[0]} is given twice; {fix}")
+    return "".join(values)
+
+
+single = partial(click.option, multiple=True, callback=_only_once)
+"""An option that refuses a second value, where Click would drop the first."""
 
 
 @click.command("try")
@@ -36,13 +53,32 @@ FOR_JOBS, FOR_SERVICES = ("results",), ("ask", "body", "field", "rate")
 @click.option("--expect", default="", metavar="TEXT", help="Text that the output, or each response, must contain.")
 @click.option("--status", type=int, help="Expected exit status or HTTP status.  [default: 0, or 200]")
 @click.option("--results", multiple=True, metavar="PATTERN", help="Job: files to compare with the run without faults.")
-@click.option("--ask", metavar="REQUEST", help="Service: the request to send.  [default: GET /]")
-@click.option("--body", metavar="TEXT", help="Service: the body of the request.")
+@single("--ask", metavar="REQUEST", help="Service: the request to send.  [default: GET /]")
+@single("--body", metavar="TEXT", help="Service: the body of the request.")
+@single("--body-file", metavar="FILE", help="Service: a file with the body of the request.")
+@click.option(
+    "--header", multiple=True, metavar="'NAME: VALUE'", help="Service: a header; {{env.NAME}} inserts a secret."
+)
+@single("--data", metavar="CSV", help="Service: values for the {{column}} placeholders, one row per request.")
+@single("--requests", metavar="CSV", help="Service: several weighted requests.")
+@single("--read-back", metavar="REQUEST", help="Service: the request that returns a write's {{unique}} value.")
+@single("--upgrade", metavar="APPLICATION", help="Service: a version to deploy under traffic, and during each --fault.")
+@single("--expect-upgraded", metavar="TEXT", help="Service: the value of --expect for that version.")
 @click.option("--field", metavar="PATH", help="Service: the JSON field that --expect is compared with.")
 @click.option("--rate", type=float, help="Service: requests per second.  [default: 10]")
 @click.option(
     "--fault", "faults", multiple=True, metavar="NAME", help="Fault to inject instead of the default set (repeatable)."
 )
+@single("--target", metavar="TARGET", help="Target of each --fault, such as 'dependency redis'.")
+@single("--lasting", metavar="TIME", help="Duration of each fault.")
+@click.option(
+    "--dependency",
+    multiple=True,
+    metavar="SERVER",
+    help="Start a server, such as redis or 'postgresql init=schema.sql'.",
+)
+@single("--check", metavar="COMMAND", help="Shell command that must succeed after each recovery.")
+@single("--check-during", metavar="COMMAND", help="Shell command that must succeed during each fault.")
 @click.option(
     "--should",
     multiple=True,
@@ -72,6 +108,9 @@ def try_job(
     head_cpus: int,
     save: Path | None,
     outputdir: Path,
+    header: tuple[str, ...] = (),
+    dependency: tuple[str, ...] = (),
+    search: TrialSearch | None = None,
     **options: str | float | None,
 ) -> None:
     """Run your Ray application without faults, then under each fault.
@@ -89,42 +128,77 @@ def try_job(
     from sage_cli.sizes import parse_size
     from sage_test.running.discovery import discover
     from sage_test.running.run import run
-    from sage_test.running.trial_suite import FAST_KEEPALIVE, cluster_settings, rows_for, suite_text
+    from sage_test.running.trial_rows import SERVICE_PROMISES, rows_for
+    from sage_test.running.trial_suite import FAST_KEEPALIVE, cluster_settings, suite_text
     from SageLibrary.application.advice import KEEPALIVE
 
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
     named = {name: "" if value is None else str(value) for name, value in options.items()}
+    named["headers"] = "; ".join(header)
     implied = True if any(map(named.get, FOR_SERVICES)) else False if results else None
     try:
-        rows, found = rows_for(faults), discover(job, working_dir, requirements, is_service=implied)
+        servers = [shlex.split(one) for one in dependency if one.strip()]
+        rows = rows_for(
+            faults,
+            [cells[0] for cells in servers],
+            target=named.pop("target"),
+            lasting=named.pop("lasting"),
+            upgrade=named["upgrade"],
+        )
+        found = discover(job, working_dir, requirements, is_service=implied)
         named |= {"working_dir": found.working_dir, "requirements": ", ".join(found.requirements)}
         named |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if found.is_service else None)}
         resources |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
         needed = _requirements_of(found, named)
+        promises = _promises(found, named, should)
         _choose_ray(needed)
     except ValueError as error:
         raise _usage_error(str(error)) from error
     kind = "service" if found.is_service else "job"
     if misplaced := [name for name in (FOR_JOBS if found.is_service else FOR_SERVICES) if named[name]]:
-        raise click.UsageError(f"--{misplaced[0]} does not apply to a {kind}")
+        raise click.UsageError(f"--{misplaced[0].replace('_', '-')} does not apply to a {kind}")
     keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE, FAST_KEEPALIVE)
     is_default = _has_default_lab()
     workers = workers or (3 if is_default and not found.is_service else 2)
     settings = cluster_settings(resources, keepalive, has_default_size=is_default)
-    text = suite_text(found.name, named, rows, should, is_service=found.is_service, workers=workers, settings=settings)
+    checks, upgrade = {name: named.pop(name) for name in ("check", "check_during")}, named.pop("upgrade")
+    suite = partial(
+        suite_text,
+        found.name,
+        named,
+        is_service=found.is_service,
+        workers=workers,
+        settings=settings,
+        dependencies=servers,
+    )
+    availability = SERVICE_PROMISES if found.is_service and not should else ()
+    text = suite({row.name: row.cells(promises, checks, availability) for row in rows})
     _check(text)
-    for file in filter(None, (outputdir / SUITE, save)):
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text, encoding="utf-8")
-    click.echo(f"{kind}: {found.name}" + (f", with the directory {found.working_dir}" if found.working_dir else ""))
-    shown = ", ".join(dict.fromkeys(os.path.relpath(one) if one.startswith("/") else one for one in needed))
-    click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', shown) or 'none'}")
+    if search:
+        text = suite(search.tests(faults, promises, {**checks, "upgrade": upgrade}), template=search.keyword)
+        search.clear()
+    _write(text, outputdir / SUITE, save)
+    _show_application(kind, found, needed)
     size = resources["worker.num_cpus"] or (1 if is_default else None)
     click.echo(f"cluster: {workers} workers{f' of {size} CPU' if size else ''}, {KEEPALIVE}={keepalive}")
     run(outputdir, CONSOLE, [str(save or outputdir / SUITE)])
+    if search:
+        search.save_finding(suite)
     _report(found.name, outputdir)
+
+
+def _write(suite: str, *files: Path | None) -> None:
+    for file in filter(None, files):
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(suite, encoding="utf-8")
+
+
+def _show_application(kind: str, found: Application, needed: tuple[str, ...]) -> None:
+    click.echo(f"{kind}: {found.name}" + (f", with the directory {found.working_dir}" if found.working_dir else ""))
+    shown = ", ".join(dict.fromkeys(os.path.relpath(one) if one.startswith("/") else one for one in needed))
+    click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', shown) or 'none'}")
 
 
 def _has_default_lab() -> bool:
@@ -146,6 +220,23 @@ def _requirements_of(found: Application, named: Mapping[str, str]) -> tuple[str,
         found.name, working_dir=found.working_dir, requirements=named["requirements"], environment=named["environment"]
     )
     return application.sources.requirements
+
+
+def _promises(found: Application, named: Mapping[str, str], should: tuple[str, ...]) -> tuple[str, ...]:
+    """Add both promises on writes if a request is read back and neither was chosen. Raises ValueError."""
+    from SageLibrary.application.request_mix import RequestMix
+    from SageLibrary.application.service import Service
+    from SageLibrary.arguments.vocabulary import plain
+    from SageLibrary.work.writes import WRITE_PROMISES
+
+    if not found.is_service:
+        return should
+    service = Service.of(
+        found.name, working_dir=found.working_dir, requirements=named["requirements"], environment=named["environment"]
+    )
+    mix = RequestMix(named, service.sources.path)
+    mix.load_secrets()  # before a lab is built
+    return should + WRITE_PROMISES if mix.writes and set(map(plain, should)).isdisjoint(WRITE_PROMISES) else should
 
 
 def _choose_ray(requirements: tuple[str, ...]) -> None:

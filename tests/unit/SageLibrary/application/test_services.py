@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 
@@ -11,9 +12,11 @@ from sage_results.recording.events import Event
 from sage_results.recording.verdict import WrongResultError
 from SageLibrary.application.access_log import without_successful_requests
 from SageLibrary.application.capacity import overload_in
+from SageLibrary.application.read_back import ReadBack
+from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
-from SageLibrary.application.traffic import Probe, Traffic
+from SageLibrary.application.traffic import Traffic
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.observers.metrics import samples_in, total
@@ -84,7 +87,8 @@ def server():
 
 
 def judged(server, **cells):
-    return judge(history_of(Traffic(Probe(HttpCall.parse("post /a b"), **cells), *server).end()))
+    mix = RequestMix({"ask": "post /a b", **cells}, Path())
+    return judge(history_of(Traffic(mix, server, ReadBack([], server)).end()))
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ def test_a_promise_is_read_and_written_alike(text: str, promise: Promise) -> Non
         ("loose nothing", "did you mean 'lose nothing'"),
         ("stall at most ten", "invalid duration 'ten'"),
         ("answer at least 101 %", "unknown promise"),
-        ("", "Promises are: be right, lose nothing, fail as documented, stall at most 10 s"),
+        ("", "Promises are: be right, lose nothing, fail as documented, .*stall at most 10 s"),
     ],
 )
 def test_what_is_no_promise_is_reported_with_what_is(text: str, said: str) -> None:

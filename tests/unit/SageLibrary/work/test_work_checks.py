@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from sage_results.recording.recording import Fault
 from SageLibrary.work import checks
-from SageLibrary.work.history import REPLICAS_MISSING, as_event
+from SageLibrary.work.history import CHECK_FAILED, REPLICAS_MISSING, as_event
 from SageLibrary.work.judge import judge
 from tests.support.histories import Spoil, Written, begun, good
 
@@ -46,7 +46,12 @@ def replica_gone(written: Written) -> None:
     written.add(110, REPLICAS_MISSING)
 
 
+def check_failed(written: Written) -> None:
+    written.add(110, CHECK_FAILED, message="the check ended with status 1")
+
+
 SPOILT = {
+    checks.failed_checks: check_failed,
     checks.cut_short: driver_died,
     checks.wrong_answers: wrong_answer,
     checks.executed_twice: second_execution,

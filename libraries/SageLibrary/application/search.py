@@ -1,0 +1,96 @@
+"""Searches for a row that an application fails, and shrinks it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from sage_cli.waiting import Deadline
+from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome
+from SageLibrary.application.search_space import Combination
+from SageLibrary.arguments.moment import AT_ONCE
+from SageLibrary.arguments.row import Row
+
+REPLAYS = 2
+MAX_UNJUDGED = 8
+"""After this many runs in a row without a verdict, the setup is at fault, and the search stops."""
+SIMPLIFICATIONS: tuple[Callable[[Row], Row], ...] = (
+    lambda row: replace(row, upgrade=""),
+    lambda row: replace(row, when=AT_ONCE),
+    lambda row: replace(row, lasting=timedelta(seconds=row.lasting.total_seconds() // 2)),
+)
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """One run of a row, and its error unless it passed."""
+
+    row: Row
+    error: Exception | None
+
+    @property
+    def outcome(self) -> Outcome:
+        if isinstance(self.error, InconclusiveError):
+            return Outcome.INCONCLUSIVE
+        if isinstance(self.error, InfraError):
+            return Outcome.INFRA
+        return Outcome.FAILED if self.error else Outcome.PASSED
+
+    @property
+    def is_judged(self) -> bool:
+        return self.outcome in {Outcome.PASSED, Outcome.FAILED}
+
+    def __str__(self) -> str:
+        row = self.row
+        upgrade = ", during the upgrade" if row.upgrade else ""
+        reason = "" if self.is_judged else f" ({next(iter(str(self.error).splitlines()), '')})"
+        timing = f"at {row.when} for {row.lasting.total_seconds():g} s{upgrade}"
+        return f"{row.faults} on {row.target} {timing}: {self.outcome}{reason}"
+
+
+class Search:
+    """Runs rows until a deadline, and keeps every attempt."""
+
+    def __init__(self, run: Callable[[Row], Attempt], deadline: Deadline) -> None:
+        self._run, self._deadline = run, deadline
+        self.attempts: list[Attempt] = []
+
+    @property
+    def is_stuck(self) -> bool:
+        return not any(attempt.is_judged for attempt in self.attempts[-MAX_UNJUDGED:])
+
+    def find(self, rows: Iterable[Row]) -> Attempt | None:
+        """Return the first failure. At least one row runs."""
+        for row in rows:
+            if (attempt := self._attempt(row)).outcome is Outcome.FAILED:
+                return attempt
+            if self._deadline.passed() or (len(self.attempts) >= MAX_UNJUDGED and self.is_stuck):
+                break
+        return None
+
+    def shrink(self, failure: Attempt) -> Attempt:
+        """Simplify a failure while time is left. Replays, even after the deadline, decide which row is returned."""
+        failures = [failure]
+        for simplify in SIMPLIFICATIONS:
+            while not self._deadline.passed() and (row := simplify(failures[-1].row)) != failures[-1].row:
+                if type((attempt := self._attempt(row)).error) is not type(failure.error):
+                    break
+                failures.append(attempt)
+        # The smallest row is at the edge of the bug, and may have failed by luck.
+        for candidate in reversed(failures):
+            if all(type(self._attempt(candidate.row).error) is type(failure.error) for _ in range(REPLAYS)):
+                return candidate
+        return failure
+
+    def reproduction(self, row: Row) -> str:
+        outcomes = [attempt.outcome for attempt in self.attempts if attempt.row == row]
+        return f"this row failed in {outcomes.count(Outcome.FAILED)} of {len(outcomes)} runs"
+
+    def untested(self, combinations: Sequence[Combination]) -> list[Combination]:
+        tested = {(attempt.row.faults, attempt.row.target) for attempt in self.attempts if attempt.is_judged}
+        return [combination for combination in combinations if combination not in tested]
+
+    def _attempt(self, row: Row) -> Attempt:
+        self.attempts.append(self._run(row))
+        return self.attempts[-1]

@@ -1,0 +1,83 @@
+"""The faults, targets and moments that a search tries on an application."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from itertools import cycle
+from typing import Any, Protocol
+
+from sage_lab.faults import Family, kind_of
+from sage_lab.faults.families import dependency, shared_directory
+from SageLibrary.arguments.faults import NOT_INJECTED, ROLLING_RESTART, Faults
+from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.target import DEPENDENCY, Target
+
+OF_DEPENDENCIES = tuple(kind.name for kind in dependency.KINDS)
+OF_STORAGE = tuple(kind.name for kind in shared_directory.KINDS)
+OF_NODES = ("worker process killed", "raylet killed", "power cut", "frozen", "isolated", "one way out")
+MIN_SECONDS, MAX_SECONDS = 3, 10
+Combination = tuple[str, str]
+"""A fault and its target."""
+
+
+@dataclass(frozen=True)
+class SearchSpace:
+    """The targets with an application's work, and the seconds over which the moment of a fault varies."""
+
+    workers: Sequence[str]
+    dependencies: Sequence[str]
+    uses_storage: bool
+    seconds: float
+
+    def combinations(self, faults: Sequence[str] = ()) -> list[Combination]:
+        """Pair these faults, or the default ones, with each target that they apply to."""
+        faults = faults or (*OF_NODES, *OF_DEPENDENCIES, *(OF_STORAGE if self.uses_storage else ()))
+        return [(fault, target) for fault in faults for target in self._targets_of(fault)]
+
+    def _targets_of(self, fault: str) -> Sequence[str]:
+        servers = [f"{DEPENDENCY} {name}" for name in self.dependencies]
+        if fault in OF_DEPENDENCIES:
+            return servers
+        if target := fixed_target(fault):
+            return [target]
+        return self.workers if kind_of(fault).family is Family.PROCESS else [*self.workers, *servers]
+
+
+class Searchable(Protocol):
+    """A job or a service."""
+
+    def search_space(self) -> SearchSpace: ...
+
+    def survive(self, row: Row, should: Sequence[Any]) -> str: ...
+
+
+def fixed_target(fault: str) -> str:
+    """Return the target of a fault that has only one sensible target; else an empty string."""
+    if fault in NOT_INJECTED:
+        return "all workers" if fault == ROLLING_RESTART else "every node"
+    return "the head" if fault.startswith(("gcs", "dashboard")) or fault in OF_STORAGE else ""
+
+
+def is_instant(fault: str) -> bool:
+    """Whether a duration makes no difference to a fault. A killed dependency stays down until it is healed."""
+    return fault not in OF_DEPENDENCIES and fault.endswith(("killed", "terminated", "reboot", "reset", ROLLING_RESTART))
+
+
+def random_rows(rng: random.Random, combinations: Sequence[Combination], seconds: float, base: Row) -> Iterator[Row]:
+    """Yield rows without end. The targets take turns, and each gets all of its faults before one is repeated."""
+    by_target = {target: [fault for fault, its in combinations if its == target] for _, target in combinations}
+    faults = {target: cycle(rng.sample(own, len(own))) for target, own in by_target.items()}
+    for target in cycle(rng.sample(list(faults), len(faults))):
+        fault = next(faults[target])
+        yield replace(
+            base,
+            faults=Faults(fault),
+            target=Target(target),
+            lasting=timedelta(seconds=0 if is_instant(fault) else rng.randint(MIN_SECONDS, MAX_SECONDS)),
+            when=Moment.after(round(rng.uniform(0, seconds), 1)),
+            upgrade=rng.choice(("", base.upgrade)),
+        )

@@ -1,0 +1,67 @@
+"""A keyword that searches for a fault that the user's job or service does not survive."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any
+
+from robot.api.deco import keyword
+
+from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
+from SageLibrary.application.service import check_upgrade
+from SageLibrary.arguments.checks import checked_by
+from SageLibrary.arguments.faults import NO_FAULT, Faults
+from SageLibrary.arguments.moment import AT_ONCE
+from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.target import Target
+from SageLibrary.keywords.component import Component
+from SageLibrary.steps.job import SubmittedJob
+from SageLibrary.steps.search import FaultSearch
+from SageLibrary.stress.seed import the_seed
+from SageLibrary.tags import breaks
+from SageLibrary.work.promise import Promise
+
+DEFAULT_FAULTS = Faults()
+
+
+def _check_search(arguments: Mapping[str, Any]) -> None:
+    if arguments["seed"] and not arguments["seed"].isdecimal():
+        raise ValueError(f"the seed is '{arguments['seed']}'; write a whole number")
+    if arguments["upgrade"]:
+        check_upgrade(arguments["upgrade"])
+
+
+class SearchKeywords(Component):
+    """Searching for faults in your application."""
+
+    @keyword(tags=breaks())
+    @checked_by(_check_search)
+    def application_should_survive_random_faults(
+        self,
+        lasting: timedelta,
+        *should: ApplicationPromise,
+        seed: str = "",
+        faults: Faults = DEFAULT_FAULTS,
+        check: str = "",
+        check_during: str = "",
+        upgrade: str = "",
+    ) -> None:
+        """Tries random faults, targets and moments on the latest job or service for the time ``lasting``.
+
+        Fails at the first row that fails `Job Should Survive` or `Service Should Survive`, after shrinking and
+        replaying it. The message has that row, and the faults that were not tested. A pass covers only the sampled
+        rows. ``sage-test explore`` runs this keyword without a suite.
+
+        | Application Should Survive Random Faults | 10 minutes | lose no write | seed=1 |
+        """
+        if not self.context.applications:
+            raise AssertionError("there is no application; use 'Submit Job' or 'Serve Application' first")
+        application = self.context.applications[-1]
+        is_job = isinstance(application, SubmittedJob)
+        if is_job and upgrade:
+            raise ValueError("upgrade= applies only to a service; remove it")
+        promises = [(JobPromise if is_job else Promise).parse(text) for text in should]
+        base = Row(Faults(NO_FAULT), Target("every node"), timedelta(0), "", AT_ONCE, {}, check, check_during, upgrade)
+        search = FaultSearch(self.context, application, base, promises)
+        self.add_to_message(f"random faults: {search.run(lasting, the_seed(seed), faults.names if faults else ())}")

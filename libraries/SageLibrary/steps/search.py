@@ -1,0 +1,93 @@
+"""Runs a search for faults on the lab, and reports what it tried."""
+
+from __future__ import annotations
+
+import json
+import random
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from robot.api import SkipExecution, logger
+
+from sage_cli.waiting import Deadline
+from sage_lab import LabError
+from sage_lab.faults import heal_all
+from sage_results.recording.findings import SEARCHED
+from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
+from SageLibrary.application.search import Attempt, Search
+from SageLibrary.application.search_space import Combination, Searchable, random_rows
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.target import NoSuchNodeError
+from SageLibrary.blame import excused, judged
+from SageLibrary.context import Context
+from SageLibrary.steps.faults import need_faults
+
+RECORD = "search.json"
+"""The file in the results with the ``seed``, the ``attempts`` and the cells of the row that was ``found``."""
+
+
+class FaultSearch:
+    """A search on one application. ``base`` is a row without a fault that has the checks and the upgrade."""
+
+    def __init__(self, context: Context, application: Searchable, base: Row, should: Sequence[object]) -> None:
+        self._context, self._application, self._base, self._should = context, application, base, should
+
+    def run(self, budget: timedelta, seed: int, faults: Sequence[str]) -> str:
+        """Return the report of a search that found nothing. Raises WrongResultError or InconclusiveError."""
+        search, space = Search(self._attempt, Deadline(budget.total_seconds())), self._application.search_space()
+        combinations = space.combinations(faults)
+        if not (supported := [one for one in combinations if self._is_supported(one[0])]):
+            raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
+        if self._base.check or self._base.upgrade:  # their own failure must not be blamed on a fault
+            self._application.survive(replace(self._base, check_during=""), self._should)
+        rng, found = random.Random(seed), None  # noqa: S311 - repeatable, not secret
+        try:
+            if found := search.find(random_rows(rng, supported, space.seconds, self._base)):
+                logger.info("shrinking and replaying the failure", also_console=True)
+                found = search.shrink(found)
+        finally:  # also after Ctrl-C
+            cells = found.row.cells(*self._should) if found else []
+            record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": cells}
+            (self._context.results() / RECORD).write_text(json.dumps(record, indent=2), encoding="utf-8")
+        coverage = _coverage(search, combinations, seed)
+        if found:
+            raise WrongResultError(
+                f"{found.error}\n{SEARCHED}{search.reproduction(found.row)}: {'    '.join(cells)}{coverage}"
+            )
+        if search.is_stuck:
+            raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage}")
+        return f"no failure found, which does not show that there is none{coverage}"
+
+    def _is_supported(self, fault: str) -> bool:
+        try:
+            need_faults(self._context, Faults(fault))
+        except SkipExecution:
+            return False
+        return True
+
+    def _attempt(self, row: Row) -> Attempt:
+        began, attempt = time.monotonic(), Attempt(row, None)
+        try:
+            self._application.survive(row, self._should)
+        except (NoSuchNodeError, ApplicationError) as error:  # both come before the fault
+            attempt = Attempt(row, InconclusiveError(str(error)))
+        except (AssertionError, LabError) as error:
+            lost = self._context.pulse.lost_since(began)
+            attempt = Attempt(row, excused(judged(error), lost, time.monotonic() - began))
+        heal_all(self._context.lab)
+        logger.info(str(attempt), also_console=True)
+        return attempt
+
+
+def _coverage(search: Search, combinations: Sequence[Combination], seed: int) -> str:
+    untested = search.untested(combinations)
+    lines = [
+        f"{len(search.attempts)} runs with seed {seed} tested {len(combinations) - len(untested)} of "
+        f"{len(combinations)} pairs of fault and target, each only at sampled moments and durations"
+    ]
+    for target in dict.fromkeys(target for _, target in untested):
+        lines.append(f"not tested on {target}: {', '.join(fault for fault, its in untested if its == target)}")
+    return "".join(f"\n{SEARCHED}{line}" for line in lines)

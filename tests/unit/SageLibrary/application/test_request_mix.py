@@ -1,0 +1,106 @@
+"""Requests from arguments and CSV files: weights, values, bodies and secrets."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+import pytest
+
+from SageLibrary.application.csv_table import read_table
+from SageLibrary.application.probe import SHOWN, Response
+from SageLibrary.application.request_mix import RequestMix
+
+
+@pytest.fixture
+def mix(tmp_path):
+    def make(content="", **arguments):
+        (tmp_path / "a.csv").write_text(content, encoding="utf-8")
+        return RequestMix(arguments, tmp_path)
+
+    return make
+
+
+@pytest.mark.parametrize(
+    ("text", "encoding"),
+    [
+        ('item,price\r\n茶,"1,5"\r\n,\r\n', "utf-8-sig"),
+        ("item;price;;\n茶;1,5;;\n", "utf-8"),
+        ("item\tprice\r\n茶\t1,5\r\n", "utf-16"),
+        ("sep=|\nitem|price\n茶|1,5", "utf-8"),
+    ],
+)
+def test_the_formats_of_spreadsheets_are_read(tmp_path, text, encoding):
+    (tmp_path / "a.csv").write_bytes(text.encode(encoding))
+    assert read_table(tmp_path / "a.csv") == {2: {"item": "茶", "price": "1,5"}}
+
+
+def test_a_code_page_is_not_guessed(tmp_path):
+    (tmp_path / "a.csv").write_bytes("item\n茶\n".encode("gbk"))
+    with pytest.raises(ValueError, match="CSV UTF-8"):
+        read_table(tmp_path / "a.csv")
+
+
+def test_weights_hold_in_every_short_stretch(mix):
+    requests = mix("Ask,Weight\n/a,75%\n/b,25%\n", requests="a.csv")
+    for _ in range(3):
+        assert Counter(requests.next_template().pattern.call.path for _ in range(4)) == {"/a": 3, "/b": 1}
+
+
+def test_a_row_overrides_arguments_and_adds_headers(mix):
+    (probe,) = mix("ask,status,headers\n/a,,b: 3; C: x; q=1", requests="a.csv", status=201, headers="A: 1; B: 2").each()
+    assert (probe.status, probe.headers) == (201, {"A": "1", "B": "3", "C": "x; q=1"})
+
+
+def test_values_are_escaped_for_their_place(mix):
+    cells = {"ask": "POST /?q={{item}}", "body": '{"item": "{{item}}", "n": {{n}}}', "expect": "{{n}}"}
+    first, second, third = mix('item,n\n"a&""b",1\n{{n}},2', data="a.csv", **cells).each(3)
+    assert first.call.encoded_path == "/?q=a%26%22b"
+    assert json.loads(first.body) == {"item": 'a&"b', "n": 1}
+    assert json.loads(second.body) == {"item": "{{n}}", "n": 2}
+    assert [first.expect, second.expect, third.expect] == ["1", "2", "1"]
+
+
+def test_braces_in_a_body_without_data_are_sent_as_they_are(mix):
+    assert next(mix(body="Hello {{name}}").each()).body == "Hello {{name}}"
+
+
+def test_a_binary_body_is_unchanged(mix, tmp_path):
+    (tmp_path / "a.png").write_bytes(bytes(range(256)))
+    (probe,) = mix(body_file="a.png").each()
+    assert probe.body.encode(errors="surrogateescape") == bytes(range(256))
+    assert probe.headers == {"Content-Type": "image/png"}
+
+
+def test_a_secret_is_sent_and_masked_even_where_a_response_is_cut(mix, monkeypatch):
+    requests = mix(headers="Authorization: Bearer {{env.SHOP_TOKEN}}", expect="42")
+    with pytest.raises(ValueError, match="SHOP_TOKEN"):
+        requests.load_secrets()
+    monkeypatch.setenv("SHOP_TOKEN", "zqxj-1234567890")
+    requests.load_secrets()
+    (probe,) = requests.each()
+    assert probe.headers["Authorization"] == "Bearer zqxj-1234567890"
+    assert "zqxj" not in repr(probe) + probe.problem_of(Response(200, "." * (SHOWN - 6) + "zqxj-1234567890"))
+
+
+@pytest.mark.parametrize(
+    ("content", "arguments", "problem"),
+    [
+        ("ask,wieght\n/,1", {"requests": "a.csv"}, "did you mean 'weight'"),
+        ("ask,weight\n/,1\n/,0", {"requests": "a.csv"}, "row 3: the weight"),
+        ("ask\n/,1", {"requests": "a.csv"}, "more cells than columns"),
+        ("ask,ask\n/,/", {"requests": "a.csv"}, "two columns"),
+        ('ask\n"/', {"requests": "a.csv"}, "check the quotes"),
+        ("item", {"data": "a.csv"}, "no data"),
+        ("item\n1", {"data": "a.csv", "expect": "{{itme}}"}, "did you mean 'item'"),
+        ("", {"headers": "X-Api-Key: hunter2"}, "would appear in logs"),
+        ("", {"headers": "Bearer hunter2"}, "header 1 is not"),
+        ("", {"ask": "/?key={{env.KEY}}"}, "only in headers"),
+        ("", {"read_back": "/orders"}, "cannot tell the writes apart"),
+        ("", {"body": "a", "body_file": "a.csv"}, "remove one"),
+    ],
+)
+def test_mistakes_are_refused(mix, content, arguments, problem):
+    with pytest.raises(ValueError, match=problem) as raised:
+        mix(content, **arguments)
+    assert "hunter2" not in str(raised.value)

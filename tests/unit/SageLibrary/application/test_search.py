@@ -1,0 +1,68 @@
+"""The search for a failing row, on models of applications."""
+
+from __future__ import annotations
+
+import random
+from datetime import timedelta
+from itertools import islice
+
+import pytest
+
+from sage_cli.waiting import Deadline
+from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from SageLibrary.application.search import MAX_UNJUDGED, Attempt, Search
+from SageLibrary.application.search_space import SearchSpace, random_rows
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.moment import AT_ONCE
+from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.target import Target
+
+PAIRS = SearchSpace(["worker-1"], ["redis"], False, 5).combinations()
+BASE = Row(Faults("no fault"), Target("every node"), timedelta(0), "", AT_ONCE, {}, upgrade="v2.yaml")
+
+
+def rows(seed=1):
+    return random_rows(random.Random(seed), PAIRS, 5, BASE)
+
+
+def search_of(fails, seconds=600):
+    return Search(lambda row: Attempt(row, WrongResultError("lost") if fails(row) else None), Deadline(seconds))
+
+
+def test_a_seed_repeats_and_every_pair_comes_before_any_repeats():
+    first = list(islice(rows(), len(PAIRS)))
+    assert first == list(islice(rows(), len(PAIRS))) != list(islice(rows(2), len(PAIRS)))
+    assert {(row.faults, row.target) for row in first} == set(PAIRS)
+    assert not {("raylet killed", "dependency redis"), ("dependency killed", "worker-1")} & set(PAIRS)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_failure_is_shrunk_and_replayed(seed):
+    search = search_of(lambda row: row.faults == "frozen" and row.lasting.seconds >= 2)
+    row = search.shrink(search.find(rows(seed))).row
+    assert (row.when, row.upgrade) == (AT_ONCE, "")
+    assert row.lasting.seconds in {2, 3}
+    assert "3 of 3" in search.reproduction(row)
+
+
+def test_a_smaller_row_that_failed_by_luck_is_dropped():
+    search = search_of(lambda row: row == next(rows()) or len(search.attempts) == 1)
+    assert search.shrink(search.find(rows())).row == next(rows())
+
+
+def test_a_failure_that_does_not_repeat_says_so():
+    search = search_of(lambda _: not search.attempts)
+    assert "1 of 2" in search.reproduction(search.shrink(search.find(rows())).row)
+
+
+def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
+    search = search_of(lambda _: False, seconds=0)
+    assert search.find(rows()) is None
+    assert len(search.untested(PAIRS)) == len(PAIRS) - 1
+
+
+def test_inconclusive_runs_test_nothing():
+    search = Search(lambda row: Attempt(row, InconclusiveError("missed")), Deadline(600))
+    assert search.find(rows()) is None
+    assert (search.is_stuck, len(search.attempts), search.untested(PAIRS)) == (True, MAX_UNJUDGED, PAIRS)
+    assert str(search.attempts[0]).endswith("inconclusive (missed)")
