@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from enum import Enum, auto
 
-from sage_lab.files import SHARED_DIRECTORY
-
 KEEPALIVE = "RAY_grpc_client_keepalive_time_ms"
 DEFAULT_KEEPALIVE = "300000"
 _RESTARTS = "set max_failures in the FailureConfig of its RunConfig, and remove fail_fast if it is set"
@@ -27,11 +25,7 @@ OF_SETUP = {
     ),
 }
 """These explain any other error that comes with them."""
-OF_STORAGE = {
-    f"No space left on device|Permission denied.*{SHARED_DIRECTORY}|{SHARED_DIRECTORY}.*Permission denied": (
-        "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
-    ),
-}
+LOST_STORAGE = "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
 OF_LIBRARIES = {
     "Trials did not complete|TuneError": LOST_TRIAL,
     "TrainingFailedError|WorkerGroupError|ControllerError": f"Ray Train did not restart its workers: {_RESTARTS}",
@@ -61,7 +55,7 @@ AFTER_POWER_CUT = (
 HANG = (
     "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
 )
-RETRIES = {*OF_STORAGE.values(), *OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR}
+RETRIES = {*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR}
 
 
 class Conditions(Enum):
@@ -69,6 +63,7 @@ class Conditions(Enum):
 
     NO_FAULT = auto()
     FAULT = auto()
+    STORAGE_FAULT = auto()
     SLOW_FAILOVER = auto()
     """A power cut with Ray's default keepalive."""
 
@@ -81,8 +76,10 @@ def advice_for_hang(output: str, conditions: Conditions = Conditions.SLOW_FAILOV
 
 def advice_for(output: str, conditions: Conditions = Conditions.FAULT) -> list[str]:
     """The changes to the application or its test that would help; none for errors that are not known."""
+    if conditions is Conditions.STORAGE_FAULT:  # Ray Train reports this as a wrong storage_path
+        return [LOST_STORAGE]
     useless = RETRIES if conditions is Conditions.NO_FAULT else set()
-    for table in (OF_SETUP, OF_STORAGE, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
+    for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
         if found := [text for errors, text in table.items() if text not in useless and re.search(errors, output)]:
             return found
     return []

@@ -44,7 +44,9 @@ class Traffic:
                 template = self._mix.next_template()
                 probe = template.next_probe()
                 request = f"request {number}" + (f" ({probe.call})" if str(probe.call) != self._mix.name else "")
-                self._record("asked", request=request, key="", expects=probe.expect or None, again=True)
+                # Stalls are measured per key, so that a health check cannot hide a hanging write.
+                key = str(template.pattern.call) if len(self._mix.templates) > 1 else ""
+                self._record("asked", request=request, key=key, expects=probe.expect or None, again=True)
                 pool.submit(self._send, request, template, probe)
                 if self._is_over.wait(max(0.0, began + number * every - time.monotonic())):
                     break

@@ -22,7 +22,7 @@ from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobJudge, JobRun
 from SageLibrary.application.losses import INCOMPLETE
-from SageLibrary.application.search_space import SearchSpace
+from SageLibrary.application.search_space import OF_STORAGE, SearchSpace
 from SageLibrary.application.shortage import lasting_shortage, shortage_in
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
@@ -187,8 +187,7 @@ class SubmittedJob:
             )
         if not injection.faults and (problem := self._job.problem_of(run.ended, Conditions.NO_FAULT)):
             raise ApplicationError(with_advice(f"this run failed before any fault was injected: {problem}", REPEATABLE))
-        is_slow = self._keepalive == DEFAULT_KEEPALIVE and "power cut" in row.faults.names
-        judge.judge(run, limit, Conditions.SLOW_FAILOVER if is_slow else Conditions.FAULT)
+        judge.judge(run, limit, self._conditions(row))
         if injection.faults or row.faults == NO_FAULT:
             if problem := injection.failed_check or run_check(row.check, dependency_variables(self._context), AFTER):
                 raise WrongResultError(problem)
@@ -197,6 +196,12 @@ class SubmittedJob:
             Component(ACTOR, name) for name in run.tally.unnoticed_deaths(self._first.tally)
         } - earlier
         return run
+
+    def _conditions(self, row: Row) -> Conditions:
+        if any(name in OF_STORAGE for name in row.faults.names):
+            return Conditions.STORAGE_FAULT
+        is_slow = self._keepalive == DEFAULT_KEEPALIVE and "power cut" in row.faults.names
+        return Conditions.SLOW_FAILOVER if is_slow else Conditions.FAULT
 
     def _disturb(self, row: Row, injection: _Injection, job: RunningJob) -> None:
         """Inject when the targets have work: after the injection's delay, unless the row names a moment."""

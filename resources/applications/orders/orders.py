@@ -19,7 +19,9 @@ class Shop:
     """Serves GET /price?item=tea, POST /orders, GET /orders?reference=17 and GET /version."""
 
     async def __init__(self) -> None:
-        self._pool = await asyncpg.create_pool(os.environ["POSTGRESQL_URL"], min_size=0, max_size=10)
+        url = os.environ["POSTGRESQL_URL"]
+        self._readers = await asyncpg.create_pool(url, min_size=0)
+        self._writers = await asyncpg.create_pool(url, min_size=0)
 
     async def __call__(self, request: Request) -> JSONResponse:
         for _ in range(ATTEMPTS):
@@ -34,7 +36,8 @@ class Shop:
         await self.query(INSERT, reference, reference, item)
 
     async def query(self, statement: str, *values: str) -> list[dict[str, object]]:
-        async with self._pool.acquire(timeout=TIMEOUT_SECONDS) as connection:
+        pool = self._writers if statement == INSERT else self._readers
+        async with pool.acquire(timeout=TIMEOUT_SECONDS) as connection:
             try:
                 return [dict(row) for row in await connection.fetch(statement, *values, timeout=TIMEOUT_SECONDS)]
             except TimeoutError:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from SageLibrary.application.advice import advice_for
+from SageLibrary.application.advice import LOST_STORAGE, Conditions, advice_for
 from SageLibrary.application.job import problem_of
 from SageLibrary.work.driver import Ended
 
@@ -33,6 +33,10 @@ def test_a_wrong_output_is_quoted_without_noise():
 )
 def test_the_cause_of_a_failure_is_quoted(errors, quoted):
     assert problem_of(Ended(1, "", errors + NOISE), "").splitlines()[0].endswith(quoted)
+
+
+def test_a_storage_fault_is_not_taken_for_a_wrong_setting():
+    assert advice_for("Unable to set up cluster storage", Conditions.STORAGE_FAULT) == [LOST_STORAGE]
 
 
 @pytest.mark.parametrize("error", ["TuneError", "WorkerGroupError"])
