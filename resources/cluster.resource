@@ -23,7 +23,7 @@ Bring The Lab Up Without A Supervisor
     ...    | Bring The Lab Up Without A Supervisor |
     Bring The Lab Up
     Configure    recovery.enabled    false
-    Keep The Configuration
+    Save The Configuration
 
 Bring The Lab Up With A Running Cluster
     [Documentation]    Runs `Bring The Lab Up` and starts the cluster with its supervisor.
@@ -38,7 +38,7 @@ Bring The Lab Up With A Running Cluster
     FOR    ${key}    ${value}    IN    &{settings}
         Configure    ${key}    ${value}
     END
-    Keep The Configuration
+    Save The Configuration
     The Cluster Is Running
     Everything Should Run
 
@@ -46,13 +46,13 @@ The Cluster Is Stopped
     [Documentation]    Stops the cluster, as a precondition. Fails if the stop fails on any node.
     ...
     ...    | Given The Cluster Is Stopped |
-    Let Nothing Run
+    Ensure The Cluster Is Stopped
 
 The Cluster Is Running
     [Documentation]    Starts every node that is not running, as a precondition. Fails if a start fails.
     ...
     ...    | Given The Cluster Is Running |
-    Let The Cluster Run
+    Ensure The Cluster Is Running
 
 The Cluster Is Started
     [Documentation]    Same as `Start The Cluster`, for a When step. Fails if the cluster is busy.
@@ -78,7 +78,7 @@ Every Node Should Run
     ...
     ...    | Every Node Should Run |
     Every Node Should Be    running
-    Ray Itself Should Know Nodes    @{NODES}
+    Live Ray Nodes Should Be    @{NODES}
     Node Should Run Ray Processes    head    gcs_server    raylet
     FOR    ${worker}    IN    @{WORKERS}
         Node Should Run Ray Processes    ${worker}    raylet
@@ -96,7 +96,7 @@ Everything Is Killed
     ...
     ...    Fails if a process survives or a node has no session files left.
     ...    | Everything Is Killed |
-    Everything On Node Is Killed    @{NODES}
+    Kill Cluster Processes On    @{NODES}
     FOR    ${node}    IN    @{NODES}
         Node Should Have Stale Session Files    ${node}
     END
@@ -137,23 +137,23 @@ All Other Workers Should Be Active
     The Active Workers Should Be    @{others}
 
 Session Should Have Changed From
-    [Documentation]    Fails unless the head runs a Ray session other than ``before``, a result of `The Session`.
+    [Documentation]    Fails unless the head runs a Ray session other than ``before``, a result of `Get Ray Session`.
     ...
     ...    | Session Should Have Changed From | \${before} |
     [Arguments]    ${before}
-    ${now}=    The Session
+    ${now}=    Get Ray Session
     Should Not Be Empty    ${now}
     Should Not Be Equal    ${now}    ${before}
 
 Everything Runs
-    [Documentation]    Starts the cluster when it is free, waits until all nodes run, and runs `Note The Moment`.
+    [Documentation]    Starts the cluster when it is free, waits until all nodes run, and runs `Start Counting Repairs`.
     ...
     ...    Fails if the start fails or the nodes are not running within two minutes.
     ...    | Given Everything Runs |
     Start The Cluster When It Is Free
     The Operation Should Succeed
     Everything Should Run
-    Note The Moment
+    Start Counting Repairs
 
 End The Story
     [Documentation]    Test teardown: kills background operations, heals all faults and restores the configuration.
@@ -161,7 +161,7 @@ End The Story
     ...    Fails if a fault cannot be healed, or after two minutes.
     ...    | End The Story |
     [Timeout]    2 minutes
-    End Every Operation
+    Kill Background Operations
     Heal Every Fault
     Restore The Configuration
 
@@ -172,7 +172,7 @@ End The Story And Remove Worker
     ...    | End The Story And Remove Worker | new-worker |
     [Arguments]    ${worker}
     [Timeout]    2 minutes
-    End Every Operation
+    Kill Background Operations
     Heal Every Fault
     Scale The Cluster    remove    ${worker}
     Restore The Configuration
@@ -206,7 +206,7 @@ Another Cluster Runs On
     ...    not start within a minute.
     ...    | Another Cluster Runs On | worker-1 | sage |
     [Arguments]    ${node}    ${user}
-    ${ray}=    The Configured    remote.ray_command
+    ${ray}=    Get Setting    remote.ray_command
     ${start}=    Catenate    set -e; cd /; runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
     ...    ${ray} start --head --port=6600 --node-name=${node}
     ...    --include-dashboard=false --include-log-monitor=false --no-monitor
@@ -226,7 +226,7 @@ Bystanders Run On
     ...    | Bystanders Run On | worker-1 |
     [Arguments]    ${node}
     Another Cluster Runs On    ${node}    sage
-    ${directory}=    The Configured    worker.temp_dir
+    ${directory}=    Get Setting    worker.temp_dir
     # Bash is what gets renamed: where coreutils are one program, a renamed sleep exits at once.
     ${begin}=    Catenate    set -e; cd /tmp; record() { kill -0 "$1"; echo "$@" >> bystanders; }; : > bystanders;
     ...    idle='echo $$; exec >/dev/null 2>&1; read -t 9000 <> <(:)';
@@ -254,7 +254,7 @@ Bystanders Are Gone From
     ...    Fails if one of the processes outside Ray has already ended.
     ...    | Bystanders Are Gone From | worker-1 |
     [Arguments]    ${node}
-    ${ray}=    The Configured    remote.ray_command
+    ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
     Run On Node    ${node}    ${ray} stop --force    user=sage
     Run On Node    ${node}    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'    user=sage
@@ -292,11 +292,11 @@ Raylet Should Have Changed From
     Should Not Be Equal    ${now}    ${before}
 
 Supervisor Should Have Changed From
-    [Documentation]    Fails unless a supervisor other than ``before``, a result of `The Supervisor`, is running.
+    [Documentation]    Fails unless a supervisor other than ``before``, a result of `Get Supervisor Pid`, is running.
     ...
     ...    | Supervisor Should Have Changed From | \${before} |
     [Arguments]    ${before}
-    ${now}=    The Supervisor
+    ${now}=    Get Supervisor Pid
     Should Not Be Equal    ${now}    ${before}
 
 Wait Until Ray Is Being Started On
@@ -309,10 +309,10 @@ Wait Until Ray Is Being Started On
 The Job's Answer Should Be Right
     [Documentation]    Tells the script ``rounds_until_told.py`` to finish. Fails unless all its rounds were correct.
     ...
-    ...    | Job Begins | rounds_until_told.py |
+    ...    | Start Driver Script | rounds_until_told.py |
     ...    | The Job's Answer Should Be Right |
     Run On Node    head    touch /tmp/job.enough    user=sage
-    Job Should Answer    right
+    Driver Script Should Answer    right
 
 Leave The Lab With A Timeline
     [Documentation]    Suite teardown: runs `Show The Timeline`, then `Leave The Lab`.

@@ -18,4 +18,4 @@ ${SEED}       ${EMPTY}
 
 *** Test Cases ***
 Work Survives Whatever Comes
-    Work Should Survive Whatever Comes    ${MINUTES} minutes    ${SEED}    lose nothing    fail as documented
+    Work Should Survive Random Faults    ${MINUTES} minutes    ${SEED}    lose nothing    fail as documented

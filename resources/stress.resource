@@ -8,16 +8,16 @@ Resource         cluster.resource
 Bring A Large Lab Up
     [Documentation]    Runs `Bring The Lab Up` with long timeouts and no supervisor.
     ...
-    ...    With ``workers`` 0, uses `Workers That Fit In Memory`. Fails if the lab cannot be built.
+    ...    With ``workers`` 0, uses `Get Worker Capacity`. Fails if the lab cannot be built.
     ...    | Bring A Large Lab Up | 20 |
     [Arguments]    ${workers}
-    ${workers}=    Workers That Fit In Memory    ${workers}
+    ${workers}=    Get Worker Capacity    ${workers}
     Bring The Lab Up    workers=${workers}
     The Lab Has Workers    ${workers}
     Configure    recovery.enabled    false
     Configure    cluster.start_timeout    600
     Configure    ssh.connect_timeout    30
-    Keep The Configuration
+    Save The Configuration
 
 The Cluster Has Ten Workers And Is Stopped
     [Documentation]    Stops all nodes, restores the configuration, and keeps only its first ten workers.
@@ -27,7 +27,7 @@ The Cluster Has Ten Workers And Is Stopped
     Stop The Cluster
     Restore The Configuration
     The Cluster Is Stopped
-    Keep Workers In The Configuration    10
+    Limit Configured Workers    10
 
 The Cluster Has Ten Workers And Runs
     [Documentation]    Runs `The Cluster Has Ten Workers And Is Stopped`, then starts the cluster.

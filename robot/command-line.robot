@@ -15,7 +15,7 @@ Test Tags         command-line    service
 *** Test Cases ***
 Questions Are Answered
     [Tags]    smoke
-    [Template]    Command Should End With
+    [Template]    Command Should Exit With
     # STATUS    COMMAND    WORDS OF THE ANSWER
     0    status    worker-2    running    ALIVE    1 CPU
     0    head status    head    running
@@ -37,34 +37,34 @@ Questions Are Answered
 
 The Information Has The Head's Own Port
     [Documentation]    It also has the address at which other machines reach the head, however they resolve its name.
-    ${port}=    The Configured    head.head_port
+    ${port}=    Get Setting    head.head_port
     ${address}=    The Address That The Head Has For    head
-    Command Should End With    0    info    gcs_address    ${address}:${port}
+    Command Should Exit With    0    info    gcs_address    ${address}:${port}
 
 The Head May Be Written In Another Way
     [Documentation]    A head named by its address is still the head of the same cluster, which can be stopped.
     ${address}=    The Address That The Head Has For    head
     Given Configure    head.host    ${address}
-    Then Command Should End With    0    stop --dry-run    worker-1    end
+    Then Command Should Exit With    0    stop --dry-run    worker-1    end
     [Teardown]    Restore The Configuration
 
 One Machine Is Not Taken For Two
     [Documentation]    Two workers with the same directory on one machine would end each other's Ray.
-    ${directory}=    The Configured    worker.temp_dir
+    ${directory}=    Get Setting    worker.temp_dir
     Given Configure    ssh.workers    [{host: worker-1}, {host: worker-1, name: second, temp_dir: "${directory}"}]
-    Then Command Should End With    1    start --dry-run    the Ray of another node, 'worker-1', runs on this machine
+    Then Command Should Exit With    1    start --dry-run    the Ray of another node, 'worker-1', runs on this machine
     [Teardown]    Restore The Configuration
 
 A Plan Names Every Step
-    Command Should End With    0    restart --dry-run    , then start Ray
-    Answer In Json Should Have    restart --dry-run    nodes.2.details.already_running    false
-    Command Should End With    0    scale add new-worker --dry-run    start Ray, then put it into the configuration
-    Command Should End With    0    scale remove worker-1 --dry-run    drain it, then end    , then take it out of the
+    Command Should Exit With    0    restart --dry-run    , then start Ray
+    Json Output Should Have    restart --dry-run    nodes.2.details.already_running    false
+    Command Should Exit With    0    scale add new-worker --dry-run    start Ray, then put it into the configuration
+    Command Should Exit With    0    scale remove worker-1 --dry-run    drain it, then end    , then take it out of the
 
 What Cannot Be Done Says Why
     [Documentation]    Exit status 1, and the error says what to do. Nothing on any node changes.
     [Tags]    smoke
-    [Template]    Command Should End With
+    [Template]    Command Should Exit With
     # STATUS    COMMAND    WORDS OF THE ERROR
     1    worker start worker-9    no worker worker-9    worker-1, worker-2
     1    worker stop worker-1 worker-9    no worker worker-9
@@ -86,16 +86,16 @@ A Token That Others Can Read Is Refused
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     And Make Key    ${OUTPUT DIR}/token
     And Evaluate    os.chmod($output_dir + "/token", 0o640)
-    Then Command Should End With    1    start --dry-run    other users can read    chmod 600
+    Then Command Should Exit With    1    start --dry-run    other users can read    chmod 600
     When Evaluate    pathlib.Path($output_dir, "token").write_text("written-by-a-person\\n")
     And Evaluate    os.chmod($output_dir + "/token", 0o600)
-    Then Command Should End With    1    start --dry-run    another authentication than configured
+    Then Command Should Exit With    1    start --dry-run    another authentication than configured
     [Teardown]    Restore The Configuration
 
 Wrong Use Is Refused
     [Documentation]    Exit status 2, and the usage.
     [Tags]    smoke
-    [Template]    Command Should End With
+    [Template]    Command Should Exit With
     # STATUS    COMMAND    WORDS OF THE ERROR
     2    begin    No such command
     2    scale grow worker-1    'add', 'remove'
@@ -111,7 +111,7 @@ Wrong Use Is Refused
 
 Programs Read The Answers
     [Tags]    smoke
-    [Template]    Answer In Json Should Have
+    [Template]    Json Output Should Have
     # COMMAND    KEY    VALUE
     status    head_running    true
     status    active_workers    [worker-1, worker-2]
@@ -125,7 +125,7 @@ Programs Read The Answers
 
 Operations Touch What They Name
     [Documentation]    Each row starts where the previous one ended. Nodes that are not named keep running untouched.
-    [Template]    Command Should Touch Only
+    [Template]    Command Should Affect Only
     # COMMAND    TOUCHED    RUNNING AFTERWARDS
     start    ${EMPTY}    head    worker-1    worker-2
     reconcile    ${EMPTY}    head    worker-1    worker-2
@@ -147,30 +147,30 @@ Operations Touch What They Name
 A Log Is Followed As It Grows
     [Documentation]    It begins with the last lines, and none is lost. Lines written in two pieces are shown whole,
     ...    bytes that are not UTF-8 do no harm, and when Ray begins a new file, that one is followed.
-    ${directory}=    The Configured    head.temp_dir
+    ${directory}=    Get Setting    head.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/followed.log'
     Given Run On Node    head    printf 'begun \\377\\nlast\\n' > ${log}    user=sage
-    Then Command Should End With    0    logs head head --log followed.log --lines 1    head \ last\nhead \ last
+    Then Command Should Exit With    0    logs head head --log followed.log --lines 1    head \ last\nhead \ last
     When Run On Node    head
     ...    set -e; for i in $(seq 200); do echo $i; pidof -q tail || sleep .02; done >>${log} 2>/dev/null &
     And Begin Operation    head    logs    --log    followed.log    --follow    --lines    1000
-    Then Operation Should Say    begun
+    Then Operation Should Print    begun
     ${numbers}=    Evaluate    "\\n".join(map(str, range(1, 201)))
-    And Operation Should Say    ${numbers}    within=20 s
+    And Operation Should Print    ${numbers}    within=20 s
     When Run On Node    head    { printf 'in two ' && sleep 1.2 && echo pieces; } >> ${log}
-    Then Operation Should Say    in two pieces    within=5 s
+    Then Operation Should Print    in two pieces    within=5 s
     When Run On Node    head    mv ${log} ${log}.1 && echo in a new file > ${log}    user=sage
-    Then Operation Should Say    in a new file    within=20 s
+    Then Operation Should Print    in a new file    within=20 s
     [Teardown]    Interrupt The Operation
 
 The Log Of A Worker Is Its Own
-    ${directory}=    The Configured    worker.temp_dir
+    ${directory}=    Get Setting    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
     Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
-    Then Command Should End With    0    logs worker-2 --log own.log    of the second
+    Then Command Should Exit With    0    logs worker-2 --log own.log    of the second
     When Begin Operation    logs    worker-2    --log    own.log    --follow    --grep    o    --lines    9
     And Run On Node    worker-2    for i in 1 2 3 4; do sleep 0.4 && echo and more || exit; done >> ${log}
-    Then Operation Should Say    of the second\nand more    within=5 s
+    Then Operation Should Print    of the second\nand more    within=5 s
     [Teardown]    Interrupt The Operation
 
 A Cluster Whose Head Does Not Answer Is Left Alone
@@ -187,12 +187,12 @@ An Interrupted Operation Says How Far It Came
     And Begin Operation    worker    stop    worker-2
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-2    ! pgrep -x raylet
     When Interrupt The Operation
-    Then Operation Should Say    interrupted. worker-2:
+    Then Operation Should Print    interrupted. worker-2:
     And Node Should Be    worker-2    stopped    within=1 minute
 
 Status Names A Missing Worker
     [Setup]    Only The Second Worker Runs
-    [Template]    Command Should End With
+    [Template]    Command Should Exit With
     # STATUS    COMMAND    WORDS OF THE ANSWER
     1    status    worker-1    stopped    worker-2    running
     1    worker status    worker-1    stopped    worker-2    running
@@ -202,32 +202,32 @@ A Foreign Worker Is Named And Drained
     [Documentation]    Ray was started on a machine that is not in the configuration. It is drained even while a
     ...    configured worker does not answer. That worker does not block a restart of the others; a rolling restart is
     ...    refused until it is removed from the configuration.
-    Given Ray Is Started By Hand    new-worker
-    Then Command Should End With    0    status    new-worker: Ray calls it ALIVE    not in the configuration
-    And Command Should End With    0    reconcile --dry-run    drain it
-    When Write Into The Configuration    no-such-node
-    Then Command Should End With    1    reconcile    no-such-node
+    Given Start Ray Manually    new-worker
+    Then Command Should Exit With    0    status    new-worker: Ray calls it ALIVE    not in the configuration
+    And Command Should Exit With    0    reconcile --dry-run    drain it
+    When Add Worker To The Configuration    no-such-node
+    Then Command Should Exit With    1    reconcile    no-such-node
     And Wait Until Keyword Succeeds    5 s    0.5 s    Node Should Run Ray Processes    new-worker
-    And Command Should End With    1    worker restart --rolling worker-1    no-such-node is away
-    And Command Should End With    1    restart    no-such-node
+    And Command Should Exit With    1    worker restart --rolling worker-1    no-such-node is away
+    And Command Should Exit With    1    restart    no-such-node
     And The Active Workers Should Be    @{WORKERS}
-    When Command Should End With    0    config remove-worker no-such-node
-    Then Command Should End With    0    worker restart --rolling worker-1
+    When Command Should Exit With    0    config remove-worker no-such-node
+    Then Command Should Exit With    0    worker restart --rolling worker-1
     [Teardown]    End The Story And Remove Worker    new-worker
 
 Nothing Is Taken Away While The Head Does Not Answer
     [Documentation]    Only the head's Ray can drain a worker, or say whether one that does not answer is still in the
     ...    cluster. The same holds when the head answers and its Ray does not.
     [Tags]    destructive
-    ${port}=    The Configured    head.ssh_port
+    ${port}=    Get Setting    head.ssh_port
     Given Configure    head.ssh_port    2222
-    And Write Into The Configuration    no-such-node
-    Then Command Should End With    1    restart    nothing was stopped
-    And Command Should End With    1    scale remove worker-1    worker-1: it cannot be drained
-    And Command Should End With    1    scale remove no-such-node    does not resolve
+    And Add Worker To The Configuration    no-such-node
+    Then Command Should Exit With    1    restart    nothing was stopped
+    And Command Should Exit With    1    scale remove worker-1    worker-1: it cannot be drained
+    And Command Should Exit With    1    scale remove no-such-node    does not resolve
     When Configure    head.ssh_port    ${port}
     And Inject Fault    gcs stopped    the head
-    Then Command Should End With    1    scale remove no-such-node    does not resolve
+    Then Command Should Exit With    1    scale remove no-such-node    does not resolve
     [Teardown]    End The Story
 
 A Head That Does Not Start Again Is Not Given Up
@@ -249,44 +249,44 @@ A Head That Does Not Start Again Is Not Given Up
 Workers That Could Not Start Again Are Not Restarted
     [Documentation]    Without a head they keep the work that they have. The head is stopped by force, which waits for
     ...    no process. `status --watch` shows that it stopped, and its logs can still be read.
-    ${session}=    The Session
+    ${session}=    Get Ray Session
     Given Begin Operation    status    --watch
-    And Operation Should Say    "state": "running"
+    And Operation Should Print    "state": "running"
     And Stopping Takes Long On    head
-    When Command Should Touch Only    head stop --force    head    worker-1    worker-2
+    When Command Should Affect Only    head stop --force    head    worker-1    worker-2
     Then The Operation Should Succeed    within=10 s
-    And Operation Should Say    "state": "stopped"
-    And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
+    And Operation Should Print    "state": "stopped"
+    And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     ${before}=    The Raylet Of    worker-1
-    And Command Should End With    1    worker restart worker-1    the head does not run
+    And Command Should Exit With    1    worker restart worker-1    the head does not run
     And Raylet Should Be The One Before    worker-1    ${before}
     When Stopping Takes Long On    worker-2
-    And Command Should Touch Only    worker stop --force worker-2    worker-2    worker-1
+    And Command Should Affect Only    worker stop --force worker-2    worker-2    worker-1
     Then The Operation Should Succeed    within=10 s
     When Stopping Takes Long On    worker-1
-    And Command Should Touch Only    stop --force    worker-1
+    And Command Should Affect Only    stop --force    worker-1
     Then The Operation Should Succeed    within=10 s
     [Teardown]    Interrupt The Operation
 
 Logs Of Earlier Sessions Are Kept
     [Documentation]    The newest are shown, also when a head died and continued in the same session.
-    ${session}=    The Session
-    ${place}=    The Configured    head.log_dir
+    ${session}=    Get Ray Session
+    ${place}=    Get Setting    head.log_dir
     VAR    ${logs}=    '/home/sage/${place}[2:]/head'
     Given Run On Node    head    rm -rf ${logs} && mkdir -p ${logs}/${session}    user=sage
     And Run On Node    head    cd ${logs} && seq -f session_20%g-01_0_0_0 20 26 | xargs mkdir    user=sage
-    Then Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
+    Then Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     When Configure    cluster.stop_timeout    2
     And Stopping Takes Long On    head
     And Stop The Head
     Then The Operation Should Succeed    within=15 s
-    And Command Should End With    0    logs head --log monitor.log --grep session_name    ${session}
+    And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     And Run On Node    head    cd ${logs} && ls -d session_2020*
     [Teardown]    Restore The Configuration
 
 A Cluster That Does Not Run Says So
     [Setup]    The Cluster Is Stopped
-    [Template]    Command Should End With
+    [Template]    Command Should Exit With
     # STATUS    COMMAND    WORDS OF THE ANSWER
     1    status    head    stopped
     1    worker status    worker-1    stopped
@@ -299,7 +299,7 @@ What Is Configured Reaches Ray
     [Documentation]    A dry run shows the commands that would start Ray, with all amounts, even 0. On the head, Ray is
     ...    found where `pip install --user` puts it, even if no login script has it in PATH.
     [Setup]    The Cluster Is Stopped
-    ${ray}=    The Configured    head.ray_command
+    ${ray}=    Get Setting    head.ray_command
     Given Run On Node    head
     ...    cd && touch .bash_profile && mkdir -p .local/bin && ln -s ${ray} .local/bin/ray    user=sage
     And Configure    head.ray_command    null
@@ -310,11 +310,11 @@ What Is Configured Reaches Ray
     And Configure    worker.num_gpus    2
     And Configure    worker.memory    100000000
     And Configure    worker.resources    {fast_disk: 3}
-    Then Command Should End With    0    start --dry-run    --num-cpus=0    --labels=zone=east,disk=fast
+    Then Command Should Exit With    0    start --dry-run    --num-cpus=0    --labels=zone=east,disk=fast
     ...    --num-gpus=2    --memory=100000000    "fast_disk": 3
     ...    /home/sage/.local/bin/ray start
     When Configure    worker.bind_host    head
-    Then Command Should End With    1    start --dry-run    worker.bind_host    not an address of this machine
+    Then Command Should Exit With    1    start --dry-run    worker.bind_host    not an address of this machine
     [Teardown]    Remove The Link And Restore The Configuration
 
 Ray Gets The Address And The Directory Of A Node
@@ -322,9 +322,9 @@ Ray Gets The Address And The Directory Of A Node
     [Setup]    The Cluster Is Stopped
     ${address}=    The Address That The Head Has For    head
     Given Configure    worker.temp_dir    /tmp/ray_{user}_{name}
-    Then Command Should End With    0    start --dry-run    --address=${address}:    --temp-dir=/tmp/ray_sage_worker-2
+    Then Command Should Exit With    0    start --dry-run    --address=${address}:    --temp-dir=/tmp/ray_sage_worker-2
     When Configure    head.bind_host    worker-1
-    Then Command Should End With    1    start --dry-run    head.bind_host    not an address of this machine
+    Then Command Should Exit With    1    start --dry-run    head.bind_host    not an address of this machine
     [Teardown]    Restore The Configuration
 
 What Would Not Start Is Said Before
@@ -349,19 +349,19 @@ A Dry Run Names A Taken Port
     ...    only. The process that uses it is named when the cluster's user may see it.
     [Tags]    destructive
     [Setup]    The Cluster Is Stopped
-    ${port}=    The Configured    head.head_port
+    ${port}=    Get Setting    head.head_port
     Given Inject Fault    port taken    the head
-    Then Command Should End With    1    start --dry-run    port ${port} (head.head_port) is taken by
+    Then Command Should Exit With    1    start --dry-run    port ${port} (head.head_port) is taken by
     When Configure    head.head_port    6700
     And Configure    head.dashboard_port    ${port}
-    Then Command Should End With    1    start --dry-run    port ${port} (head.dashboard_port) is taken by
+    Then Command Should Exit With    1    start --dry-run    port ${port} (head.dashboard_port) is taken by
     When Configure    head.dashboard_port    6701
     And Configure    head.ray_client_server_port    ${port}
-    Then Command Should End With    1    start --dry-run    port ${port} (head.ray_client_server_port) is taken by
+    Then Command Should Exit With    1    start --dry-run    port ${port} (head.ray_client_server_port) is taken by
     VAR    ${server}=    set -e; cd /; setsid python3 -m http.server --bind head 6701 </dev/null >/dev/null 2>&1 &
     When Run On Node    head    ${server} echo $! > /tmp/server.pid    user=sage
     Then Wait Until Keyword Succeeds    5 s    0.5 s
-    ...    Command Should End With    1    start --dry-run    port 6701    is taken by process    http.server
+    ...    Command Should Exit With    1    start --dry-run    port 6701    is taken by process    http.server
     [Teardown]    End The Server And The Story
 
 
@@ -370,7 +370,7 @@ Dry Run Should Warn
     [Documentation]    With this value a start would fail, and a dry run says so in these words.
     [Arguments]    ${key}    ${value}    @{words}
     Configure    ${key}    ${value}
-    Command Should End With    1    start --dry-run    @{words}
+    Command Should Exit With    1    start --dry-run    @{words}
     [Teardown]    Restore The Configuration
 
 Nothing Runs And A Directory Is Another User's

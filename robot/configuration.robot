@@ -96,7 +96,7 @@ A Worker Keeps Its Name When Another One Of Its Host Leaves
 
 A Value Is Set And Nothing Else
     [Documentation]    Without a key, the value is the whole content of the file.
-    [Template]    Setting Should Give
+    [Template]    Setting A Key Should Give
     # BEFORE    KEY    VALUE    AFTER
     head: {host: a} # mine\n    head.host    b    head: {host: b} # mine\n
     ssh:\n \ user: me # mine\nhead: {host: a}\n    ${EMPTY}    {ssh: {user: me}}    ssh:\n \ user: me # mine\n
@@ -111,14 +111,14 @@ Wrong Settings Leave The File As It Was
     ssh.retries    -1
 
 Writers At Once Lose Nothing
-    Writers At Once Should Lose Nothing    8
+    Parallel Writes Should Lose Nothing    8
 
 An Editor Meanwhile Loses Nothing
-    What An Editor Saves Meanwhile Should Stay
+    Concurrent Edit Should Not Be Lost
 
 Commands Do Right By Any File
     [Documentation]    Files unlike the lab's: other names, other forms, nodes that do not answer.
-    [Template]    Command On File Should End With
+    [Template]    Command With Config Should Exit With
     # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
     ${EMPTY}    0    config init    written
     pool: {hosts: [a, b, c]}    0    config import FILE    good, 2 workers
@@ -139,7 +139,7 @@ Commands Do Right By Any File
     head: {host: a}    0    journal    earlier\nthen \ later
 
 No Worker Is Taken For Another
-    [Template]    Command On File Should End With
+    [Template]    Command With Config Should Exit With
     # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
     workers_ssh_hosts: "x=a, y=a"    1    config remove-worker a    several workers    x, y
     workers_ssh_hosts: b    1    scale add b=c    another node is named b
@@ -149,7 +149,7 @@ No Worker Is Taken For Another
     ...    /ray-630bd342    /ray-fa0282f8
 
 What Counts In A File Is Shown
-    [Template]    Command On File Should End With
+    [Template]    Command With Config Should Exit With
     # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
     worker: {python_path: /all}\nworker_groups: {gpu: {hosts: "a, b", conda_env: mine}}    0    config check
     ...    good, 2 workers    conda_env mine
@@ -171,7 +171,7 @@ What Counts In A File Is Shown
 The File Goes Before The User's Settings For Ssh
     [Documentation]    ~/.ssh/config applies where the file sets nothing. Its jump host has a port of its own.
     [Setup]    The User's Settings For Ssh Are    UserKnownHostsFile /known-to-ssh\nProxyJump gateway:2222
-    [Template]    Command On File Should End With
+    [Template]    Command With Config Should Exit With
     # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
     head: {host: a}    0    config check --resolve    /known-to-ssh    -p 2222 -W '[a]:22' -- gateway
     head: {host: a}\nssh: {known_hosts: /of-the-file}    0    config check --resolve    /of-the-file
@@ -179,7 +179,7 @@ The File Goes Before The User's Settings For Ssh
 
 What SAGE Calls Otherwise Works Too
     [Documentation]    SAGE's own command line has other names for some commands.
-    [Template]    Command On File Should End With
+    [Template]    Command With Config Should Exit With
     # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
     head: {host: a}    0    config show    head.head_port    6379
     worker: {num_cpus: 3}    0    worker config    "num_cpus": 3
@@ -197,7 +197,7 @@ A Cluster File Of Ray Becomes A Configuration
     ...    {head: {host: a}, worker: {conda_env: gpu, num_gpus: 4}, workers_ssh_hosts: []}
 
 The File Is Found Where Users Have It
-    [Template]    File Should Be Found
+    [Template]    First Config File Should Be Used
     # FILES, THE FIRST COUNTS
     .sage/config.yaml    .sage/cluster.yaml
     .sage/cluster.yaml
@@ -218,7 +218,7 @@ A Selection Of No Worker Is Not All Of Them
     stop_workers    names: []
 
 Every Operation Waits When It Is Told To
-    [Template]    Command Should Wait
+    [Template]    Command Should Wait While Cluster Is Busy
     # COMMAND    MORE OF THE FILE
     start
     stop
@@ -241,7 +241,7 @@ Every Operation Waits When It Is Told To
 A Person At A Terminal Is Asked First
     [Documentation]    With --yes the command runs without asking.
     [Setup]    Run Process    rm -f '${LOCKED KEY}' && ssh-keygen -q -t ed25519 -N word -f '${LOCKED KEY}'    shell=True
-    [Template]    Terminal Should Ask
+    [Template]    Command Should Prompt
     # FILE    COMMAND    QUESTION
     head: {host: a}    stop    Stop the cluster, and end its jobs?
     head: {host: a}    restart    Restart the cluster, and end its jobs?

@@ -33,10 +33,10 @@ Each Problem Has Its Own Error
     unknown host key    worker-1    known_hosts=${EMPTY FILE}
 
 Changed Host Key Is Refused
-    ${swapped}=    Known Hosts With The Keys Swapped    worker-1    worker-2
+    ${swapped}=    Create Known Hosts With Swapped Keys    worker-1    worker-2
     Connecting Should Fail    changed host key    worker-1    known_hosts=${swapped}
     Connecting Should Fail    changed host key    worker-1    known_hosts=${swapped}    host_keys=accept-new
-    ${revoked}=    Known Hosts With Every Key Revoked
+    ${revoked}=    Create Known Hosts With Revoked Keys
     Connecting Should Fail    changed host key    worker-1    known_hosts=${revoked}
 
 Host Key Of Another Type Is Refused
@@ -68,7 +68,7 @@ Connection Survives A Few Lost Packets
     Given Configure    ssh.retries    0
     And Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid
     And Firewall Closes    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
-    Then Execute Remote Command Should Be    worker-1    true    yes    port=2222
+    Then Remote Command Result Should Be    worker-1    true    yes    port=2222
     [Teardown]    Run Keywords    No Firewall Is On    worker-1
     ...    AND    Only The Usual Ssh Server Runs On    worker-1
 
@@ -100,7 +100,7 @@ First Contact Is Refused By Default
     [Documentation]    The configuration does not set ssh.host_keys. The key that the node shows is not recorded.
     Given Evaluate    pathlib.Path($output_dir, "nobody_known").write_text("")
     And Configure    ssh.known_hosts    ${OUTPUT DIR}/nobody_known
-    Then Command Should End With    1    logs worker-1    host key
+    Then Command Should Exit With    1    logs worker-1    host key
     And Should Be True    os.path.getsize($output_dir + "/nobody_known") == 0
     [Teardown]    Restore The Configuration
 
@@ -109,7 +109,7 @@ A Key That Others Can Read Is Refused
     Given Make Key    ${WRONG KEY}
     And Evaluate    os.chmod($wrong_key, 0o640)
     And Configure    worker.key_path    ${WRONG KEY}
-    Then Command Should End With    1    logs worker-1    others can read it    chmod 600
+    Then Command Should Exit With    1    logs worker-1    others can read it    chmod 600
     [Teardown]    Restore The Configuration
 
 First Contact Is Kept Where It Is Allowed
@@ -117,7 +117,7 @@ First Contact Is Kept Where It Is Allowed
 
 What Works With Ssh Works Here
     [Documentation]    The user's own ~/.ssh/config, hashed known hosts and SSH agent are used.
-    Login Should Work As With Ssh    worker-1
+    Login Should Use The Ssh Config And Agent    worker-1
 
 Commands Give Their Status And Output
     [Documentation]    Characters that a shell could change arrive as they were written.
@@ -142,7 +142,7 @@ Another Client Gets The Same Answers
     worker-2    ss -Hltn | wc -l
 
 Remote Command Answers Yes Or No
-    [Template]    Execute Remote Command Should Be
+    [Template]    Remote Command Result Should Be
     # NODE    COMMAND    ANSWER
     head    true    yes
     head    false    no
@@ -150,14 +150,14 @@ Remote Command Answers Yes Or No
     no-such-node    true    no
 
 A Command Ends At Its Deadline
-    [Template]    Slow Command Should Be Ended
+    [Template]    Slow Command Should Time Out
     # NODE    DEADLINE    THE SHELL DOES
     worker-1    2    exec
     worker-1    1    trap '' TERM; printf '\\033[2J'; exec
 
 A Command Whose Connection Broke Ran Once
     [Documentation]    It may have begun when the connection broke: it must not be run again.
-    Broken Command Should Have Run Once    worker-1
+    Disconnected Command Should Run Only Once    worker-1
 
 Output Arrives Whole
     [Documentation]    More than any buffer holds, on both outputs at once.
@@ -181,29 +181,29 @@ A Node Is Known By One Of Its Keys
     And Configure    ssh.known_hosts    ${OUTPUT DIR}/one_key
     When Run On Node    worker-1
     ...    /usr/sbin/sshd -f /dev/null -p 2223 -h /run/new-key -h /run/new-key-2 -o PidFile=/run/sshd-2223.pid
-    Then Execute Remote Command Should Be    worker-1    true    yes    port=2223
+    Then Remote Command Result Should Be    worker-1    true    yes    port=2223
     When Evaluate    pathlib.Path($output_dir, "one_key").write_text($known.splitlines()[1])
     And Configure    ssh.workers    [{host: worker-1, port: 2223}]
-    Then Command Should End With    1    setup-ssh    ssh-keygen -R '[worker-1]:2223'
+    Then Command Should Exit With    1    setup-ssh    ssh-keygen -R '[worker-1]:2223'
     [Teardown]    Only The Usual Ssh Server Runs On    worker-1    2223
 
 Many Commands Run At Once
     [Documentation]    But no more than its SSH server allows per connection (MaxSessions): those of the lab allow 200.
     Given Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid -o MaxSessions=6
-    Then Commands Should Run At Once    16    8    worker-1    port=2222
+    Then Commands Should Run In Parallel    16    8    worker-1    port=2222
     [Teardown]    Only The Usual Ssh Server Runs On    worker-1
 
 A Person Logs In As The Managers Do
     [Documentation]    `sage-cluster ssh` uses the managers' user, key and timeout: it gives up on a node that does not
     ...    answer. The workers have a key of their own, which remote commands use as well.
     [Tags]    destructive
-    ${key}=    The Configured    ssh.key_path
+    ${key}=    Get Setting    ssh.key_path
     Given Evaluate    subprocess.run(["ln", "-sf", $key, $output_dir + "/a key"], check=True)
     And Configure    worker.key_path    ${OUTPUT DIR}/a key
     And Configure    ssh.key_path    /nowhere
-    Then Execute Remote Command Should Be    worker-1    true    yes
+    Then Remote Command Result Should Be    worker-1    true    yes
     When Begin Operation    ssh    worker-1    hostname; whoami
-    Then Operation Should Say    worker-1\nsage
+    Then Operation Should Print    worker-1\nsage
     When Inject Fault    frozen    worker-1
     And Begin Operation    ssh    worker-1    true
     Then Operation Should End    within=20 s
@@ -216,18 +216,18 @@ A New Key Goes To The Port Where The Node Listens
     And Evaluate    pathlib.Path($output_dir, "first_contact").write_text("")
     And Configure    ssh.known_hosts    ${OUTPUT DIR}/first_contact
     And Configure    ssh.host_keys    accept-new
-    Then Execute Remote Command Should Be    worker-1    env | grep 'SSH_CONNECTION=.* 2222$'    yes    port=2222
+    Then Remote Command Result Should Be    worker-1    env | grep 'SSH_CONNECTION=.* 2222$'    yes    port=2222
     And Connecting Should Fail    unknown host key    worker-1    known_hosts=${OUTPUT DIR}/first_contact
     When Configure    ssh.workers    [{host: worker-1, port: 2222}]
     And Begin Operation    ssh    worker-1    sh    -c    echo $SSH_CONNECTION
-    Then Operation Should Say    \ 2222
+    Then Operation Should Print    \ 2222
     When Configure    ssh.workers.0.user    nobody
     And Make Key    ${WRONG KEY}
     And Configure    ssh.workers.0.key_path    ${WRONG KEY}
     And Begin Operation    setup-ssh
-    Then Operation Should Say    -p 2222
-    And Operation Should Say    nobody@worker-1
-    And Operation Should Say    ${WRONG KEY}.pub
+    Then Operation Should Print    -p 2222
+    And Operation Should Print    nobody@worker-1
+    And Operation Should Print    ${WRONG KEY}.pub
     [Teardown]    Only The Usual Ssh Server Runs On    worker-1
 
 Connections Survive A Power Cycle

@@ -27,14 +27,14 @@ The Real SAGE Package Works On Every Node
     And Module Should Be Importable    sage    @{NODES}
     And The Cluster Is Restarted
     And The Operation Should Succeed
-    ${answers}=    Run Job    sage_on_every_node.py
-    Job Should Answer On Nodes    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
+    ${answers}=    Run Driver Script    sage_on_every_node.py
+    Each Node Should Have Answered    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
 
 A Second Deployment Sends Nothing
     [Documentation]    Unless files were damaged on a node since, or its releases are now kept elsewhere. The
     ...    configuration that a node gets has the node's own name, and no path of a key on the controller.
     [Tags]    smoke
-    ${key}=    The Configured    ssh.key_path
+    ${key}=    Get Setting    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
     When The Greeting Is Deployed    Hello
     And Deploy The Project
@@ -56,7 +56,7 @@ A Project's Programs Work There As Here
     [Documentation]    A file that became executable is so on the node; commands keep their capitals and their exit
     ...    status.
     Given The Greeting Is Deployed    Hello
-    ${project}=    The Configured    deploy.project
+    ${project}=    Get Setting    deploy.project
     When Evaluate    os.chmod($project + "/src/greeting/words.py", 0o755)
     And Deploy The Project    head
     Then Run On Node    head    test -x ${GREETING}/words.py
@@ -107,13 +107,13 @@ What Has To Stay Here Is Not Sent
     And Write Into The Project    src/greeting/mine.txt    Git ignores it in this clone alone.
     And Write Into The Project    src/greeting/notes.txt    ${{ "." * 1048560 + $private_key }}
     And Write Into The Project    src/greeting/.env    PASSWORD=secret
-    ${project}=    The Configured    deploy.project
+    ${project}=    Get Setting    deploy.project
     And Evaluate    os.symlink(".env", $project + "/src/greeting/settings")
     When Deploy The Project
     Then The Operation Should Succeed
     And Deployment Should Have Sent    site/greeting-1.0.dist-info/RECORD    site/greeting/wanted.log
     When Evaluate    os.rename($project + "/src/greeting/wanted.log", $project + "/src/greeting/wanted-too.log")
-    Then Command Should End With    0    deploy    not in the package: src/greeting/notes.txt (contains a private key)
+    Then Command Should Exit With    0    deploy    not in the package: src/greeting/notes.txt (contains a private key)
     And Run On Node    worker-1    test -e ${GREETING}/wanted-too.log
     And Run On Node    worker-1    readlink ~/.sage/config.yaml | grep -Fx /nowhere    user=sage
 
@@ -128,25 +128,25 @@ Rollback Brings The Release Before
     When Roll The Deployment Back
     Then The Operation Should Succeed
     And Every Node Should Greet    Goodbye
-    When Command Should End With    0    deploy --rollback worker-1
-    Then Command Should Say    greet    Hello, world!    worker-1
-    And Command Should Say    greet    Goodbye, world!    head    worker-2
+    When Command Should Exit With    0    deploy --rollback worker-1
+    Then Deployed Command Should Print    greet    Hello, world!    worker-1
+    And Deployed Command Should Print    greet    Goodbye, world!    head    worker-2
     When The Greeting Is Changed    Good morning
     And Deploy The Project    worker-1
     And Roll The Deployment Back    worker-1
-    Then Command Should Say    greet    Hello, world!    worker-1
+    Then Deployed Command Should Print    greet    Hello, world!    worker-1
 
 A Transfer That Was Cut Goes On Where It Ended
     [Tags]    destructive
     Given The Greeting Is Deployed    Hello
     And Put Random Files Into The Project    120
     When Begin Operation    deploy    worker-1
-    And Operation Should Say    worker-1: sending 121 files
+    And Operation Should Print    worker-1: sending 121 files
     And Unplug    worker-1
     And Operation Should End
     Then The Operation Should Fail    worker-1    files had been sent
     And Plug In    worker-1
-    And Command Should Say    greet    Hello, world!    worker-1
+    And Deployed Command Should Print    greet    Hello, world!    worker-1
     And Deploy The Project    worker-1
     And The Operation Should Succeed
     And Deployment Should Have Sent Fewer Files    worker-1    than=121
@@ -159,7 +159,7 @@ A Project That Hangs Is Given Up
     And Write Into The Project    src/greeting/words.py    import time; time.sleep(600)
     When Deploy The Project    worker-1
     Then The Operation Should Fail    worker-1    within 5 s
-    And Command Should Say    greet    Hello, world!    worker-1
+    And Deployed Command Should Print    greet    Hello, world!    worker-1
     When Configure    deploy.timeout    60
     And Write Into The Project    src/greeting/words.py    import time; time.sleep(14); GREETING = "Goodbye"
     And Deploy The Project    worker-1
@@ -169,8 +169,8 @@ Each Node Is Served As It Is Configured
     [Documentation]    One worker has a Python without Ray: what works on the head need not work there, so it gets
     ...    nothing. The other one keeps its releases elsewhere, and only as many as deploy.keep says.
     Given The Greeting Is Deployed    Hello
-    ${ray}=    The Configured    remote.ray_command
-    ${python}=    The Configured    remote.python_path
+    ${ray}=    Get Setting    remote.ray_command
+    ${python}=    Get Setting    remote.python_path
     And Run On Node    worker-1    ${python} -m venv --without-pip ~/.sage/deploy/other    user=sage
     And Configure    ssh.workers.0.ray_command    ${ray}
     And Configure    ssh.workers.0.python_path    ~/.sage/deploy/other/bin/python
@@ -179,7 +179,7 @@ Each Node Is Served As It Is Configured
     And Deploy The Project
     Then The Operation Should Fail Only On    worker-1
     And The Operation Should Fail    worker-1: Ray is missing here    install Ray 2.
-    And Command Should Say    greet    Hello, world!    worker-1    worker-2
+    And Deployed Command Should Print    greet    Hello, world!    worker-1    worker-2
     When The Greeting Is Changed    Welcome
     And Configure    deploy.keep    1
     And Deploy The Project    worker-2
@@ -205,40 +205,40 @@ A Damaged Archive Is Refused
     When The Project Is A Damaged Wheel Of    isage    path=sage/_version.py
     And Deploy The Project
     Then The Operation Should Fail    sage/_version.py    does not match its RECORD
-    And Command Should End With    1    deploy --project /etc    not a Python project
+    And Command Should Exit With    1    deploy --project /etc    not a Python project
     And Every Node Should Greet    Hello
 
 One Node On Which It Does Not Work Keeps Its Release
     Given The Greeting Is Deployed    Hello
     And Everyone Needs A Licence And Worker Has None    worker-2
-    ${before}=    The Release Of    worker-2
+    ${before}=    Get Current Release    worker-2
     When Deploy The Project
     Then The Operation Should Fail Only On    worker-2
     And The Operation Should Fail    worker-2    import greeting    licence
     And Release Of Node Should Be    worker-2    ${before}
-    And Command Should Say    greet    Hello, world!    worker-2
-    And Command Should Say    greet    Goodbye, world!    head    worker-1
+    And Deployed Command Should Print    greet    Hello, world!    worker-2
+    And Deployed Command Should Print    greet    Goodbye, world!    head    worker-1
     When The Greeting Is Changed    Welcome
     And Deploy The Project    head
     And Run On Node    head    rm /etc/licence
     And Roll The Deployment Back
     Then The Operation Should Fail    licence    to try again, name only head, worker-2:
-    And Command Should Say    greet    Welcome, world!    head
+    And Deployed Command Should Print    greet    Welcome, world!    head
     [Teardown]    Remove The Licence And End The Story
 
 One Full Disk Holds Up No Other Node
     [Tags]    destructive
     Given The Greeting Is Deployed    Hello
     And The Greeting Is Changed    Goodbye
-    ${before}=    The Release Of    worker-1
+    ${before}=    Get Current Release    worker-1
     And Run On Node    worker-1    mkdir ~/.sage/deploy/releases/0000-half    user=sage
     When Inject Fault    disk full    worker-1
     And Deploy The Project
     Then The Operation Should Fail Only On    worker-1
     And The Operation Should Fail    worker-1    too full
     And Release Of Node Should Be    worker-1    ${before}
-    And Command Should Say    greet    Goodbye, world!    head    worker-2
-    And Answer In Json Should Have    worker status    0.free_bytes    0
+    And Deployed Command Should Print    greet    Goodbye, world!    head    worker-2
+    And Json Output Should Have    worker status    0.free_bytes    0
     And Project Should Reach Workers    worker-2
 
 Of Two Deployments At Once One Is Refused
@@ -252,12 +252,12 @@ Of Two Deployments At Once One Is Refused
     And Run On Node    worker-2    chmod u+w ~/.sage/deploy/blobs    user=sage
     Then The Operation Should Fail    worker-2    Permission denied
     When Begin Operation    deploy
-    And Operation Should Say    worker-1: sending
+    And Operation Should Print    worker-1: sending
     And Unplug    worker-1
     Then Deploying Again Should Be Refused
-    And Command Should End With    1    deploy --wait 0.3    busy
+    And Command Should Exit With    1    deploy --wait 0.3    busy
     And Plug In    worker-1
-    And Command Should End With    0    deploy --wait 60    unchanged
+    And Command Should Exit With    0    deploy --wait 60    unchanged
     And Operation Should End
     And The Operation Should Succeed
     [Teardown]    Plug In And End The Story    worker-1
@@ -269,19 +269,19 @@ A New Worker Gets The Project Before It Joins
     And Stop Workers    worker-2
     And Configure    ssh.workers.1.sage_home    /proc/nowhere
     And Configure    worker.env    {PYTHONPATH: /an/old/copy}
-    Then Command Should End With    0    scale add new-worker --dry-run    deploy /
+    Then Command Should Exit With    0    scale add new-worker --dry-run    deploy /
     When Scale The Cluster    add    new-worker    worker-2    no-such-node    no-such-node:2222
     Then The Operation Should Fail    /proc/nowhere    no-such-node: the name    [no-such-node]:2222: the name
     And The Active Workers Should Be    worker-1    new-worker
-    And Command Should Say    greet    Hello, world!    new-worker
+    And Deployed Command Should Print    greet    Hello, world!    new-worker
     ${site}=    Run On Node    new-worker    readlink -nf ~/.sage/deploy/current/site    user=sage
     And Raylet Should Have In Its Environment    new-worker    PYTHONPATH    ${site}:/an/old/copy
     When Configure    deploy.keep    1
     And Configure    ssh.workers.1.sage_home    null
     And The Greeting Is Deployed    Goodbye
     Then Run On Node    new-worker    test -d ${site}
-    And Command Should End With    0    deploy new-worker    Ray on new-worker uses the release after: sage-cluster
-    And Answer In Json Should Have    deploy --rollback new-worker    nodes.0.details.restart_needed    false
+    And Command Should Exit With    0    deploy new-worker    Ray on new-worker uses the release after: sage-cluster
+    And Json Output Should Have    deploy --rollback new-worker    nodes.0.details.restart_needed    false
     [Teardown]    Remove Worker And Every Release    new-worker
 
 
@@ -290,7 +290,7 @@ Bring The Lab Up For Deployments
     [Documentation]    The wheels are downloaded, and no supervisor repairs anything during a test.
     Bring The Lab Up Without A Supervisor
     Fetch Wheels    isage>=0.3.2,<0.4    flit_core>=3.9,<4
-    Keep The Configuration
+    Save The Configuration
 
 End The Story And Remove Every Release
     [Documentation]    Whatever happened: nothing of a deployment is left on any node, and no operation runs.
@@ -315,14 +315,14 @@ The Greeting Is Offered As A Wheel
     [Documentation]    For projects that need it. It is the wheel that was just built for a deployment.
     [Arguments]    ${word}
     The Greeting Is Deployed    ${word}
-    ${wheels}=    The Configured    deploy.wheels
-    ${cache}=    The Configured    deploy.cache
+    ${wheels}=    Get Setting    deploy.wheels
+    ${cache}=    Get Setting    deploy.cache
     Run Process    cp "$(ls -td '${cache}'/built/* | head -n 1)"/*.whl '${wheels}'    shell=True
 
 Every Node Should Greet
     [Documentation]    The project's command on every node greets with this word.
     [Arguments]    ${word}
-    Command Should Say    greet    ${word}, world!    @{NODES}
+    Deployed Command Should Print    greet    ${word}, world!    @{NODES}
 
 Everyone Needs A Licence And Worker Has None
     [Documentation]    The project reads a file when it is imported, and one node lacks it.
@@ -336,7 +336,7 @@ Everyone Needs A Licence And Worker Has None
 Python Has Ray And Nothing Else On
     [Documentation]    Another Python on this worker has the usual Ray, without the packages that came with it.
     [Arguments]    ${worker}
-    ${python}=    The Configured    remote.python_path
+    ${python}=    Get Setting    remote.python_path
     ${make}=    Catenate    ${python} -m venv --without-pip ~/.sage/deploy/other &&
     ...    cd ~/.sage/deploy/other/lib/python3*/site-packages &&
     ...    ln -s "$(${python} -c 'import sysconfig; print(sysconfig.get_path("purelib"))')"/ray* .

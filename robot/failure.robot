@@ -21,7 +21,7 @@ A Plain Start For Comparison
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed
-    When Ray Is Started By Hand    worker-1
+    When Start Ray Manually    worker-1
     Then Node Should Be    worker-1    running    within=15 s
     And Start Workers    worker-1
     And Nothing Should Have Been Started
@@ -110,7 +110,7 @@ Repairs While SSH Is Broken
 
 A Slow Login Only Delays A Repair
     [Documentation]    The fault delays each login by 5 s, and lasts until the worker is back.
-    ${timeout}=    The Configured    ssh.connect_timeout
+    ${timeout}=    Get Setting    ssh.connect_timeout
     Given Configure    ssh.connect_timeout    ${{ $timeout + 5 }}
     And Everything Runs
     And Inject Fault    slow login    worker-1

@@ -25,7 +25,7 @@ Login Scripts Do No Harm
     And Run On Node    worker-2    mkdir -p ~/old && cp /bin/false ~/old/python3    user=sage
     And Run On Node    worker-1    echo 'raise SystemExit("not yours")' > ~/tty.py    user=sage
     And Configure    worker.setup_commands    ["export MODULE=loaded"]
-    Then Execute Remote Command Should Be    worker-1    true    yes
+    Then Remote Command Result Should Be    worker-1    true    yes
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Raylet Should Have In Its Environment    worker-2    MODULE    loaded
@@ -48,7 +48,7 @@ Any Login Shell Will Do
     Given Login Shell Is    head    fish
     And Login Shell Is    worker-1    tcsh
     And Login Shell Is    worker-2    zsh
-    And Everything On Node Is Killed    @{NODES}
+    And Kill Cluster Processes On    @{NODES}
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Everything Should Run
@@ -67,31 +67,31 @@ A Firewall That Lets Only Ssh In Is Named
     And Node Should Run Ray Processes    worker-1
     And Node Should Run Ray Processes    worker-2
     When Firewall Refuses The Last Port Of The Raylet On    head
-    Then Command Should End With    1    start --dry-run    worker-1: Ray's packets do not pass
+    Then Command Should Exit With    1    start --dry-run    worker-1: Ray's packets do not pass
     ...    let ${address} accept
     [Teardown]    No Firewall Is On    worker-1    worker-2    head
 
 A Worker With Another Python Is Refused
     [Documentation]    Ray joins only nodes with the same Python version. Here a script reports 3.0.0 for the worker.
-    ${python}=    The Configured    remote.python_path
+    ${python}=    Get Setting    remote.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    ${python} "$@" | sed 1s/.*/3.0.0/
     ${write}=    Catenate    cd && echo '${program}' > python-old && echo '\#!/home/sage/python-old' > ray-old &&
     ...    chmod +x python-old ray-old
     Given Run On Node    worker-1    ${write}    user=sage
     And Configure    ssh.workers.0.ray_command    /home/sage/ray-old
     And Configure    ssh.workers.0.python_path    ${python}
-    Then Command Should End With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
+    Then Command Should Exit With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
     [Teardown]    Restore The Configuration
 
 A Ray That Cannot Keep Workers Is Refused
     [Documentation]    An older Ray would ignore recovery.keep_workers. Here a script reports one for the head.
-    ${python}=    The Configured    head.python_path
+    ${python}=    Get Setting    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
     ...    case "$*" in *gcs_storage_path) echo 2.40.0 False; exit;; esac    exec ${python} "$@"
     Given Run On Node    head    cd && echo '${program}' > python-old && chmod +x python-old    user=sage
     And Configure    head.python_path    /home/sage/python-old
     And Configure    recovery.keep_workers    true
-    Then Command Should End With    1    start --dry-run    recovery.keep_workers needs    Ray 2.40.0 has not
+    Then Command Should Exit With    1    start --dry-run    recovery.keep_workers needs    Ray 2.40.0 has not
     [Teardown]    Restore The Configuration
 
 A Cluster That Could Not Start Again Runs On
@@ -128,11 +128,11 @@ The Controller May Be The Head Itself
     And Configure    ssh.host_keys    accept-new
     And Configure    recovery.enabled    false
     Then Wait Until Keyword Succeeds    20 s    1 s
-    ...    Command Should End With    0    start --dry-run    --address=${address}:
-    When Command Should End With    0    start
-    Then Command Should End With    0    info    gcs_address    ${address}:
+    ...    Command Should Exit With    0    start --dry-run    --address=${address}:
+    When Command Should Exit With    0    start
+    Then Command Should Exit With    0    info    gcs_address    ${address}:
     When Restore The Configuration
-    Then Command Should End With    0    stop
+    Then Command Should Exit With    0    stop
     [Teardown]    Run Keywords    No Tunnel Leads To The Head    AND    The Head's Name Means The Head On    head
 
 A Long User Name Is Shortened
@@ -142,8 +142,8 @@ A Long User Name Is Shortened
     ${free}=    Run On Node    worker-1    df --output=avail -B1 /dev/shm | tail -n 1
     Given The User Has A Long Name On    worker-1
     And Configure    worker.temp_dir    /dev/shm/{user}
-    Then Command Should End With    0    start --dry-run    --temp-dir=/dev/shm/${number.strip()}
-    And Answer In Json Should Have    worker status    0.free_bytes    ${free}
+    Then Command Should Exit With    0    start --dry-run    --temp-dir=/dev/shm/${number.strip()}
+    And Json Output Should Have    worker status    0.free_bytes    ${free}
     [Teardown]    The User Has A Short Name Again On    worker-1
 
 A Firewall That Is Closed Later Ends No Work
@@ -182,11 +182,11 @@ Another User's Ray Is Left Alone
     And Every Node Should Run
     And Run On Node    worker-1    find -L /tmp/ray -name '*token' -user sage -perm 600 | grep .
     When Simulate Failure    worker-2
-    Then Worker Should Be Back Without Help    worker-2    within=1 minute
+    Then Worker Should Recover Automatically    worker-2    within=1 minute
     And Fault Should Be Repaired    dashboard killed    the head    0 s    noticed=5 s    repaired=45 s
     When Evaluate    pathlib.Path(shutil.copy($output_dir + "/token", $output_dir + "/wrong")).write_text("wrong")
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/wrong
-    Then Command Should End With    1    start --dry-run    another authentication than configured
+    Then Command Should Exit With    1    start --dry-run    another authentication than configured
     And Wait Until Keyword Succeeds    20 s    0.5 s    The Dashboard Should Answer
     When Stop The Cluster
     Then The Operation Should Succeed
@@ -198,10 +198,10 @@ Clients Without Access Are Refused
     [Documentation]    The GCS and the dashboard refuse a client without the token. By default the dashboard cannot be
     ...    reached from another machine at all.
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
-    And Command Should End With    0    config unset head.dashboard_host
+    And Command Should Exit With    0    config unset head.dashboard_host
     When The Cluster Is Started
     Then The Operation Should Succeed
-    And Ray Itself Should Know Nodes    @{NODES}
+    And Live Ray Nodes Should Be    @{NODES}
     And The Gcs Should Refuse A Client Without The Token
     And The Dashboard Should Answer
     And The Dashboard Should Refuse    head    127.0.0.1    HTTP Error 401
@@ -212,8 +212,8 @@ Another Cluster In The Same Directory Is Left Alone
     [Documentation]    Two clusters of one user share a machine.
     Given Another Cluster Runs On    worker-1    sage
     And Configure    worker.temp_dir    /tmp/another
-    Then Command Should End With    1    start --dry-run    runs here in /tmp/another for another cluster
-    And Command Should End With    1    stop    works here in /tmp/another for another cluster
+    Then Command Should Exit With    1    start --dry-run    runs here in /tmp/another for another cluster
+    And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
     [Teardown]    Another Cluster Is Gone From    worker-1
 
 Of Two People At Once The Later One Prevails
@@ -242,8 +242,8 @@ Two Workers May Share A Machine
     When The Cluster Is Started
     And Scale The Cluster    add    second\=sage@worker-1
     Then The Operation Should Succeed
-    And Command Should End With    0    worker list    worker-1    second
-    And Command Should End With    0    config get ssh.workers    "user": "sage"
+    And Command Should Exit With    0    worker list    worker-1    second
+    And Command Should Exit With    0    config get ssh.workers    "user": "sage"
     And Run On Node    worker-1    test $(pgrep -c raylet) = 2
     And Everything Should Run    within=1 minute
     When Scale The Cluster    remove    second
@@ -269,9 +269,9 @@ Another Person's Commands Are Held Up On
     ...    while [ -e ~/held-up ]; do sleep 0.1; done    exec python3 "$@"
     Run On Node    ${node}    echo '${program}' > ${python} && chmod +x ${python}    user=sage
     ${address}=    The Address That The Head Has For    head
-    ${head}=    The Configured    head
-    ${ssh}=    The Configured    ssh
-    ${directory}=    The Configured    worker.temp_dir
+    ${head}=    Get Setting    head
+    ${ssh}=    Get Setting    ssh
+    ${directory}=    Get Setting    worker.temp_dir
     VAR    &{worker}=    temp_dir=${directory}    python_path=${python}
     VAR    &{all}=    head=${{ dict($head, host=$address) }}    ssh=${ssh}    worker=${worker}
     ...    workers_ssh_hosts=${node}
@@ -330,8 +330,8 @@ The Head's Name Means The Head On
 A Tunnel Leads To The Head From
     [Documentation]    Whoever connects to this port of this machine reaches the head's SSH server.
     [Arguments]    ${port}
-    ${key}=    The Configured    ssh.key_path
-    ${known}=    The Configured    ssh.known_hosts
+    ${key}=    Get Setting    ssh.key_path
+    ${known}=    Get Setting    ssh.known_hosts
     Start Process    ssh    -i    ${key}    -o    UserKnownHostsFile\=${known}    -N
     ...    -L    ${port}:localhost:22    sage@head
 
@@ -343,7 +343,7 @@ No Tunnel Leads To The Head
 Ray Only Says What It Was Given On
     [Documentation]    A script in its place prints its environment and hangs. `load` exists in login shells only.
     [Arguments]    ${node}
-    ${ray}=    The Configured    head.ray_command
+    ${ray}=    Get Setting    head.ray_command
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    [ "$1" = start ] || exec ${ray} "$@"
     ...    seq 20; echo "PATH=$PATH BY=$BY LOADED=$LOADED"; sleep 60
     ${write}=    Catenate    cd && echo '${program}' > says && chmod +x says &&
@@ -359,8 +359,8 @@ Ray Is Itself Again On
 
 The Gcs Should Refuse A Client Without The Token
     [Documentation]    The client is a driver on a worker.
-    ${python}=    The Configured    remote.python_path
-    ${port}=    The Configured    head.head_port
+    ${python}=    Get Setting    remote.python_path
+    ${port}=    Get Setting    head.head_port
     VAR    ${program}=    from ray._raylet import GcsClient; GcsClient(address="head:${port}").get_all_node_info()
     Run Keyword And Expect Error    *uthentication*
     ...    Run On Node    worker-1    RAY_AUTH_MODE=disabled ${python} -c '${program}'    user=sage    timeout=1 minute
@@ -368,8 +368,8 @@ The Gcs Should Refuse A Client Without The Token
 The Dashboard Should Refuse
     [Documentation]    A request for its jobs, sent from this node to this host without a token, fails with this error.
     [Arguments]    ${node}    ${host}    ${error}
-    ${python}=    The Configured    remote.python_path
-    ${port}=    The Configured    head.dashboard_port
+    ${python}=    Get Setting    remote.python_path
+    ${port}=    Get Setting    head.dashboard_port
     VAR    ${program}=    import urllib.request; urllib.request.urlopen("http://${host}:${port}/api/jobs/")
     Run Keyword And Expect Error    *${error}*    Run On Node    ${node}    ${python} -c '${program}'    user=sage
 
@@ -382,7 +382,7 @@ Another User Runs Ray On
 Another Cluster Is Gone From
     [Documentation]    Its files are gone too, and the configuration is as it was.
     [Arguments]    ${node}
-    ${ray}=    The Configured    remote.ray_command
+    ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    ${ray} stop --force    user=sage
     Run On Node    ${node}    rm -rf /tmp/another    user=sage
     Restore The Configuration
@@ -390,7 +390,7 @@ Another Cluster Is Gone From
 Another User Is Gone From
     [Documentation]    That user's Ray and files are gone too, and the cluster has no token any more.
     [Arguments]    ${node}
-    ${ray}=    The Configured    remote.ray_command
+    ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    runuser -u neighbour -- ${ray} stop --force
     Run On Node    ${node}    userdel --remove neighbour
     Run On Node    ${node}    rm -rf /tmp/another

@@ -17,17 +17,17 @@ Cluster Starts From Nothing
     Given The Cluster Is Stopped
     When The Cluster Is Started
     Then The Operation Should Succeed
-    And Workers Should Have Started At Once
+    And Workers Should Have Started In Parallel
     And The Active Workers Should Be    @{WORKERS}
 
 Starting Twice Changes Nothing
     [Tags]    idempotent
     Given The Cluster Is Running
-    ${before}=    The Session
+    ${before}=    Get Ray Session
     When The Cluster Is Started
     Then The Operation Should Succeed
     And Nothing Should Have Been Started
-    ${after}=    The Session
+    ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
 Status Tells The Truth
@@ -66,7 +66,7 @@ One Unreachable Worker Holds Up No Other
 
 Restart Changes The Session And Keeps The Members
     Given The Cluster Is Running
-    ${before}=    The Session
+    ${before}=    Get Ray Session
     When The Cluster Is Restarted
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
@@ -84,7 +84,7 @@ Cluster Starts After An Unclean Death
 Stop Leaves Nothing Behind
     [Tags]    smoke
     Given The Cluster Is Running
-    ${session}=    The Session
+    ${session}=    Get Ray Session
     When Stop The Cluster
     Then The Operation Should Succeed
     And No Process Should Have Been Killed
@@ -122,7 +122,7 @@ Stopping Twice Is No Error
 A Taken Head Port Is Named
     [Tags]    destructive
     Given The Cluster Is Stopped
-    ${port}=    The Configured    head.head_port
+    ${port}=    Get Setting    head.head_port
     And Inject Fault    port taken    the head
     When The Cluster Is Started
     Then The Operation Should Fail    port ${port}    head.head_port    taken by

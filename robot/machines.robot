@@ -8,7 +8,7 @@ Suite Setup       Bring The Lab Up
 Suite Teardown    Leave The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      3 minutes
-Test Template     Fault Should Come And Go
+Test Template     Fault Should Take Effect And Heal
 
 Test Tags         machines    orchestration    destructive
 

@@ -18,13 +18,13 @@ A Failed Worker Is Back Without Help
     [Documentation]    Once the worker has run for a while, earlier repairs do not count any more.
     Given Configure    recovery.stable_after    0.1
     When Simulate Failure    worker-1
-    Then Node Should Be Supervised As    worker-1    recovering    within=5 s
-    And Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Supervisor Should See Node As    worker-1    recovering    within=5 s
+    And Worker Should Recover Automatically    worker-1    within=30 s
     And Supervisor Should Record    worker-1    repaired    within=30 s
-    And Answer In Json Should Have    status    incidents.worker-1.action    start
-    And Node Should Be Supervised As    worker-1    running    within=10 s
+    And Json Output Should Have    status    incidents.worker-1.action    start
+    And Supervisor Should See Node As    worker-1    running    within=10 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Answer In Json Should Have    status    supervisor.worker-1.tried    []
+    ...    Json Output Should Have    status    supervisor.worker-1.tried    []
 
 Repair Count Is Reset Once A Worker Is Stable
     [Documentation]    Only one repair is allowed, so the second failure would otherwise quarantine the worker.
@@ -32,12 +32,12 @@ Repair Count Is Reset Once A Worker Is Stable
     And Configure    recovery.stable_after    0.1
     And Start Workers    worker-1
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
     And Everything Should Run    within=30 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Answer In Json Should Have    status    supervisor.worker-1.tried    []
+    ...    Json Output Should Have    status    supervisor.worker-1.tried    []
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
 
 A Worker That Fails Again Soon Is Left To A Person
     [Documentation]    Repairs of one worker are minutes apart here. After an operator's start the next is due at once.
@@ -45,36 +45,36 @@ A Worker That Fails Again Soon Is Left To A Person
     And Configure    recovery.backoff_limit    600
     And Start Workers    worker-1
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
     And Everything Should Run    within=30 s
     When Simulate Failure    worker-1
-    Then Node Should Be Supervised As    worker-1    lost    within=5 s
+    Then Supervisor Should See Node As    worker-1    lost    within=5 s
     And Node Should Stay Without Ray    worker-1    3 s
     When Start Workers    worker-1
     And The Operation Should Succeed
     And Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
 
 A Job Gives The Right Answer Though A Worker Dies
     [Documentation]    Tasks with retries are spread over all workers; one of them loses its raylet half-way.
     ...    The job answers only after a task was retried.
     [Tags]    smoke
-    Given Job Begins    sum_with_retries.py    1
+    Given Start Driver Script    sum_with_retries.py    1
     When Inject Fault    raylet killed    one worker
-    Then Job Should Answer    333283335000
+    Then Driver Script Should Answer    333283335000
 
 A Job Gives The Right Answer Though Two Of Three Workers Die At Once
     Given Scale The Cluster    add    new-worker
     And The Operation Should Succeed
-    And Job Begins    sum_with_retries.py    2
+    And Start Driver Script    sum_with_retries.py    2
     When Inject Fault    raylet killed    two workers
-    Then Job Should Answer    333283335000
+    Then Driver Script Should Answer    333283335000
     And Everything Should Run
     [Teardown]    End The Story And Remove Worker    new-worker
 
 The Cluster Forms Anew When Its Head Dies
     [Tags]    smoke
-    ${before}=    The Session
+    ${before}=    Get Ray Session
     When Inject Fault    gcs killed    the head
     Then Everything Should Run    within=90 s
     And Session Should Have Changed From    ${before}
@@ -84,7 +84,7 @@ Start Replaces A Worker Of An Earlier Session
     [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
-    And End The Supervisor
+    And Stop The Supervisor
     ${before}=    The Raylet Of    worker-1
     And Restart The Head
     And The Operation Should Succeed
@@ -96,9 +96,9 @@ Start Replaces A Worker Of An Earlier Session
 The Head Dies While A Worker Is Repaired
     [Documentation]    The worker cannot start without the head, so the head is repaired first.
     Given Inject Fault    raylet crash loop    worker-1
-    And Node Should Be Supervised As    worker-1    recovering    within=10 s
+    And Supervisor Should See Node As    worker-1    recovering    within=10 s
     When Inject Fault    gcs killed    the head
-    Then Node Should Be Supervised As    head    recovering    within=10 s
+    Then Supervisor Should See Node As    head    recovering    within=10 s
     When Heal Every Fault
     Then Everything Should Run
 
@@ -122,7 +122,7 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
 A Cut Shorter Than Ray's Patience Restarts Nothing
     ${before}=    The Raylet Of    worker-1
     When Inject Fault    isolated    worker-1
-    Then Node Should Be Supervised As    worker-1    lost    within=6 s
+    Then Supervisor Should See Node As    worker-1    lost    within=6 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
@@ -135,7 +135,7 @@ A Cut Longer Than Ray's Patience Ends In A Restart
     When Inject Fault    isolated    worker-1
     Then Node Should Be    worker-1    cut off    within=10 s
     And Node Should Stay    worker-1    cut off    10 s
-    And Node Should Be Supervised As    worker-1    lost    within=1 s
+    And Supervisor Should See Node As    worker-1    lost    within=1 s
     And Node Should Be    worker-1    unreachable    within=90 s
     And Raylet Should Be The One Before    worker-1    ${before}
     When Heal Every Fault
@@ -146,9 +146,9 @@ A Cut Longer Than Ray's Patience Ends In A Restart
 A Worker That Ray Gave Up Does Not Run On
     [Documentation]    Ray calls the worker DEAD and gives it no work, but its raylet does not know. A start reports the
     ...    worker, and the supervisor ends the raylet as soon as a supervisor runs.
-    Given End The Supervisor
+    Given Stop The Supervisor
     And Inject Fault    port cut    worker-1
-    When Job Begins    give_up_node.py    worker-1
+    When Start Driver Script    give_up_node.py    worker-1
     Then Node Should Be    worker-1    unregistered
     When Start The Cluster
     Then The Operation Should Fail Only On    worker-1
@@ -162,8 +162,8 @@ A Busy Node Is No Hung Node
 
 A Flapping Worker Is Left To Its Work
     ${before}=    The Raylet Of    worker-2
-    ${silence}=    The Configured    recovery.suspect_after
-    When Link Flaps    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
+    ${silence}=    Get Setting    recovery.suspect_after
+    When Flap The Network Link    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
     Then Supervisor Should Record    worker-2    observed
     And Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
@@ -174,29 +174,29 @@ A Crash Loop Ends In Quarantine And A Person Lifts It
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
     Given Repairs Are Given Up After    2
     When Simulate Failure    worker-2
-    Then Worker Should Be Back Without Help    worker-2    within=30 s
+    Then Worker Should Recover Automatically    worker-2    within=30 s
     And Everything Should Run    within=5 s
     When Inject Fault    raylet crash loop    worker-2
-    Then Node Should Be Supervised As    worker-2    recovering    within=10 s
+    Then Supervisor Should See Node As    worker-2    recovering    within=10 s
     When Simulate Failure    worker-1
-    Then Node Should Be Supervised As    worker-1    recovering    within=2 s
-    And Node Should Be Supervised As    worker-2    quarantined    within=2 minutes
-    And Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Supervisor Should See Node As    worker-1    recovering    within=2 s
+    And Supervisor Should See Node As    worker-2    quarantined    within=2 minutes
+    And Worker Should Recover Automatically    worker-1    within=30 s
     And Repairs Should Have Been At Most    3
-    And Command Should End With    1    status    worker-2: quarantined: 2 repairs did not help    \ \ gave up
+    And Command Should Exit With    1    status    worker-2: quarantined: 2 repairs did not help    \ \ gave up
     When Heal Every Fault
     And Configure    cluster.start_timeout    1
     And Start Workers    worker-2
     And The Operation Should Fail Only On    worker-2
     And Configure    cluster.start_timeout    120
-    Then Worker Should Be Back Without Help    worker-2    within=30 s
+    Then Worker Should Recover Automatically    worker-2    within=30 s
 
 A Lost Login Is Reported And Nothing Is Restarted
     [Documentation]    The SSH server of a worker is down, Ray on it is healthy.
     ${before}=    The Raylet Of    worker-1
     When Inject Fault    sshd down    worker-1
     Then Supervisor Should Report    worker-1    sshd does not listen    within=20 s
-    And Node Should Be Supervised As    worker-1    suspect    within=1 s
+    And Supervisor Should See Node As    worker-1    suspect    within=1 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
@@ -205,7 +205,7 @@ A Lost Login Is Reported And Nothing Is Restarted
 The Cluster Outlives Its Supervisor
     [Documentation]    An operator starts a worker that died meanwhile. That also starts the supervisor again, which
     ...    repairs the next one. Ray learns of the death from the start, not from its own timeout.
-    ${before}=    The Supervisor
+    ${before}=    Get Supervisor Pid
     ${id}=    Run On Node    worker-2    ps -C raylet -o args= -ww | grep -oP ' --node_id=\\K\\w+'
     When Kill The Supervisor
     Then A Task Should Run On Nodes    @{NODES}
@@ -213,47 +213,47 @@ The Cluster Outlives Its Supervisor
     And Begin Operation    worker    start    worker-2
     And Operation Should End
     Then The Operation Should Succeed
-    And Operation Should Say    the end of the former raylet was reported to Ray
-    And Command Should End With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
+    And Operation Should Print    the end of the former raylet was reported to Ray
+    And Command Should Exit With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
     And Everything Should Run    within=30 s
     And Supervisor Should Have Changed From    ${before}
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
 
 The Supervisor's Own Trouble Is No Node's
     [Documentation]    It runs on a laptop that is closed for a while, and then it is killed: all nodes are healthy.
     ...    Adding workers starts it again, even when some of them cannot join. When its lock file is removed, it exits:
     ...    there could be two supervisors otherwise.
-    Supervisor Should Bear A Pause    5 s
+    Supervisor Should Tolerate Being Suspended    5 s
     When Kill The Supervisor
-    Then Command Should End With    0    status    no supervisor    was killed
-    And Answer In Json Should Have    status    supervisor    {}
+    Then Command Should Exit With    0    status    no supervisor    was killed
+    And Json Output Should Have    status    supervisor    {}
     When Scale The Cluster    add    worker-1    no-such-node
     Then The Operation Should Fail    no-such-node
     And Everything Should Run    within=30 s
-    ${supervisor}=    The Supervisor
+    ${supervisor}=    Get Supervisor Pid
     When Evaluate    os.system("rm /proc/${supervisor}/cwd/.*.supervisor")
     Then Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Command Should End With    0    journal    its lock was removed
+    ...    Command Should Exit With    0    journal    its lock was removed
 
 A Supervisor Knows The Passphrase That Was Typed
     [Documentation]    It is asked for once, at the start, and the supervisor logs in with that key by itself.
-    Given Log In With A Locked Key
-    And End The Supervisor
+    Given Use A Key With A Passphrase
+    And Stop The Supervisor
     When Start The Cluster
     Then The Operation Should Succeed
     And Everything Should Run    within=30 s
 
 A Second Supervisor Is Refused
     [Documentation]    The first one starts with the cluster, or with its head alone.
-    Given End The Supervisor
-    When Command Should End With    0    head start
-    ${before}=    The Supervisor
+    Given Stop The Supervisor
+    When Command Should Exit With    0    head start
+    ${before}=    Get Supervisor Pid
     And Begin Operation    supervise
     Then Operation Should End
     And The Operation Should Fail    process ${before} supervises this cluster already
     When Configure    recovery.enabled    false
-    Then Wait Until Keyword Succeeds    5 s    0.5 s    Run Keyword And Expect Error    *was gone*    The Supervisor
+    Then Wait Until Keyword Succeeds    5 s    0.5 s    Run Keyword And Expect Error    *was gone*    Get Supervisor Pid
 
 What A Person Stopped Stays Stopped
     Given Stop Workers    worker-1
@@ -270,21 +270,21 @@ A Person Goes Before A Repair
     Given Stop Workers    worker-2
     And Repairs Are Given Up After    1
     And Inject Fault    raylet crash loop    worker-1
-    And Node Should Be Supervised As    worker-1    recovering    within=10 s
-    When Command Should End With    0    worker stop worker-1 --wait 0.01
+    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    When Command Should Exit With    0    worker stop worker-1 --wait 0.01
     Then Node Should Be    worker-1    stopped
-    And Wait Until Keyword Succeeds    30 s    1 s    Ray Itself Should Know Nodes    head
-    When Command Should End With    1    worker restart --rolling    worker-2: not restarted, because worker-1 is away
+    And Wait Until Keyword Succeeds    30 s    1 s    Live Ray Nodes Should Be    head
+    When Command Should Exit With    1    worker restart --rolling    worker-2: not restarted, because worker-1 is away
     And Configure    cluster.start_timeout    120
-    And Node Should Be Supervised As    worker-1    recovering    within=10 s
-    And Command Should End With    0    head start
+    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    And Command Should Exit With    0    head start
     And Heal Every Fault
-    Then Worker Should Be Back Without Help    worker-1    within=1 minute
+    Then Worker Should Recover Automatically    worker-1    within=1 minute
     And Node Should Stay Without Ray    worker-2    3 s
 
 A Worker Joins And Leaves By A Person's Word Alone
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
-    Given Write Into The Configuration    new-worker
+    Given Add Worker To The Configuration    new-worker
     Then Node Should Stay    new-worker    stopped    3 s
     When Scale The Cluster    add    new-worker
     Then The Operation Should Succeed
@@ -298,7 +298,7 @@ A Worker Joins And Leaves By A Person's Word Alone
 A Node That Dies While It Is Added Can Be Added Again
     [Tags]    cgroup
     Given Begin Operation    scale    add    new-worker
-    And Operation Should Say    new-worker: starting
+    And Operation Should Print    new-worker: starting
     And Wait Until Ray Is Being Started On    new-worker
     When Inject Fault    power cut    new-worker
     Then Operation Should End    within=1 minute
@@ -312,7 +312,7 @@ A Node That Dies While It Is Added Can Be Added Again
 A Worker Unplugged During The Stop Is Named
     Given Stopping Takes Long On    worker-2
     And Begin Operation    stop
-    And Operation Should Say    worker-2: stopping
+    And Operation Should Print    worker-2: stopping
     When Inject Fault    unplugged    worker-2
     Then Operation Should End    within=1 minute
     And The Operation Should Fail Only On    worker-2
@@ -325,7 +325,7 @@ A Worker Without Power During The Start Is Named
     [Tags]    cgroup
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
-    And Operation Should Say    worker-2: starting
+    And Operation Should Print    worker-2: starting
     When Inject Fault    power cut    worker-2
     Then Operation Should End    within=1 minute
     And The Operation Should Fail Only On    worker-2
@@ -335,14 +335,14 @@ A Worker Without Power During The Start Is Named
 
 A New Controller Carries On With A Stop
     Given Begin Operation    stop
-    And Operation Should Say    worker-1: stopping
+    And Operation Should Print    worker-1: stopping
     When Kill The Operation
     And Begin Operation    status
-    Then Operation Should Say    did not end: start or stop again
+    Then Operation Should Print    did not end: start or stop again
     When Stop The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be Clean
-    And Command Should End With    0    journal --last 50    interrupted
+    And Command Should Exit With    0    journal --last 50    interrupted
 
 A Start That Was Killed Does Not Go On After A Stop
     [Documentation]    A command that a controller started on a node outlives the controller. Here a command of
@@ -363,8 +363,8 @@ A New Controller Carries On With A Start
     When Kill The Operation
     And Wait Until Keyword Succeeds    20 s    0.2 s    Kill The Supervisor
     And Begin Operation    status
-    Then Operation Should Say    did not end: start or stop again
-    And Operation Should Say    no supervisor, though recovery is on
+    Then Operation Should Print    did not end: start or stop again
+    And Operation Should Print    no supervisor, though recovery is on
     When Begin Operation    start
     Then Operation Should End
     And The Operation Should Succeed
@@ -373,8 +373,8 @@ A New Controller Carries On With A Start
 
 A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
     Given Simulate Failure    worker-1
-    And Node Should Be Supervised As    worker-1    recovering    within=5 s
-    ${supervisor}=    The Supervisor
+    And Supervisor Should See Node As    worker-1    recovering    within=5 s
+    ${supervisor}=    Get Supervisor Pid
     When Evaluate    os.kill($supervisor, signal.SIGSTOP)
     And Stop The Cluster
     Then The Operation Should Succeed

@@ -31,11 +31,11 @@ ${SPARE}          new-worker
 *** Test Cases ***
 One Joins And Leaves While A Job Runs
     [Tags]    smoke
-    Given Job Begins    rounds_until_told.py
+    Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
     And The Configured Workers Should Be    @{WORKERS}    ${SPARE}
-    And Ray Itself Should Know Nodes    @{NODES}    ${SPARE}
+    And Live Ray Nodes Should Be    @{NODES}    ${SPARE}
     When Scale The Cluster    remove    ${SPARE}
     Then The Operation Should Succeed
     And The Configured Workers Should Be    @{WORKERS}
@@ -45,21 +45,21 @@ One Joins And Leaves While A Job Runs
 A Busy Worker Ends Its Work Before It Leaves
     [Documentation]    It has cluster.drain_timeout seconds, whatever the other timeouts are. Ray gets this deadline.
     Given Scale The Cluster    add    ${SPARE}
-    And Job Begins    work_on_node.py    ${SPARE}    24
+    And Start Driver Script    work_on_node.py    ${SPARE}    24
     And Configure    cluster.stop_timeout    2
     When Scale The Cluster    remove    ${SPARE}
     Then The Operation Should Succeed
     And Worker Should Have Been Drained    ${SPARE}
     And Node Should Be Clean    ${SPARE}
-    And Job Should Answer    ${SPARE}
-    ${directory}=    The Configured    head.temp_dir
+    And Driver Script Should Answer    ${SPARE}
+    ${directory}=    Get Setting    head.temp_dir
     And Run On Node    head
     ...    grep -E 'HandleDrainNode.*deadline: [0-9]{13}' '${directory}/session_latest/logs/gcs_server.out'
 
 Work Without An End Keeps No Worker
     [Documentation]    It has cluster.drain_timeout seconds to end.
     Given Scale The Cluster    add    ${SPARE}
-    And Job Begins    work_on_node.py    ${SPARE}    100
+    And Start Driver Script    work_on_node.py    ${SPARE}    100
     And Configure    cluster.drain_timeout    2
     And Configure    cluster.stop_timeout    5
     When Scale The Cluster    remove    ${SPARE}
@@ -69,9 +69,9 @@ Work Without An End Keeps No Worker
 A Rolling Restart Lets A Busy Worker End Its Work
     [Documentation]    The task may not be retried: a retry would hide that its worker was stopped without a drain.
     ${before}=    The Raylet Of    worker-1
-    Given Job Begins    work_on_node.py    worker-1    15
-    When Command Should End With    0    worker restart --rolling worker-1
-    Then Job Should Answer    worker-1
+    Given Start Driver Script    work_on_node.py    worker-1    15
+    When Command Should Exit With    0    worker restart --rolling worker-1
+    Then Driver Script Should Answer    worker-1
     And Raylet Should Have Changed From    worker-1    ${before}
 
 A New Worker Offers Tasks What Is Configured
@@ -82,8 +82,8 @@ A New Worker Offers Tasks What Is Configured
     And Configure    worker.env    {TEAM: blue}
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
-    When Job Begins    task_with_demands.py
-    Then Job Should Answer    ${SPARE}, 2 GPUs, team blue
+    When Start Driver Script    task_with_demands.py
+    Then Driver Script Should Answer    ${SPARE}, 2 GPUs, team blue
     [Teardown]    End The Story And Remove Worker    ${SPARE}
 
 Three Join At Once
@@ -93,9 +93,9 @@ Three Join At Once
     And Configure    cluster.start_concurrency    2
     When Scale The Cluster    add    @{WORKERS}    ${SPARE}
     Then The Operation Should Succeed
-    And Nodes That Started At Once Should Be    2
+    And Number Of Parallel Starts Should Be    2
     And The Configured Workers Should Be    @{WORKERS}    ${SPARE}
-    And Ray Itself Should Know Nodes    @{NODES}    ${SPARE}
+    And Live Ray Nodes Should Be    @{NODES}    ${SPARE}
 
 One That Cannot Join Holds Up No Other
     [Tags]    destructive
@@ -110,8 +110,8 @@ One That Cannot Join Holds Up No Other
 A Worker Whose Ray Died Is Removed
     [Documentation]    Its logs are kept, and those of the oldest of many earlier sessions are deleted for them.
     [Tags]    destructive
-    ${session}=    The Session
-    ${logs}=    The Configured    worker.log_dir
+    ${session}=    Get Ray Session
+    ${logs}=    Get Setting    worker.log_dir
     Given Run On Node    worker-2
     ...    for n in $(seq 50); do mkdir -p ${logs}/worker-2/session_2020-01-01_00-00-00_000000_$n; done    user=sage
     When Simulate Failure    worker-2
@@ -201,10 +201,10 @@ Whether Another Ray May Join Can Be Left To Ray
 
 Scaling Waits For Nobody Unless It Is Told To
     Given Begin Operation    scale    add    ${SPARE}
-    And Operation Should Say    ${SPARE}: starting
+    And Operation Should Print    ${SPARE}: starting
     Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2
     When Begin Operation    --wait\=60    scale    remove    ${SPARE}
-    And Operation Should Say    waiting for 'add worker ${SPARE}'
+    And Operation Should Print    waiting for 'add worker ${SPARE}'
     And Operation Should End
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
@@ -212,10 +212,10 @@ Scaling Waits For Nobody Unless It Is Told To
 
 Two Workers Restart One After Another Under The Supervisor's Eyes
     Given The Cluster Is Supervised
-    And Job Begins    rounds_until_told.py
+    And Start Driver Script    rounds_until_told.py
     When Begin Operation    restart    --rolling
-    Then Operation Should Say    worker-1: draining
-    And At Most One Should Be Away    @{WORKERS}    within=2 minutes
+    Then Operation Should Print    worker-1: draining
+    And At Most One Worker Should Be Down    @{WORKERS}    within=2 minutes
     And Operation Should End
     And The Operation Should Succeed
     And The Job's Answer Should Be Right
@@ -229,33 +229,33 @@ Ten Workers Come Up Together
     When Scale The Cluster    add    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
     And The Configured Workers Should Be    @{TEN WORKERS}
-    And Ray Itself Should Know Nodes    head    @{TEN WORKERS}
+    And Live Ray Nodes Should Be    head    @{TEN WORKERS}
     And A Task Should Run On Nodes    head    @{TEN WORKERS}
 
 Ten Workers Restart One After Another And The Job Is Unharmed
     [Tags]    ten-workers    slow
     [Timeout]    10 minutes
     [Setup]    Only These Run    @{TEN WORKERS}
-    Given Job Begins    rounds_until_told.py
-    ${before}=    The Session
+    Given Start Driver Script    rounds_until_told.py
+    ${before}=    Get Ray Session
     When Begin Operation    restart    --rolling
-    Then Operation Should Say    draining
-    And At Most One Should Be Away    @{TEN WORKERS}    within=8 minutes
+    Then Operation Should Print    draining
+    And At Most One Worker Should Be Down    @{TEN WORKERS}    within=8 minutes
     And Operation Should End
     And The Operation Should Succeed
-    And Ray Itself Should Know Nodes    head    @{TEN WORKERS}
+    And Live Ray Nodes Should Be    head    @{TEN WORKERS}
     And The Job's Answer Should Be Right
-    ${after}=    The Session
+    ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
 Nine Of Ten Workers Leave At Once And The Last One Does The Work
     [Tags]    ten-workers    slow
     [Setup]    Only These Run    @{TEN WORKERS}
-    Given Job Begins    rounds_until_told.py
+    Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    remove    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
     And The Configured Workers Should Be    worker-1
-    And Ray Itself Should Know Nodes    head    worker-1
+    And Live Ray Nodes Should Be    head    worker-1
     And Node Should Be Clean    @{TEN WORKERS}[1:]
     And The Job's Answer Should Be Right
 
@@ -264,8 +264,8 @@ Nine Of Ten Workers Leave At Once And The Last One Does The Work
 Bring The Lab Up For Scaling
     [Documentation]    Two of the lab's workers are in the cluster, however many there are. Nothing is repaired.
     Bring The Lab Up Without A Supervisor
-    Only These Are Configured    @{WORKERS}
-    Keep The Configuration
+    Set Configured Workers    @{WORKERS}
+    Save The Configuration
 
 Only Two Workers Run
     [Documentation]    Whatever happened before: the head and two workers run, and no other node does.
@@ -276,7 +276,7 @@ Only These Run
     [Arguments]    @{workers}
     ${count}=    Get Length    ${workers}
     The Lab Has Workers    ${count}
-    Only These Keep Running    @{workers}
+    Keep Only These Workers    @{workers}
     The Cluster Is Running
 
 The Cluster Is Supervised
@@ -284,11 +284,11 @@ The Cluster Is Supervised
     Configure    recovery.enabled    true
     The Cluster Is Running
     Everything Should Run
-    Note The Moment
+    Start Counting Repairs
 
 End The Supervised Story
     [Documentation]    For the story that needs a supervisor.
-    End The Supervisor
+    Stop The Supervisor
     End The Story
 
 Adding Should Be Refused
@@ -310,7 +310,7 @@ Adding By Conda Should Be Refused
 The First Start Of Ray Fails On
     [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
     [Arguments]    ${node}
-    ${ray}=    The Configured    remote.ray_command
+    ${ray}=    Get Setting    remote.ray_command
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    ${ray} "$@" || exit
     ...    if [ "$1" = start ] && rm ~/first-start; then exit 1; fi
     Run On Node    ${node}    cd && touch first-start && echo '${program}' > once && chmod +x once    user=sage
@@ -319,7 +319,7 @@ The First Start Of Ray Fails On
 The Stale Session Has A Link To Shared Data On
     [Documentation]    The link is in a directory without write permission, as Go and conda make them.
     [Arguments]    ${node}
-    ${directory}=    The Configured    worker.temp_dir
+    ${directory}=    Get Setting    worker.temp_dir
     ${link}=    Catenate    install -d -m 755 ~/shared && cd '${directory}/session_latest' &&
     ...    mkdir go && ln -s ~/shared go && chmod a-w go
     Run On Node    ${node}    ${link}    user=sage
@@ -327,7 +327,7 @@ The Stale Session Has A Link To Shared Data On
 The Stale Session Fills The Disk Of
     [Documentation]    As a core dump or spilled objects do. A real disk reserves some of its free space.
     [Arguments]    ${node}
-    ${directory}=    The Configured    worker.temp_dir
+    ${directory}=    Get Setting    worker.temp_dir
     ${fill}=    Catenate    cd '${directory}/session_latest' &&
     ...    fallocate -l $(($(df --output=avail -B1 . | tail -n 1) - 16000000)) core
     Run On Node    ${node}    ${fill}    user=sage

@@ -37,7 +37,7 @@ A Dead Dashboard Keeps No Worker Out
     Given Stop Workers    worker-1
     And Configure    recovery.enabled    true
     And Set Environment Variable    PYTHONHOME    /before
-    Then Command Should End With    1    head start    the supervisor did not start    /before/lib
+    Then Command Should Exit With    1    head start    the supervisor did not start    /before/lib
     When Remove Environment Variable    PYTHONHOME
     And Inject Fault    dashboard killed    the head
     And Set Environment Variable    PYTHONHOME    /nowhere
@@ -69,7 +69,7 @@ A Slow Stop Ends At Its Own Timeout
     And Stopping Takes Long On    worker-1
     When Stop Workers    worker-1
     Then The Operation Should Succeed    within=18 s
-    And Command Should End With    0    logs worker-1 --grep SIGTERM    received SIGTERM
+    And Command Should Exit With    0    logs worker-1 --grep SIGTERM    received SIGTERM
     [Teardown]    Restore The Configuration
 
 

@@ -23,7 +23,7 @@ ${SOAK}           15m
 
 *** Test Cases ***
 As Many Workers As Memory Has Room For
-    ${workers}=    The Configured Workers
+    ${workers}=    Get Configured Workers
     When Start The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be    running
@@ -34,11 +34,11 @@ As Many Workers As Memory Has Room For
 
 Operations At Random
     [Setup]    The Cluster Has Ten Workers And Is Stopped
-    Operations At Random Should Agree With The Model    ${OPERATIONS}    ${SEED}
+    Random Operations Should Agree With The Model    ${OPERATIONS}    ${SEED}
 
 Eight Callers At Once
     [Setup]    The Cluster Has Ten Workers And Runs
-    Callers At Once Should Agree With The Model    8    ${ROUNDS}    ${SEED}
+    Parallel Callers Should Agree With The Model    8    ${ROUNDS}    ${SEED}
 
 Two Controllers, Killed And Cut Off At Random
     [Documentation]    No stop and no change of the workers or jobs is undone, and no two heads stay up.
@@ -48,4 +48,4 @@ Two Controllers, Killed And Cut Off At Random
 Nothing Grows In A Soak
     [Timeout]    ${{ robot.utils.timestr_to_secs($SOAK) + 3600 }}
     [Setup]    The Cluster Has Ten Workers And Is Supervised
-    Nothing Should Grow In A Soak    ${SOAK}    ${SEED}
+    Soak Test Should Find No Leak    ${SOAK}    ${SEED}

@@ -8,7 +8,7 @@ Documentation    Published bugs of Ray, each reproduced on nodes of its own. A t
 Library          SageLibrary
 
 Test Timeout     5 minutes
-Test Template    Ray Should Be As Recorded
+Test Template    Ray Bug Should Affect Only Listed Releases
 
 Test Tags        track-record    service    destructive
 

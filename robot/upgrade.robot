@@ -34,7 +34,7 @@ All At Once And Back Again
 
 One After Another Is Refused
     [Documentation]    Both releases are named, no worker is stopped, and a job goes on.
-    Given Job Begins    rounds_until_told.py
+    Given Start Driver Script    rounds_until_told.py
     And Install Ray    ${AFTER}    @{NODES}
     When Restart The Cluster    rolling=True
     Then The Operation Should Fail    Ray ${AFTER}    Ray ${BEFORE}    nothing was started

@@ -84,13 +84,13 @@ In The Midst Of Operations
 
 A Rolling Restart Loses Nothing
     [Documentation]    Each worker in turn finishes its work before it stops.
-    Given Work Begins    tasks, objects
+    Given Start Workload    tasks, objects
     When Restart The Cluster    rolling=True
     Then The Operation Should Succeed
     And The Work Should    lose nothing    stall at most 20 s
 
 A Worker Leaves And Its Work Goes On
-    Given Work Begins    tasks, objects
+    Given Start Workload    tasks, objects
     When Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
     And The Work Should    lose nothing    stall at most 20 s
@@ -101,7 +101,7 @@ A Worker Leaves And Its Work Goes On
 End Work And Faults
     [Documentation]    Whatever happened: no work runs on, and no fault is left.
     Heal Every Fault
-    End The Work
+    Stop Workload
 
 End Work And Bring Back
     [Documentation]    The same, and the worker is in the cluster again.

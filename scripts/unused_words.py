@@ -27,8 +27,8 @@ KNOWN = {
     "corrupting": "needs sch_netem, which few kernels of containers have: tests/integration has it",
     "duplicating": "as corrupting",
     "reordering": "as corrupting",
-    "command too slow": "used by Slow Command Should Be Ended itself",
-    "broken": "used by Broken Command Should Have Run Once itself",
+    "command too slow": "used by Slow Command Should Time Out itself",
+    "broken": "used by Disconnected Command Should Run Only Once itself",
 }
 """Words that no suite uses, and why."""
 

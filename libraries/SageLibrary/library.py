@@ -28,6 +28,7 @@ from SageLibrary.arguments.workload import Workload
 from SageLibrary.blame import excused, judged
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
+from SageLibrary.keyword_aliases import add_aliases
 from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.keywords.cluster import ClusterKeywords
@@ -143,6 +144,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 FormerKeywords(context),
             ]
         )
+        add_aliases(self)
         self._by_plain_name = {plain(name): method for name, method in self.keywords.items()}
         self._operation_began = 0.0
 

@@ -28,12 +28,12 @@ The Colleague Has The Same Configuration
 The Colleague Runs
     [Documentation]    Runs this ``sage-cluster`` command as the colleague; it has to succeed and print the texts.
     [Arguments]    ${command}    @{texts}
-    Command Should End With    0    --config "${COLLEAGUE}" ${command}    @{texts}
+    Command Should Exit With    0    --config "${COLLEAGUE}" ${command}    @{texts}
 
 The Colleague Is Told
     [Documentation]    Fails unless the colleague's command exits with status 1 and prints the texts.
     [Arguments]    ${command}    @{texts}
-    Command Should End With    1    --config "${COLLEAGUE}" ${command}    @{texts}
+    Command Should Exit With    1    --config "${COLLEAGUE}" ${command}    @{texts}
 
 You Run
     [Documentation]    Runs this ``sage-cluster`` command as a process; fails unless it succeeds. Returns its output.
@@ -54,7 +54,7 @@ You Begin
 Your Supervisor Should End
     [Documentation]    Fails unless the journal shows this reason for the supervisor's exit within 30 seconds.
     [Arguments]    ${reason}
-    Wait Until Keyword Succeeds    30 s    0.5 s    Command Should End With    0    journal --last 3    ${reason}
+    Wait Until Keyword Succeeds    30 s    0.5 s    Command Should Exit With    0    journal --last 3    ${reason}
 
 Work Should Be
     [Documentation]    Within a time, ``status`` succeeds and shows this state for a declared application or job.
@@ -62,7 +62,7 @@ Work Should Be
     Wait Until Keyword Succeeds
     ...    ${within}
     ...    1 s
-    ...    Answer In Json Should Have
+    ...    Json Output Should Have
     ...    status
     ...    work.${number}.state
     ...    ${state}
@@ -102,7 +102,7 @@ The Shop Is Declared
 The Shop Should Answer On
     [Documentation]    Within a time, the proxy on this node answers a request correctly.
     [Arguments]    ${node}    ${within}=2 minutes
-    ${python}=    The Configured    head.python_path
+    ${python}=    Get Setting    head.python_path
     ${ask}=    Catenate
     ...    import urllib.request as r; assert b'42' in r.urlopen('http://127.0.0.1:8000/?item=3', None, 9).read()
     Wait Until Keyword Succeeds    ${within}    1 s    Run On Node    ${node}    ${python} -S -c "${ask}"
@@ -114,7 +114,7 @@ The Answers To A Stranger
     VAR    ${status}=    ${{ json.loads($status) }}
     ${places}=    Evaluate
     ...    [f"{n['address']}:{port}" for n in [$status['head'], *$status['workers']] for port in n['ports']]
-    ${python}=    The Configured    head.python_path
+    ${python}=    Get Setting    head.python_path
     ${source}=    Get File    ${CURDIR}/../jobs/stranger.py
     ${answers}=    Run On Node    ${node}
     ...    ${{ shlex.join(['runuser', '-u', $user, '--', $python, '-c', $source, *$places]) }}    timeout=2 minutes
@@ -165,7 +165,7 @@ The Events So Far Should Be
 Metrics Should Contain
     [Documentation]    Within a time, the supervisor's metrics on this machine's loopback address have this line.
     [Arguments]    ${line}
-    ${port}=    The Configured    recovery.metrics_port
+    ${port}=    Get Setting    recovery.metrics_port
     ${read}=    Catenate    urllib.request.build_opener(urllib.request.ProxyHandler({}))
     ...    .open('http://127.0.0.1:${port}/metrics', timeout=9).read().decode()
     Wait Until Keyword Succeeds    20 s    0.5 s
@@ -181,7 +181,7 @@ The Head Has Systemd
 
 The Head Is As Before
     [Documentation]    No service of the cluster's user is left.
-    Command Should End With    0    --wait 60 supervisor uninstall
+    Command Should Exit With    0    --wait 60 supervisor uninstall
     Run On Node    head    test ! -d /run/systemd/system || loginctl disable-linger sage
     Run On Node
     ...    head
@@ -190,7 +190,7 @@ The Head Is As Before
 Keys Of The Supervisor Should Be
     [Documentation]    Every node accepts this many keys of a supervisor, and none has your private key.
     [Arguments]    ${count}
-    ${path}=    The Configured    ssh.key_path
+    ${path}=    Get Setting    ssh.key_path
     ${key}=    Get File    ${path}
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    test "$(grep -c sage-supervisor ~/.ssh/authorized_keys)" -eq ${count}    user=sage
@@ -212,14 +212,14 @@ The Head Is Off For
     [Documentation]    Powers the head off for this long, and deletes Ray's temp dir as a boot usually does.
     [Tags]    left-broken
     [Arguments]    ${time}
-    ${directory}=    The Configured    head.temp_dir
+    ${directory}=    Get Setting    head.temp_dir
     Run On Node    head    sync
     Cut The Power    head
     Node Should Stay    head    unreachable    ${time}
-    Command Should End With    0    pause
+    Command Should Exit With    0    pause
     Restore The Power    head
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
-    Command Should End With    0    resume
+    Command Should Exit With    0    resume
 
 You Hold The Lease Before Starting
     [Documentation]    Returns a process that holds the lease and has not started this worker yet.
@@ -247,7 +247,7 @@ The Colleague Should Complete
     [Documentation]    Ends your command at this progress message. The colleague is told to repeat it, and does.
     [Arguments]    ${command}    ${progress}    ${ending}
     Begin Operation    --wait    60    @{{ $command.split() }}
-    Operation Should Say    ${progress}
+    Operation Should Print    ${progress}
     Run Keyword    ${ending}
     ${status}=    Run Process    ${{ sys.executable }}    -m    sage_cluster.cli    --config    ${COLLEAGUE}    status
     Should Contain    ${status.stdout}    sage-cluster ${command}
@@ -259,19 +259,19 @@ The Colleague Should Complete
 
 Undo The Colleague's Changes And Clean Up
     [Documentation]    Test teardown for tests in which the colleague adds or removes workers.
-    Command Should End With    0    --wait 60 reconcile --from-file
+    Command Should Exit With    0    --wait 60 reconcile --from-file
     End The Team's Story
 
 End The Team's Story
     [Documentation]    Test teardown: heals all faults, resumes and stops the cluster, and restores the configuration.
     [Timeout]    4 minutes
-    End Every Operation
+    Kill Background Operations
     Heal Every Fault
     FOR    ${node}    IN    @{NODES}
         Plug In    ${node}
     END
-    Command Should End With    0    --wait 60 resume
+    Command Should Exit With    0    --wait 60 resume
     The Colleague Has The Same Configuration
     The Colleague Runs    --wait 60 stop
-    Let Nothing Run
+    Ensure The Cluster Is Stopped
     Restore The Configuration

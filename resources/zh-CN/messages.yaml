@@ -32,8 +32,8 @@
 "there is no job; use 'Submit Job' first, in this test or in the suite's setup": "还没有作业；请先在本用例或用例集启程中写“提交作业”"
 "there is no service; use 'Serve Application' first, in this test or the suite's setup": "还没有服务；请先在本用例或用例集启程中写“部署服务”"
 "the job '{command}' fails without any fault: {problem}": "没有任何故障时作业“{command}”就已失败：{problem}"
-"no workload is running; call 'Work Begins' first": "没有工作在运行；请先写“工作开始”"
-"other work runs already; 'The Work Should' ends it, and in teardowns 'End The Work'": "已有工作在运行；“工作应当”会结束它，在终程中用“结束工作”"
+"no workload is running; call 'Start Workload' first": "没有工作在运行；请先写“工作开始”"
+"other work runs already; 'The Work Should' ends it, and in teardowns 'Stop Workload'": "已有工作在运行；“工作应当”会结束它，在终程中用“结束工作”"
 
 # 经过 / the way
 "'{state}' from {at} s on, then {way}": "{at} 秒起“{state}”，{way}"

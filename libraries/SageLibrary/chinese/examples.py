@@ -7,7 +7,7 @@ import re
 from SageLibrary.arguments.target import AND
 from SageLibrary.chinese.words import words
 
-_NOT_TRANSLATED = {"Answer In Json Should Have", "Begin Operation"}
+_NOT_TRANSLATED = {"Json Output Should Have", "Begin Operation"}
 """Keywords whose examples have free text that looks like a value, such as ``running`` or ``add``."""
 _UNITS = {"ms": "毫秒", "s": "秒", "min": "分钟", "minute": "分钟", "minutes": "分钟", "hours": "小时"}
 _TIME = re.compile(rf"(\d+) ({'|'.join(_UNITS)})$")

@@ -24,7 +24,7 @@ INTERRUPTED = 128 + signal.SIGINT
 class BackgroundKeywords(Component):
     """Background operations.
 
-    Put `End Every Operation` or `End The Story` in the teardown of a test that begins one.
+    Put `Kill Background Operations` or `End The Story` in the teardown of a test that begins one.
     """
 
     def __init__(self, context: Context) -> None:
@@ -42,10 +42,10 @@ class BackgroundKeywords(Component):
         self._operations.begin(*words)
 
     @keyword
-    def operation_should_say(self, text: str, within: timedelta = MINUTE) -> None:
+    def operation_should_print(self, text: str, within: timedelta = MINUTE) -> None:
         """Fails unless the operation of the last `Begin Operation` prints ``text`` in the time ``within``.
 
-        | Operation Should Say | worker-1: starting |
+        | Operation Should Print | worker-1: starting |
         """
         operation = self._operations.last()
         ended = "(it ended)"
@@ -93,7 +93,7 @@ class BackgroundKeywords(Component):
     def interrupt_the_operation(self) -> None:
         """Sends Ctrl-C to the operation of the last `Begin Operation`, unless it has already ended.
 
-        Fails unless it exits with status 130 within a minute. Check its last output with `Operation Should Say`.
+        Fails unless it exits with status 130 within a minute. Check its last output with `Operation Should Print`.
 
         | Interrupt The Operation |
         """
@@ -106,10 +106,10 @@ class BackgroundKeywords(Component):
             raise AssertionError(f"Ctrl-C ended '{operation.words}' with status {status}, should be {INTERRUPTED}")
 
     @keyword
-    def end_every_operation(self) -> None:
+    def kill_background_operations(self) -> None:
         """Kills all operations of `Begin Operation` that still run, with a warning, for teardowns. Never fails.
 
-        | End Every Operation |
+        | Kill Background Operations |
         """
         self._operations.kill_all()
 

@@ -37,22 +37,22 @@ class ClusterKeywords(Component):
         return self.keep(self.context.cluster.start_cluster())
 
     @keyword(tags=[OPERATION])
-    def let_the_cluster_run(self) -> None:
+    def ensure_the_cluster_is_running(self) -> None:
         """Starts every node that is not running, as a precondition. Fails if the start fails on any node.
 
         Without a supervisor, a healthy cluster gets no start command, because some cluster managers would restart it.
 
-        | Let The Cluster Run |
+        | Ensure The Cluster Is Running |
         """
         ensure_running(self.context)
 
     @keyword(tags=[OPERATION])
-    def let_nothing_run(self) -> None:
+    def ensure_the_cluster_is_stopped(self) -> None:
         """Stops the cluster, as a precondition. Fails if the stop fails on any node.
 
         Always uses the stop of ``sage-cluster``, so that another cluster manager's leftovers do not fail later tests.
 
-        | Let Nothing Run |
+        | Ensure The Cluster Is Stopped |
         """
         cluster = self.context.cluster
         result = self.keep(cluster.clear() if isinstance(cluster, ManagersByCommand) else cluster.stop_cluster())

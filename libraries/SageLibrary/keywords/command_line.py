@@ -20,22 +20,22 @@ class CommandLineKeywords(Component):
     """
 
     @keyword
-    def command_should_end_with(self, status: int, command: str, *parts: str) -> None:
+    def command_should_exit_with(self, status: int, command: str, *parts: str) -> None:
         """Runs a ``sage-cluster`` command. Fails unless it exits with ``status`` and prints all ``parts``.
 
         Also fails on a traceback, or if an error is not printed to standard error.
 
-        | Command Should End With | 0 | worker list | worker-1 | worker-2 |
+        | Command Should Exit With | 0 | worker list | worker-1 | worker-2 |
         """
         should_end_with(self.context, self.context.lab.config_path, status, command, *parts)
 
     @keyword
-    def answer_in_json_should_have(self, command: str, key: str, value: str) -> None:
+    def json_output_should_have(self, command: str, key: str, value: str) -> None:
         """Runs a ``sage-cluster`` command with ``--json``. Fails unless the output has ``value`` at the dotted ``key``.
 
         ``value`` is read as YAML. Also fails if the output is not pure JSON.
 
-        | Answer In Json Should Have | status | workers.0.state | running |
+        | Json Output Should Have | status | workers.0.state | running |
         """
         done = call(self.context, f"--json {command}")
         found = json.loads(done.stdout)
@@ -45,13 +45,13 @@ class CommandLineKeywords(Component):
             raise AssertionError(f"{key} in the answer of '{command}' was '{found}', should be '{should}'")
 
     @keyword(tags=[OPERATION])
-    def command_should_touch_only(self, command: str, touched: str, *running: NodeName) -> None:
+    def command_should_affect_only(self, command: str, touched: str, *running: NodeName) -> None:
         """Runs a ``sage-cluster`` operation and checks which raylets it started, stopped or replaced.
 
         Fails unless it succeeds, changes exactly the ``touched`` nodes and names them in its result, and leaves Ray on
         exactly the ``running`` nodes. List nodes in the lab's order. With ``--rolling``, stopped nodes must be drained.
 
-        | Command Should Touch Only | worker restart worker-1 | worker-1 | head | worker-1 | worker-2 |
+        | Command Should Affect Only | worker restart worker-1 | worker-1 | head | worker-1 | worker-2 |
         """
         before = self.raylets()
         done = call(self.context, f"--json {command}")

@@ -77,28 +77,28 @@ class ConfigurationKeywords(Component):
         self.context.cluster.config.set(key, content)
 
     @keyword
-    def the_configured(self, key: str) -> Any:  # noqa: ANN401 - a value of the file
+    def get_setting(self, key: str) -> Any:  # noqa: ANN401 - a value of the file
         """Returns the value of a key in the cluster's configuration, or its default. Fails if the key is unknown.
 
-        | ${port}= | The Configured | head.head_port |
+        | ${port}= | Get Setting | head.head_port |
         """
         if not is_known(key):
             raise unknown_key(key)
         return self.context.cluster.config.get(key)
 
     @keyword
-    def keep_the_configuration(self) -> None:
+    def save_the_configuration(self) -> None:
         """Saves the current configuration as the one that `Restore The Configuration` returns to.
 
         Fails if no lab is up.
 
-        | Keep The Configuration |
+        | Save The Configuration |
         """
         self.context.keep_configuration()
 
     @keyword
     def restore_the_configuration(self) -> None:
-        """Resets the configuration file to its content at the last `Keep The Configuration` or `Bring The Lab Up`.
+        """Resets the configuration file to its content at the last `Save The Configuration` or `Bring The Lab Up`.
 
         Restarts nothing. Fails if no lab is up.
 
@@ -107,12 +107,12 @@ class ConfigurationKeywords(Component):
         self.context.restore_configuration()
 
     @keyword
-    def write_into_the_configuration(self, worker: Host) -> None:
+    def add_worker_to_the_configuration(self, worker: Host) -> None:
         """Adds a worker to the configuration file as a text editor would, without starting it.
 
         The file is missing for half a second, as with editors that replace it. Fails if the worker is already listed.
 
-        | Write Into The Configuration | new-worker |
+        | Add Worker To The Configuration | new-worker |
         """
         config = self.context.cluster.config
         if not config.add_worker_ssh_host(str(worker), 22):
@@ -122,12 +122,12 @@ class ConfigurationKeywords(Component):
         away.rename(config.path)
 
     @keyword
-    def only_these_are_configured(self, *workers: str) -> None:
+    def set_configured_workers(self, *workers: str) -> None:
         """Makes these the only workers in the configuration file. Starts and stops nothing.
 
         Fails if a worker is not a valid ``host`` or ``host:port``.
 
-        | Only These Are Configured | worker-1 | new-worker |
+        | Set Configured Workers | worker-1 | new-worker |
         """
         configure_workers(self.context, *workers)
 
@@ -137,27 +137,27 @@ class ConfigurationKeywords(Component):
 
         | The Configured Workers Should Be | worker-1 | worker-2 |
         """
-        found = self.the_configured_workers()
+        found = self.get_configured_workers()
         if found != list(workers):
             raise AssertionError(f"the configured workers were {as_text(found)}, should be {as_text(workers)}")
 
     @keyword
-    def the_configured_workers(self) -> list[str]:
+    def get_configured_workers(self) -> list[str]:
         """Returns the names of the workers in the configuration file. Fails if the file is invalid.
 
-        | @{workers}= | The Configured Workers |
+        | @{workers}= | Get Configured Workers |
         """
         return configured_workers(self.context)
 
     @keyword
-    def keep_workers_in_the_configuration(self, most: int) -> None:
+    def limit_configured_workers(self, most: int) -> None:
         """Removes all but the first ``most`` workers from the configuration file. Stops nothing.
 
         Does not fail if there are fewer workers.
 
-        | Keep Workers In The Configuration | 10 |
+        | Limit Configured Workers | 10 |
         """
-        for name in self.the_configured_workers()[most:]:
+        for name in self.get_configured_workers()[most:]:
             self.context.cluster.config.remove_worker_ssh_host(name)
 
     @keyword
@@ -229,13 +229,13 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"the file changed to '{manager.path.read_text()}', should stay as it was")
 
     @keyword
-    def setting_should_give(self, before: str, key: str, value: str, after: str) -> None:
+    def setting_a_key_should_give(self, before: str, key: str, value: str, after: str) -> None:
         """Fails unless setting the key changes a configuration file from ``before`` to exactly ``after``.
 
         ``value`` is read as YAML; with an empty ``key`` it is the whole configuration. The file must keep its mode and
         owner.
 
-        | Setting Should Give | head: {host: a} | head.host | b | head: {host: b} |
+        | Setting A Key Should Give | head: {host: a} | head.host | b | head: {host: b} |
         """
         manager = self._file(before)
         content = parse_value(key, value)
@@ -249,10 +249,10 @@ class ConfigurationKeywords(Component):
         self._compare(manager.path, after)
 
     @keyword
-    def writers_at_once_should_lose_nothing(self, writers: int) -> None:
+    def parallel_writes_should_lose_nothing(self, writers: int) -> None:
         """Lets ``writers`` threads each add a worker to one configuration file. Fails if a worker is missing.
 
-        | Writers At Once Should Lose Nothing | 8 |
+        | Parallel Writes Should Lose Nothing | 8 |
         """
         manager = self._file("head: {host: head}\nworkers_ssh_hosts: ''\n")
         threads = [
@@ -268,14 +268,14 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"the workers were {as_text(sorted(found))}, should be {writers}")
 
     @keyword
-    def command_on_file_should_end_with(self, text: str, status: int, command: str, *parts: str) -> None:
-        """Like `Command Should End With`, but on a configuration file with this ``text``. Needs no lab.
+    def command_with_config_should_exit_with(self, text: str, status: int, command: str, *parts: str) -> None:
+        """Like `Command Should Exit With`, but on a configuration file with this ``text``. Needs no lab.
 
         Also fails if the file's mode changes, or if others can read a new file. An empty ``text`` means that there is
         no file yet. If ``command`` contains ``FILE``, that stands for the file with the text, and the configuration is
         new.
 
-        | Command On File Should End With | head: {host: a} | 0 | config get head.num_cpus | null |
+        | Command With Config Should Exit With | head: {host: a} | 0 | config get head.num_cpus | null |
         """
         path = self._file(text).path
         is_new = not text or "FILE" in command
@@ -286,13 +286,13 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {should:o}")
 
     @keyword
-    def command_should_wait(self, command: str, text: str = "") -> None:
+    def command_should_wait_while_cluster_is_busy(self, command: str, text: str = "") -> None:
         """Fails unless the ``sage-cluster`` command with ``--wait`` waits while the cluster is busy. Needs no lab.
 
         Checks this with an operation on this machine and with one on another machine that shares the configuration
         directory. ``text`` is appended to the configuration file.
 
-        | Command Should Wait | head restart |
+        | Command Should Wait While Cluster Is Busy | head restart |
         """
         path = self._file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         parts = ("waiting for 'another operation'", "the cluster is busy")
@@ -308,12 +308,12 @@ class ConfigurationKeywords(Component):
         should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts, "on another-machine")
 
     @keyword
-    def terminal_should_ask(self, text: str, command: str, *parts: str) -> None:
+    def command_should_prompt(self, text: str, command: str, *parts: str) -> None:
         """Runs a ``sage-cluster`` command in a terminal, on a configuration file with this ``text``.
 
         Fails unless it shows all ``parts`` within 20 seconds. The prompt is never answered.
 
-        | Terminal Should Ask | head: {host: a} | stop | Stop the cluster |
+        | Command Should Prompt | head: {host: a} | stop | Stop the cluster |
         """
         path = self._file(text).path
         StatePaths.beside(path).wanted.write_text("{")  # it was cut off: that must not block any command
@@ -335,10 +335,10 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"'{command}' showed '{shown}' at a terminal, should ask '{as_text(missing)}'")
 
     @keyword
-    def what_an_editor_saves_meanwhile_should_stay(self) -> None:
+    def concurrent_edit_should_not_be_lost(self) -> None:
         """Sets a key while a text editor saves the same configuration file. Fails if either change is lost.
 
-        | What An Editor Saves Meanwhile Should Stay |
+        | Concurrent Edit Should Not Be Lost |
         """
         manager = self._file("head: {host: a}\n")
 
@@ -371,12 +371,12 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"the configuration was {found}, should be {should}")
 
     @keyword
-    def file_should_be_found(self, *paths: str) -> None:
+    def first_config_file_should_be_used(self, *paths: str) -> None:
         """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
 
         If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 
-        | File Should Be Found | .sage/config.yaml | .sage/cluster.yaml |
+        | First Config File Should Be Used | .sage/config.yaml | .sage/cluster.yaml |
         """
         home = self._file("").path.with_suffix(".home")
         for path in paths:

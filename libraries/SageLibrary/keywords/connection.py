@@ -127,13 +127,13 @@ class ConnectionKeywords(Component):
             )
 
     @keyword
-    def slow_command_should_be_ended(self, node: NodeName, deadline: timedelta, command: str = "exec") -> None:
+    def slow_command_should_time_out(self, node: NodeName, deadline: timedelta, command: str = "exec") -> None:
         """Runs an hour-long ``sleep`` over SSH with the timeout ``deadline``.
 
         Fails unless it times out at most three seconds late and leaves no process on the node. ``command`` is shell
         text to put before the ``sleep``, such as ``trap '' TERM;``.
 
-        | Slow Command Should Be Ended | worker-1 | 2 s |
+        | Slow Command Should Time Out | worker-1 | 2 s |
         """
         marker = f"3600.{time.monotonic_ns() % 1_000_000}"
         seconds = deadline.total_seconds()
@@ -148,10 +148,10 @@ class ConnectionKeywords(Component):
             raise AssertionError(f"the process left on {node} was '{left.strip()}', should be none")
 
     @keyword
-    def broken_command_should_have_run_once(self, node: NodeName) -> None:
+    def disconnected_command_should_run_only_once(self, node: NodeName) -> None:
         """Breaks the SSH connection during a command. Fails unless the error says so and the command ran only once.
 
-        | Broken Command Should Have Run Once | worker-1 |
+        | Disconnected Command Should Run Only Once | worker-1 |
         """
         counter = f"/var/tmp/ran-{time.monotonic_ns()}"
         with self._pool({}) as pool, _failing("a command that breaks its connection", SshProblem.BROKEN, node):
@@ -182,12 +182,12 @@ class ConnectionKeywords(Component):
                 raise AssertionError(f"{name} had {len(got)} bytes, should be {len(expected)} and the same ones")
 
     @keyword
-    def commands_should_run_at_once(self, count: int, within: timedelta, *nodes: NodeName, port: int = 22) -> None:
+    def commands_should_run_in_parallel(self, count: int, within: timedelta, *nodes: NodeName, port: int = 22) -> None:
         """Runs ``count`` one-second SSH commands in parallel, spread over the nodes.
 
         Fails on an SSH error, or if together they take longer than ``within``.
 
-        | Commands Should Run At Once | 16 | 8 s | worker-1 | worker-2 |
+        | Commands Should Run In Parallel | 16 | 8 s | worker-1 | worker-2 |
         """
         require_nodes(nodes)
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
@@ -254,14 +254,14 @@ class ConnectionKeywords(Component):
             pool.run(Target(node), ["true"], timeout=scaled(10))
 
     @keyword
-    def execute_remote_command_should_be(
+    def remote_command_result_should_be(
         self, node: Host, command: str, answer: Literal["yes", "no"], within: timedelta = SHORT_WHILE, port: int = 22
     ) -> None:
         """Fails unless the worker manager's ``execute_remote_command`` gives this ``answer``.
 
         The answer is ``yes`` if the command succeeds on the node in the time ``within``, otherwise ``no``.
 
-        | Execute Remote Command Should Be | worker-1 | true | yes |
+        | Remote Command Result Should Be | worker-1 | true | yes |
         """
         timeout = scaled(within)
         works = self.context.cluster.workers.execute_remote_command(node, port, command, timeout=timeout)
@@ -281,12 +281,12 @@ class ConnectionKeywords(Component):
         path.write_bytes(text)
 
     @keyword
-    def known_hosts_with_the_keys_swapped(self, one: NodeName, other: NodeName) -> Path:
+    def create_known_hosts_with_swapped_keys(self, one: NodeName, other: NodeName) -> Path:
         """Writes a known hosts file in which two nodes have each other's host keys, and returns its path.
 
         Fails if no lab is up.
 
-        | ${file}= | Known Hosts With The Keys Swapped | worker-1 | worker-2 |
+        | ${file}= | Create Known Hosts With Swapped Keys | worker-1 | worker-2 |
         """
         keys = paramiko.HostKeys(str(self.context.lab.known_hosts_path))
         swapped = paramiko.HostKeys()
@@ -298,12 +298,12 @@ class ConnectionKeywords(Component):
         return path
 
     @keyword
-    def known_hosts_with_every_key_revoked(self) -> Path:
+    def create_known_hosts_with_revoked_keys(self) -> Path:
         """Writes a known hosts file that lists each node's host key and also revokes it, and returns its path.
 
         Fails if no lab is up.
 
-        | ${file}= | Known Hosts With Every Key Revoked |
+        | ${file}= | Create Known Hosts With Revoked Keys |
         """
         known = Path(self.context.cluster.config.get("ssh.known_hosts")).read_text()
         path = self.context.results() / "revoked_known_hosts"
@@ -311,13 +311,13 @@ class ConnectionKeywords(Component):
         return path
 
     @keyword
-    def login_should_work_as_with_ssh(self, node: NodeName) -> None:
+    def login_should_use_the_ssh_config_and_agent(self, node: NodeName) -> None:
         """Fails unless ``sage-cluster setup-ssh`` reaches the node using only a user's OpenSSH setup.
 
         That setup is temporary: a ``~/.ssh/config`` with a user name, a jump host and hashed known hosts, and an SSH
         agent that holds a passphrase-protected key behind more keys than a server allows to try.
 
-        | Login Should Work As With Ssh | worker-1 |
+        | Login Should Use The Ssh Config And Agent | worker-1 |
         """
         with TemporaryDirectory() as home:
             directory = Path(home) / ".ssh"
@@ -350,12 +350,12 @@ class ConnectionKeywords(Component):
             raise AssertionError(f"the login did not work, should work as with ssh:\n{done.stdout}{done.stderr}")
 
     @keyword
-    def log_in_with_a_locked_key(self) -> None:
+    def use_a_key_with_a_passphrase(self) -> None:
         """Configures a passphrase-protected copy of the lab's SSH key, unlocked for this run only.
 
         Fails if ``ssh-keygen`` cannot protect the copy. `Restore The Configuration` undoes the change.
 
-        | Log In With A Locked Key |
+        | Use A Key With A Passphrase |
         """
         path = self.context.results().absolute() / "locked_key"
         shutil.copy2(self.context.cluster.config.get("ssh.key_path"), path)

@@ -214,10 +214,10 @@ class DeploymentKeywords(Component):
             self._on(node.name, f"rm -rf {DEPLOY}; test -e {CONFIGURATION} || rm -f {CONFIGURATION}")
 
     @keyword
-    def the_release_of(self, node: NodeName) -> str:
+    def get_current_release(self, node: NodeName) -> str:
         """Returns the name of the node's current release, or an empty string. Fails if the node is off.
 
-        | ${release}= | The Release Of | worker-1 |
+        | ${release}= | Get Current Release | worker-1 |
         """
         return Path(self._on(node, f"readlink {CURRENT} || true").strip()).name
 
@@ -225,10 +225,10 @@ class DeploymentKeywords(Component):
     def release_of_node_should_be(self, node: NodeName, release: str) -> None:
         """Fails unless ``release`` is the node's current release and the node has no incomplete release.
 
-        | ${before}= | The Release Of | worker-1 |
+        | ${before}= | Get Current Release | worker-1 |
         | Release Of Node Should Be | worker-1 | ${before} |
         """
-        found = self.the_release_of(node)
+        found = self.get_current_release(node)
         if found != release:
             raise AssertionError(f"the release of {node} was '{found}', should be '{release}'")
         partial = self._on(node, f"for d in {RELEASES}/*/; do test -e $d/manifest.json || echo $d; done").split()
@@ -236,12 +236,12 @@ class DeploymentKeywords(Component):
             raise AssertionError(f"the partial releases on {node} were {as_text(partial)}, should be none")
 
     @keyword
-    def command_should_say(self, command: str, text: str, *nodes: NodeName) -> None:
+    def deployed_command_should_print(self, command: str, text: str, *nodes: NodeName) -> None:
         """Runs a command of the deployed project, without arguments, on these nodes as the cluster's user.
 
         Fails unless it succeeds and prints exactly ``text`` on each.
 
-        | Command Should Say | greet | Hello, world! | head | worker-1 |
+        | Deployed Command Should Print | greet | Hello, world! | head | worker-1 |
         """
         require_nodes(nodes)
         for node in nodes:

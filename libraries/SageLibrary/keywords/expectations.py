@@ -72,12 +72,12 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"the nodes that were started were {as_text(started)}, should be none")
 
     @keyword
-    def workers_should_have_started_at_once(self) -> None:
+    def workers_should_have_started_in_parallel(self) -> None:
         """Fails unless the last operation began to start a second worker before the first one was running.
 
         Passes with fewer than two workers, and with command-based cluster managers, which report no progress.
 
-        | Workers Should Have Started At Once |
+        | Workers Should Have Started In Parallel |
         """
         if self.context.managers_by_command:
             return
@@ -88,12 +88,12 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"the workers were {phases}, should be two that start before the first one runs")
 
     @keyword
-    def nodes_that_started_at_once_should_be(self, count: int) -> None:
+    def number_of_parallel_starts_should_be(self, count: int) -> None:
         """Fails unless the peak number of nodes starting in parallel in the last operation was exactly ``count``.
 
         Passes with command-based cluster managers, which report no progress.
 
-        | Nodes That Started At Once Should Be | 2 |
+        | Number Of Parallel Starts Should Be | 2 |
         """
         if self.context.managers_by_command:
             return
@@ -156,10 +156,10 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"the active workers were {as_text(active)}, should be {as_text(names)}")
 
     @keyword
-    def the_session(self) -> str:
+    def get_ray_session(self) -> str:
         """Returns the name of the head's Ray session. Does not fail if the head is stopped: the name is then empty.
 
-        | ${session}= | The Session |
+        | ${session}= | Get Ray Session |
         """
         return query_status(self.context).head.session
 
@@ -174,7 +174,7 @@ class ExpectationKeywords(Component):
         if self.context.cluster.config.get("head.dashboard") is False:
             raise SkipExecution("head.dashboard is false, as on emulated machines, where it would take too much CPU")
         answer = self.context.cluster.head.dashboard()
-        session = self.the_session()
+        session = self.get_ray_session()
         if answer["session"] != session:
             raise AssertionError(f"the dashboard's session was '{answer['session']}', should be '{session}'")
         logger.info(f"dashboard at {answer['url']}, Ray {answer['ray_version']}")

@@ -32,14 +32,14 @@ class ExplorationKeywords(Component):
     """Exploration."""
 
     @keyword(tags=breaks("faults at random"))
-    def work_should_survive_whatever_comes(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
+    def work_should_survive_random_faults(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
         """Runs random combinations of workloads and faults for the time ``lasting``.
 
         Fails at the first combination that fails `The Work Should`, and reports the smallest one that still fails as
         steps for a suite. A failure that also occurs without faults is put down to an overloaded machine and ignored. A
         rerun with the same ``seed`` and output directory continues after the combinations already tried.
 
-        | Work Should Survive Whatever Comes | 30 minutes | 4711 | lose nothing | fail as documented |
+        | Work Should Survive Random Faults | 30 minutes | 4711 | lose nothing | fail as documented |
         """
         drawn_from = the_seed(seed)
         chance = random.Random(drawn_from)  # noqa: S311 - to be repeated, not to be secret

@@ -151,12 +151,12 @@ class FaultKeywords(Component):
 
     @keyword(tags=breaks())
     @checked_by(fault_row)
-    def fault_should_come_and_go(self, kind: FaultKind, target: Target, **options: str) -> None:
+    def fault_should_take_effect_and_heal(self, kind: FaultKind, target: Target, **options: str) -> None:
         """Injects a fault and heals it at once, to test the lab itself. Needs no running cluster.
 
         Fails if the fault cannot be healed. The test is inconclusive if the fault has no effect.
 
-        | Fault Should Come And Go | kernel panic | one worker |
+        | Fault Should Take Effect And Heal | kernel panic | one worker |
         """
         inject_into(self.context, kind, target, AT_ONCE, options).heal()
 
@@ -218,12 +218,12 @@ class FaultKeywords(Component):
         self.context.cluster.workers.simulate_failure(worker)
 
     @keyword(tags=breaks("unplugged"))
-    def link_flaps(self, node: NodeName, times: int, down: timedelta, up: timedelta) -> None:
+    def flap_the_network_link(self, node: NodeName, times: int, down: timedelta, up: timedelta) -> None:
         """Takes the node's cluster link down for ``down`` and up for ``up``, ``times`` times. It ends up connected.
 
         Fails if the link cannot be restored. Skips the test if the lab does not support it.
 
-        | Link Flaps | worker-2 | times=4 | down=3 s | up=1 s |
+        | Flap The Network Link | worker-2 | times=4 | down=3 s | up=1 s |
         """
         self.need(Capability.UNPLUG)
         for _ in range(times):
@@ -232,12 +232,12 @@ class FaultKeywords(Component):
             time.sleep(up.total_seconds())
 
     @keyword(tags=breaks("everything killed"))
-    def everything_on_node_is_killed(self, *nodes: NodeName) -> None:
+    def kill_cluster_processes_on(self, *nodes: NodeName) -> None:
         """Kills all processes of the cluster's user on these nodes with SIGKILL, leaving their files behind.
 
         Fails if a process of the cluster is still there after five seconds.
 
-        | Everything On Node Is Killed | worker-1 | worker-2 |
+        | Kill Cluster Processes On | worker-1 | worker-2 |
         """
         for node in nodes:
             self.run_on(node, ["sh", "-c", KILL_ALL], "sage", END_SECONDS)

@@ -29,13 +29,15 @@ class JobKeywords(Component):
         self._drivers: list[Driver] = []
 
     @keyword
-    def ray_itself_should_know_nodes(self, *nodes: NodeName) -> None:
+    def live_ray_nodes_should_be(self, *nodes: NodeName) -> None:
         """Fails unless a Ray driver on the head sees exactly these nodes alive.
 
-        | Ray Itself Should Know Nodes | head | worker-1 | worker-2 |
+        | Live Ray Nodes Should Be | head | worker-1 | worker-2 |
         """
         by_name = {node.name: node.cluster_address for node in self.context.lab.nodes}
-        answer = [by_name.get(one, one) for one in json.loads(self.run_job("nodes_alive.py").splitlines()[-1])]
+        answer = [
+            by_name.get(one, one) for one in json.loads(self.run_driver_script("nodes_alive.py").splitlines()[-1])
+        ]
         addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
         if sorted(answer) != addresses:
             raise AssertionError(f"the nodes Ray knows were {as_text(sorted(answer))}, should be {as_text(addresses)}")
@@ -46,18 +48,18 @@ class JobKeywords(Component):
 
         | A Task Should Run On Nodes | head | worker-1 | worker-2 |
         """
-        hosts = json.loads(self.run_job("task_on_every_node.py").splitlines()[-1])
+        hosts = json.loads(self.run_driver_script("task_on_every_node.py").splitlines()[-1])
         if sorted(hosts) != sorted(nodes):
             raise AssertionError(f"the tasks ran on {as_text(sorted(hosts))}, should be {as_text(sorted(nodes))}")
 
     @keyword
-    def run_job(self, script: str) -> str:
+    def run_driver_script(self, script: str) -> str:
         """Runs a driver script from ``resources/jobs`` on the head and returns its standard output.
 
         The script gets the GCS address as its first argument. Fails if it exits with an error or takes over 90 seconds.
         For your own application, use `Submit Job`.
 
-        | ${output}= | Run Job | nodes_alive.py |
+        | ${output}= | Run Driver Script | nodes_alive.py |
         """
         ended = self._start(script).wait(scaled(JOB_SECONDS))
         self.log_output("head", ended.status, ended.output + ended.errors)
@@ -66,13 +68,13 @@ class JobKeywords(Component):
         return ended.output
 
     @keyword
-    def job_begins(self, script: str, *arguments: str) -> None:
+    def start_driver_script(self, script: str, *arguments: str) -> None:
         """Starts a driver script from ``resources/jobs`` on the head and waits until it prints ``running``.
 
         The script gets the GCS address, then ``arguments``. Fails if it exits first or takes over 60 seconds to print
-        that. Check its result with `Job Should Answer`.
+        that. Check its result with `Driver Script Should Answer`.
 
-        | Job Begins | sum_with_retries.py |
+        | Start Driver Script | sum_with_retries.py |
         """
         self.shell_on("head", "rm -f /tmp/job.*", "sage")  # suites signal a script with files such as /tmp/job.enough
         driver = self._start(script, *arguments)
@@ -83,14 +85,14 @@ class JobKeywords(Component):
             self.context.cleanups.add(lambda: self._drivers.pop().wait(0))
 
     @keyword
-    def job_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
-        """Waits for the script of `Job Begins`. Fails unless it prints ``answer`` and this value in time.
+    def driver_script_should_answer(self, answer: str, timeout: timedelta = JOB_TIME) -> None:
+        """Waits for the script of `Start Driver Script`. Fails unless it prints ``answer`` and this value in time.
 
-        | Job Begins | sum_with_retries.py |
-        | Job Should Answer | 333283335000 | timeout=2 minutes |
+        | Start Driver Script | sum_with_retries.py |
+        | Driver Script Should Answer | 333283335000 | timeout=2 minutes |
         """
         if not self._drivers:
-            raise AssertionError("no job is running; call 'Job Begins' first")
+            raise AssertionError("no job is running; call 'Start Driver Script' first")
         self._drivers[-1].await_output(lambda seen: _last_answer(seen).startswith("answer "), scaled(timeout))
         seen = self._drivers[-1].watch()
         if _last_answer(seen) != f"answer {answer}":
@@ -100,13 +102,13 @@ class JobKeywords(Component):
             )
 
     @keyword
-    def job_should_answer_on_nodes(self, answers: str, answer: str, *nodes: NodeName) -> None:
+    def each_node_should_have_answered(self, answers: str, answer: str, *nodes: NodeName) -> None:
         """Fails unless the last line of ``answers`` is a JSON object that maps exactly these nodes to ``answer``.
 
-        ``answers`` is the output of `Run Job`; ``answer`` is read as JSON.
+        ``answers`` is the output of `Run Driver Script`; ``answer`` is read as JSON.
 
-        | ${output}= | Run Job | sage_on_every_node.py |
-        | Job Should Answer On Nodes | ${output} | [1, 4, 9, 16, 25] | head | worker-1 | worker-2 |
+        | ${output}= | Run Driver Script | sage_on_every_node.py |
+        | Each Node Should Have Answered | ${output} | [1, 4, 9, 16, 25] | head | worker-1 | worker-2 |
         """
         found = json.loads(answers.splitlines()[-1])
         wanted = {node: json.loads(answer) for node in nodes}

@@ -120,7 +120,7 @@ class NodeKeywords(Component):
 
         Not checked if the cluster manager does not support ``log_dir``.
 
-        | ${session}= | The Session |
+        | ${session}= | Get Ray Session |
         | Stop The Cluster |
         | Logs Should Be Kept | ${session} | head | worker-1 |
         """
@@ -134,12 +134,12 @@ class NodeKeywords(Component):
                 raise AssertionError(f"the logs of {session} on {node} were {kept.split()}, should have raylet.out")
 
     @keyword
-    def ray_is_started_by_hand(self, worker: NodeName) -> float:
+    def start_ray_manually(self, worker: NodeName) -> float:
         """Runs a plain ``ray start`` on a stopped worker, bypassing the cluster manager. Returns the seconds it took.
 
         Fails if ``ray start`` fails. The report shows the time next to the repair times.
 
-        | ${seconds}= | Ray Is Started By Hand | worker-1 |
+        | ${seconds}= | Start Ray Manually | worker-1 |
         """
         addresses = (self.context.lab.node(node).cluster_address for node in ("head", worker))
         command = plain_start(self.context.cluster.config, worker, *addresses)

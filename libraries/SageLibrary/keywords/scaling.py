@@ -32,12 +32,12 @@ class ScalingKeywords(Component):
             skip_without(self.context.lab, [f"worker-{number}" for number in range(have + 1, count + 1)])
 
     @keyword
-    def only_these_keep_running(self, *workers: str) -> None:
+    def keep_only_these_workers(self, *workers: str) -> None:
         """Stops Ray on all other workers and spares, and makes these the only workers in the configuration file.
 
         Starts nothing. Fails if a node cannot be stopped.
 
-        | Only These Keep Running | worker-1 | worker-2 |
+        | Keep Only These Workers | worker-1 | worker-2 |
         """
         others = [node.name for node in self.context.lab.nodes if node.role != "head" and node.name not in workers]
         running = [name for name in others if self.context.lab.run(name, ["ps", "-C", "raylet"]).returncode == 0]
@@ -63,13 +63,13 @@ class ScalingKeywords(Component):
             )
 
     @keyword
-    def at_most_one_should_be_away(self, *workers: str, within: timedelta) -> None:
+    def at_most_one_worker_should_be_down(self, *workers: str, within: timedelta) -> None:
         """Watches a rolling restart from `Begin Operation` until it ends.
 
         Fails if Ray or the journal shows two workers down at once, or if the operation outlasts ``within``. The test is
         inconclusive unless each of the workers is seen down once.
 
-        | At Most One Should Be Away | worker-1 | worker-2 | within=2 minutes |
+        | At Most One Worker Should Be Down | worker-1 | worker-2 | within=2 minutes |
         """
         require_nodes(workers)
         begin = self.events("begin")[-1]

@@ -36,14 +36,14 @@ class SoakKeywords(Component):
     """Soak."""
 
     @keyword(tags=breaks("faults at random"))
-    def nothing_should_grow_in_a_soak(self, lasting: timedelta, seed: str = "") -> None:
+    def soak_test_should_find_no_leak(self, lasting: timedelta, seed: str = "") -> None:
         """Injects random faults into a running, supervised cluster for the time ``lasting``, and looks for leaks.
 
         After each fault a long-lived cluster manager runs one operation. Fails if the cluster does not recover within
         five minutes, or on an upward trend in the threads, file descriptors, connections or memory of the manager or
         the supervisor, or in the processes or files on the nodes.
 
-        | Nothing Should Grow In A Soak | 2 hours | seed=4711 |
+        | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """
         workers = configured_workers(self.context)
         chance = random.Random(the_seed(seed))  # noqa: S311 - to be repeated, not to be secret

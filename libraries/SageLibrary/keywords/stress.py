@@ -35,12 +35,12 @@ class StressKeywords(Component):
     """Stress."""
 
     @keyword
-    def workers_that_fit_in_memory(self, wanted: int = 0) -> int:
+    def get_worker_capacity(self, wanted: int = 0) -> int:
         """Returns how many workers fit in half of this machine's free memory, up to 60, or ``wanted`` if it is not 0.
 
         Without ``wanted``, fails with an infrastructure error if fewer than ten fit.
 
-        | ${count}= | Workers That Fit In Memory |
+        | ${count}= | Get Worker Capacity |
         """
         number = wanted or workers_that_fit()
         why = "as was wanted" if wanted else "as the free memory has room for them"
@@ -48,12 +48,12 @@ class StressKeywords(Component):
         return number
 
     @keyword
-    def operations_at_random_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
+    def random_operations_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
         """Runs ``number`` random operations, beginning with a stopped cluster.
 
         Fails as soon as the cluster status, Ray or a node's processes differ from a model of the expected state.
 
-        | Operations At Random Should Agree With The Model | 50 | seed=4711 |
+        | Random Operations Should Agree With The Model | 50 | seed=4711 |
         """
         rows: list[Row] = []
 
@@ -68,13 +68,13 @@ class StressKeywords(Component):
             logger.info(table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
 
     @keyword
-    def callers_at_once_should_agree_with_the_model(self, callers: int, rounds: int, seed: str = "") -> None:
+    def parallel_callers_should_agree_with_the_model(self, callers: int, rounds: int, seed: str = "") -> None:
         """Lets ``callers`` threads and processes run random operations in parallel on a running cluster.
 
         In odd rounds they do not wait for the lock: each must succeed or be told who holds it. In even rounds all wait
         and must succeed. Fails otherwise, or if the cluster differs from a model of the expected state after a round.
 
-        | Callers At Once Should Agree With The Model | 8 | 4 | seed=4711 |
+        | Parallel Callers Should Agree With The Model | 8 | 4 | seed=4711 |
         """
         model = self._model_of_nothing()
         model.apply(Operation(Action.START_ALL), time.monotonic())

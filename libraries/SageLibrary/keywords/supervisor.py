@@ -34,10 +34,10 @@ class SupervisorKeywords(Component):
         self._moment = time.monotonic()
 
     @keyword
-    def the_supervisor(self) -> int:
+    def get_supervisor_pid(self) -> int:
         """Returns the process ID of the supervisor. Fails if none is running.
 
-        | ${pid}= | The Supervisor |
+        | ${pid}= | Get Supervisor Pid |
         """
         return supervisor_pid(self.context)
 
@@ -51,12 +51,12 @@ class SupervisorKeywords(Component):
         becomes("a supervisor", self.context.supervision.is_running, False, timedelta(seconds=5))
 
     @keyword(tags=breaks("supervisor stopped"))
-    def supervisor_should_bear_a_pause(self, lasting: timedelta) -> None:
+    def supervisor_should_tolerate_being_suspended(self, lasting: timedelta) -> None:
         """Suspends the supervisor for the time ``lasting``, as when a laptop sleeps.
 
         Fails unless it notices the pause, raises no alarm about any node, and all nodes run afterwards.
 
-        | Supervisor Should Bear A Pause | 5 s |
+        | Supervisor Should Tolerate Being Suspended | 5 s |
         """
         began = time.monotonic()
         self._signal(signal.SIGSTOP)
@@ -71,10 +71,10 @@ class SupervisorKeywords(Component):
             raise AssertionError(f"the alarms after the pause were {as_text(alarms)}, should be none")
 
     @keyword
-    def end_the_supervisor(self) -> None:
+    def stop_the_supervisor(self) -> None:
         """Stops the supervisor and leaves the cluster running. Does not fail if no supervisor is running.
 
-        | End The Supervisor |
+        | Stop The Supervisor |
         """
         self.context.supervision.end()
 
@@ -93,18 +93,18 @@ class SupervisorKeywords(Component):
         )
 
     @keyword
-    def note_the_moment(self) -> None:
+    def start_counting_repairs(self) -> None:
         """Marks the time from which the supervisor's repairs and events are counted. Never fails.
 
         Used by `Nothing Should Have Been Repaired`, `Repairs Should Have Been At Most` and `Supervisor Should Record`.
 
-        | Note The Moment |
+        | Start Counting Repairs |
         """
         self._moment = time.monotonic()
 
     @keyword
     def nothing_should_have_been_repaired(self) -> None:
-        """Fails if the supervisor has decided on a repair since `Note The Moment`.
+        """Fails if the supervisor has decided on a repair since `Start Counting Repairs`.
 
         | Nothing Should Have Been Repaired |
         """
@@ -112,7 +112,7 @@ class SupervisorKeywords(Component):
 
     @keyword
     def repairs_should_have_been_at_most(self, count: int) -> None:
-        """Fails if the supervisor has decided on more than ``count`` repairs since `Note The Moment`.
+        """Fails if the supervisor has decided on more than ``count`` repairs since `Start Counting Repairs`.
 
         | Repairs Should Have Been At Most | 2 |
         """
@@ -124,7 +124,7 @@ class SupervisorKeywords(Component):
 
     @keyword
     def supervisor_should_record(self, node: NodeName, event: str, text: str = "", within: timedelta = NOTICED) -> None:
-        """Fails unless the journal has this event for the node since `Note The Moment`, or gets it in time.
+        """Fails unless the journal has this event for the node since `Start Counting Repairs`, or gets it in time.
 
         The event's error or reason must contain ``text``. Skips the test if there is no supervisor.
 
@@ -152,12 +152,12 @@ class SupervisorKeywords(Component):
         await_healthy(self.context, within)
 
     @keyword
-    def node_should_be_supervised_as(self, node: NodeName, state: Health, within: timedelta) -> None:
+    def supervisor_should_see_node_as(self, node: NodeName, state: Health, within: timedelta) -> None:
         """Fails unless the supervisor sees the node in this state in the time ``within``.
 
         ``state`` is running, suspect, lost, recovering or quarantined.
 
-        | Node Should Be Supervised As | worker-1 | lost | within=6 s |
+        | Supervisor Should See Node As | worker-1 | lost | within=6 s |
         """
         becomes(
             f"the supervisor's view of {node}",
@@ -167,10 +167,10 @@ class SupervisorKeywords(Component):
         )
 
     @keyword
-    def worker_should_be_back_without_help(self, worker: NodeName, within: timedelta) -> None:
+    def worker_should_recover_automatically(self, worker: NodeName, within: timedelta) -> None:
         """Waits, without starting anything, until the worker is running. Fails after ``within``.
 
-        | Worker Should Be Back Without Help | worker-1 | within=60 s |
+        | Worker Should Recover Automatically | worker-1 | within=60 s |
         """
         wait_until(
             f"the active workers (waiting for {worker})",
@@ -181,7 +181,7 @@ class SupervisorKeywords(Component):
         )
 
     def _signal(self, number: signal.Signals) -> None:
-        pid = self.the_supervisor()
+        pid = self.get_supervisor_pid()
         process = psutil.Process(pid)  # from here on no other one can be meant
         if pid not in supervisors_of(self.context.lab.config_path):
             raise AssertionError(f"process {pid} was another one, should be this cluster's supervisor")

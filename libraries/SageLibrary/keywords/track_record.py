@@ -29,13 +29,13 @@ class TrackRecordKeywords(Component):
     """Known Ray bugs."""
 
     @keyword
-    def ray_should_be_as_recorded(self, issue: int, since: str = "0", until: str = "") -> None:
+    def ray_bug_should_affect_only_listed_releases(self, issue: int, since: str = "0", until: str = "") -> None:
         """Runs the reproduction of a Ray issue from ``resources/track-record`` in a new lab.
 
         Fails if the bug is missing on a release from ``since`` to ``until``, or shows on any other. Omit ``until`` for
         a bug that is not fixed. The test is inconclusive if the reproduction cannot run.
 
-        | Ray Should Be As Recorded | 63566 | since=2.51.0 | until=2.58.2 |
+        | Ray Bug Should Affect Only Listed Releases | 63566 | since=2.51.0 | until=2.58.2 |
         """
         lab = build(Topology.of(workers=2), f"{default_name()}-record")
         try:

@@ -62,18 +62,18 @@ class WorkKeywords(Component):
         self._work.live_through(workload, should, lambda: self._work.disturb(row, workload, *should)).prove()
 
     @keyword
-    def work_begins(self, workload: Workload) -> None:
-        """Starts a workload in the background. It runs until `The Work Should` or `End The Work`.
+    def start_workload(self, workload: Workload) -> None:
+        """Starts a workload in the background. It runs until `The Work Should` or `Stop Workload`.
 
         Fails if another workload is running or this one does not start.
 
-        | Work Begins | tasks, objects |
+        | Start Workload | tasks, objects |
         """
         self._work.begin(workload)
 
     @keyword
     def the_work_should(self, *should: Promise) -> None:
-        """Stops the workload of `Work Begins` and checks its requests against the promises in ``should``.
+        """Stops the workload of `Start Workload` and checks its requests against the promises in ``should``.
 
         Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails on a wrong answer, a
         forbidden second execution, two live copies of one actor, or a node running more than its CPUs allow. The test
@@ -84,9 +84,9 @@ class WorkKeywords(Component):
         self._work.end(should).prove()
 
     @keyword
-    def end_the_work(self) -> None:
-        """Stops the workload of `Work Begins` without checking it, for teardowns. Does not fail if none is running.
+    def stop_workload(self) -> None:
+        """Stops the workload of `Start Workload` without checking it, for teardowns. Does not fail if none is running.
 
-        | End The Work |
+        | Stop Workload |
         """
         self._work.abandon()

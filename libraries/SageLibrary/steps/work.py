@@ -64,7 +64,7 @@ class Work:
     def begin_with(self, start: Callable[[], Running]) -> None:
         """Start any source of requests. Raises AssertionError when another one runs."""
         if self._running is not None:
-            raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'End The Work'")
+            raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'Stop Workload'")
         self._running = start()
         self._began = time.monotonic()
         self._more = []
@@ -103,7 +103,7 @@ class Work:
 
     def _stop(self) -> list[Event]:
         if self._running is None:
-            raise AssertionError("no workload is running; call 'Work Begins' first")
+            raise AssertionError("no workload is running; call 'Start Workload' first")
         running, self._running = self._running, None
         self._context.fault_observers.remove(self._await_work_on)
         return running.end()

@@ -81,7 +81,7 @@ class Schedule:
             return ROW.join(["", one.kind, one.target, f"{one.lasting:g} s", works, asked])
         injected = [f"{ROW}Inject Fault{ROW}{one.kind}{ROW}{one.target}" for one in self.faults]
         last = [f"{ROW}Heal Every Fault", f"{ROW}The Work Should{ROW}{asked}"]
-        return "\n".join([f"{ROW}Work Begins{ROW}{works}", *injected, *last])
+        return "\n".join([f"{ROW}Start Workload{ROW}{works}", *injected, *last])
 
 
 def draw(chance: random.Random, workers: Sequence[str]) -> Schedule:

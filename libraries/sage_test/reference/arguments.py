@@ -63,7 +63,7 @@ ARGUMENTS = {
     "rate": "Requests per second.",
     "ray": "A Ray release, such as 2.55.1.",
     "reason": "Text that the supervisor's reason must contain.",
-    "release": "The name of a deployed release, as 'The Release Of' returns it.",
+    "release": "The name of a deployed release, as 'Get Current Release' returns it.",
     "repaired": "The time limit for all nodes to run again, from the end of the fault.",
     "requirements": "Packages such as ray[data]; for an application, also requirements files.",
     "results": "The files that the job writes, separated by commas; * matches several.",

@@ -80,7 +80,7 @@ def suite_text(
     steps = [
         ("Bring The Lab Up",),
         *(("Configure", key, str(value)) for key, value in settings.items()),
-        ("Keep The Configuration",),
+        ("Save The Configuration",),
         (start, escaped(application).replace("=", "\\=")),
         *(("...", f"{name}={escaped(value)}") for name, value in arguments.items() if value),
     ]

@@ -20,7 +20,7 @@ The Network Should Be Refused
     [Documentation]    On both of the head's addresses, for the controller and for a worker.
     ${library}=    Get Library Instance    SageLibrary
     VAR    ${head}=    ${library.context.lab.node("head")}
-    ${port}=    The Configured    head.dashboard_port
+    ${port}=    Get Setting    head.dashboard_port
     FOR    ${address}    IN    ${head.cluster_address}    ${head.control_address}
         VAR    ${connect}=    socket.create_connection(("${address}", ${port}), 5).close()
         Run Keyword And Expect Error    *ConnectionRefusedError*    Evaluate    ${connect}

@@ -25,7 +25,7 @@ LONG = timedelta(seconds=20)
 def words(context: Context) -> Iterator[BackgroundKeywords]:
     words = BackgroundKeywords(context)
     yield words
-    words.end_every_operation()
+    words.kill_background_operations()
 
 
 def result_of(context: Context) -> Any:
@@ -77,7 +77,7 @@ def test_an_answer_becomes_the_last_result(words: BackgroundKeywords, context: C
 
 def test_an_operation_is_killed_half_way_and_the_lock_falls(words: BackgroundKeywords, context: Context) -> None:
     words.begin_operation("start")
-    words.operation_should_say("cluster: taking the lease", LONG)
+    words.operation_should_print("cluster: taking the lease", LONG)
     holder = context.operations.current()
     assert holder is not None
     assert holder["operation"] == "start cluster"
@@ -98,15 +98,15 @@ def test_waiting_says_what_was_said_instead(words: BackgroundKeywords) -> None:
     with pytest.raises(AssertionError, match=r"should end within 0\.3 s"):
         words.operation_should_end(SHORT)
     with pytest.raises(AssertionError, match="should be 'worker-1: starting' within"):
-        words.operation_should_say("worker-1: starting", SHORT)
+        words.operation_should_print("worker-1: starting", SHORT)
 
 
 def test_whatever_runs_on_is_ended_in_the_teardown(words: BackgroundKeywords, context: Context) -> None:
     words.begin_operation("start")
-    words.operation_should_say("cluster: taking the lease", LONG)
+    words.operation_should_print("cluster: taking the lease", LONG)
     holder = context.operations.current()
     assert holder is not None
-    words.end_every_operation()
+    words.kill_background_operations()
     assert not Path(f"/proc/{holder['pid']}").exists()
     with pytest.raises(AssertionError, match="no operation is running in the background"):
         words.kill_the_operation()

@@ -84,7 +84,7 @@ def test_the_chinese_keywords_have_the_same_tags() -> None:
     chinese = Chinese()
     names = set(chinese.get_keyword_names()) - set(words().former_keywords)
     tags = sorted(tuple(chinese.get_keyword_tags(name)) for name in names)
-    assert tags == sorted(tuple(LIBRARY.get_keyword_tags(name)) for name in LIBRARY.keywords)
+    assert tags == sorted(tuple(method.robot_tags) for method in set(LIBRARY.keywords.values()))  # without aliases
 
 
 @pytest.mark.parametrize("path", RESOURCES, ids=lambda path: str(path.relative_to(ROOT)))

@@ -19,6 +19,7 @@ from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import word_of
 from SageLibrary.chinese import Chinese
 from SageLibrary.chinese.words import in_chinese, words, words_of_resource
+from SageLibrary.keyword_aliases import ALIASES
 from SageLibrary.keywords.connection import SshProblem
 from tests.support.robot_runs import run_module
 
@@ -34,7 +35,7 @@ def plain(members: Iterable[Enum]) -> set[str]:
 
 
 def test_every_keyword_and_argument_has_chinese_words() -> None:
-    assert {keyword.name for keyword in ENGLISH} == set(words().keywords), ADD
+    assert {keyword.name for keyword in ENGLISH} - set(ALIASES) == set(words().keywords), ADD
     arguments = {argument.name for keyword in ENGLISH for argument in keyword.args} - {""}  # the marker "*" has none
     assert arguments == set(words().arguments), ADD
     assert all(name and doc for name, doc in words().keywords.values())

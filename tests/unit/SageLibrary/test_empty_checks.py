@@ -16,11 +16,17 @@ SECOND = timedelta(seconds=1)
 CHECKS = {
     "Node Should Be Clean": lambda context: NodeKeywords(context).node_should_be_clean(),
     "Logs Should Be Kept": lambda context: NodeKeywords(context).logs_should_be_kept("session_1"),
-    "Command Should Say": lambda context: DeploymentKeywords(context).command_should_say("greet", "Hello"),
+    "Deployed Command Should Print": lambda context: DeploymentKeywords(context).deployed_command_should_print(
+        "greet", "Hello"
+    ),
     "Module Should Be Importable": lambda context: DeploymentKeywords(context).module_should_be_importable("greeting"),
     "Worker Should Have Been Drained": lambda context: ScalingKeywords(context).worker_should_have_been_drained(),
-    "At Most One Should Be Away": lambda context: ScalingKeywords(context).at_most_one_should_be_away(within=SECOND),
-    "Commands Should Run At Once": lambda context: ConnectionKeywords(context).commands_should_run_at_once(2, SECOND),
+    "At Most One Worker Should Be Down": lambda context: ScalingKeywords(context).at_most_one_worker_should_be_down(
+        within=SECOND
+    ),
+    "Commands Should Run In Parallel": lambda context: ConnectionKeywords(context).commands_should_run_in_parallel(
+        2, SECOND
+    ),
 }
 
 

@@ -48,7 +48,7 @@ def kept(results: Path) -> list[dict[str, Any]]:
 
 def test_a_fault_that_does_harm_is_told_as_a_row(tmp_path: Path) -> None:
     with pytest.raises(AssertionError, match=r"tasks 1 was lost\n3 of 3 times again by:\n    "):
-        Exploration(tmp_path, lambda one: bool(one.faults)).work_should_survive_whatever_comes(
+        Exploration(tmp_path, lambda one: bool(one.faults)).work_should_survive_random_faults(
             timedelta(seconds=10), "1", SHOULD
         )
     assert [one["alone"] for one in kept(tmp_path)] == [""]
@@ -58,10 +58,10 @@ def test_a_cluster_that_cannot_be_restarted_afterwards_is_harm(tmp_path: Path) -
     broken = Exploration(tmp_path, lambda one: bool(one.faults))
     broken.context.cluster.restart_cluster = lambda: SimpleNamespace(success=False, message="head: no answer")
     with pytest.raises(AssertionError, match="could not be restarted:\nhead: no answer\nafter:\n"):
-        broken.work_should_survive_whatever_comes(timedelta(seconds=10), "1", SHOULD)
+        broken.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
 
 
 def test_work_that_fails_without_any_fault_finds_nothing(tmp_path: Path) -> None:
     busy = Exploration(tmp_path, lambda _: True)
-    busy.work_should_survive_whatever_comes(timedelta(seconds=10), "1", SHOULD)
+    busy.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
     assert [one["alone"] for one in kept(tmp_path)] == ["tasks 1 was lost"] * 3

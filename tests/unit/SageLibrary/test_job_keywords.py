@@ -1,4 +1,4 @@
-"""`Run Job`, `Job Begins` and `Job Should Answer`, with this machine as the head."""
+"""`Run Driver Script`, `Start Driver Script` and `Driver Script Should Answer`, with this machine as the head."""
 
 from __future__ import annotations
 
@@ -40,19 +40,19 @@ def job(tmp_path, monkeypatch):
 
 def test_a_job_gets_the_address_and_the_slowdown(job, monkeypatch):
     monkeypatch.setattr("SageLibrary.waiting._slowdown", 3)
-    assert job("print(sys.argv[1], os.environ['SAGE_SLOWDOWN'])").run_job(SCRIPT) == "head:6379 3\n"
+    assert job("print(sys.argv[1], os.environ['SAGE_SLOWDOWN'])").run_driver_script(SCRIPT) == "head:6379 3\n"
 
 
 def test_a_slow_lab_waits_longer_for_the_answer(job, monkeypatch):
     monkeypatch.setattr("SageLibrary.waiting._slowdown", 1000)
     keywords = job("print('running'); time.sleep(1); print('answer', sys.argv[2])")
-    keywords.job_begins(SCRIPT, "42")
-    keywords.job_should_answer("42", timedelta(seconds=0.03))
+    keywords.start_driver_script(SCRIPT, "42")
+    keywords.driver_script_should_answer("42", timedelta(seconds=0.03))
     with pytest.raises(AssertionError, match="'answer 42', should be 'answer 43'"):
-        keywords.job_should_answer("43")
+        keywords.driver_script_should_answer("43")
 
 
-@pytest.mark.parametrize("start", [JobKeywords.run_job, JobKeywords.job_begins])
+@pytest.mark.parametrize("start", [JobKeywords.run_driver_script, JobKeywords.start_driver_script])
 def test_an_error_and_a_timeout_are_reported(job, monkeypatch, start):
     with pytest.raises(AssertionError, match="status 1: broken"):
         start(job("sys.exit('broken')"), SCRIPT)
@@ -67,11 +67,11 @@ def test_a_job_outlives_its_test_and_is_removed_with_the_suite(job, tmp_path):
     cleanups = keywords.context.cleanups
     cleanups.open()
     cleanups.open()
-    keywords.job_begins(SCRIPT, str(link))
+    keywords.start_driver_script(SCRIPT, str(link))
     cleanups.close()
-    keywords.job_should_answer("1")
+    keywords.driver_script_should_answer("1")
     assert link.exists()
     cleanups.close()
     assert not link.exists()
-    with pytest.raises(AssertionError, match="call 'Job Begins' first"):
-        keywords.job_should_answer("1")
+    with pytest.raises(AssertionError, match="call 'Start Driver Script' first"):
+        keywords.driver_script_should_answer("1")

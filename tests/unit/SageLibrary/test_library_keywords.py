@@ -13,6 +13,7 @@ import pytest
 from robot.api import ExecutionResult
 from robot.libdocpkg import LibraryDocumentation
 
+from SageLibrary.keyword_aliases import ALIASES
 from tests.support.robot_runs import run_module
 
 LIBRARY: dict[str, Any] = json.loads(LibraryDocumentation("SageLibrary").to_json())
@@ -63,6 +64,15 @@ def test_no_two_words_are_one_and_the_library_says_what_it_is() -> None:
     assert "touches no machine" in LIBRARY["doc"]
 
 
+def test_an_alias_is_deprecated_and_has_the_arguments_and_tags_of_its_keyword() -> None:
+    by_name = {keyword["name"]: keyword for keyword in KEYWORDS}
+    for former, current in ALIASES.items():
+        alias, keyword = by_name[former], by_name[current]
+        assert alias["deprecated"]
+        assert (alias["args"], alias["tags"]) == (keyword["args"], keyword["tags"])
+        assert ("Should" in former) == ("Should" in current), "VerdictListener recognises checks by this word"
+
+
 FAILURES = {
     "Start The Cluster": "there is no cluster yet; the suite needs 'Suite Setup",
     "Unplug    worker-1": "there is no lab yet; the suite needs 'Suite Setup",
@@ -84,7 +94,8 @@ GOOD = [
     "Setting Should Be Refused    head.head_port    99999    65535",
     "Adding A Worker Should Give    workers_ssh_hosts: a    b    workers_ssh_hosts: a,b:22",
     "Removing A Worker Should Give    workers_ssh_hosts: a,b    b    workers_ssh_hosts: a",
-    "Writers At Once Should Lose Nothing    5",
+    "Parallel Writes Should Lose Nothing    5",
+    "Writers At Once Should Lose Nothing    5",  # an alias
 ]
 
 

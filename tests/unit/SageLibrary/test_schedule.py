@@ -46,7 +46,7 @@ def test_it_is_printed_as_a_suite_says_it() -> None:
     assert one.as_steps(["lose nothing"]) == "    isolated    worker-1    2 s    tasks, actors    lose nothing"
     two = Schedule(("tasks",), (*one.faults, Planned("frozen", "worker-2", 1.5, 2.0)))
     assert two.as_steps(["lose nothing", "be right"]).splitlines() == [
-        "    Work Begins    tasks",
+        "    Start Workload    tasks",
         "    Inject Fault    isolated    worker-1",
         "    Inject Fault    frozen    worker-2",
         "    Heal Every Fault",

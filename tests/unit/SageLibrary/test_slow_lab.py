@@ -93,7 +93,7 @@ def test_a_wrong_value_and_a_misspelt_key_are_refused(tmp_path: Path, key: str, 
 
 def test_a_misspelt_key_has_no_value() -> None:
     with pytest.raises(ConfigError, match=r"perhaps it is head\.head_port"):
-        ConfigurationKeywords(Context()).the_configured("head.head_prot")
+        ConfigurationKeywords(Context()).get_setting("head.head_prot")
 
 
 def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -102,7 +102,9 @@ def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPa
     operations = SimpleNamespace(current=lambda: True, journal=SimpleNamespace(last=lambda _: [begin]))
     context = SimpleNamespace(lab=None, cluster=SimpleNamespace(config=None), operations=operations)
     with pytest.raises(AssertionError, match=r"'restart cluster' ran on, should end within 0\.3 s"):
-        ScalingKeywords(cast("Context", context)).at_most_one_should_be_away("worker-1", within=timedelta(seconds=0.1))
+        ScalingKeywords(cast("Context", context)).at_most_one_worker_should_be_down(
+            "worker-1", within=timedelta(seconds=0.1)
+        )
 
 
 def test_without_a_dashboard_the_gcs_says_who_is_alive():

@@ -23,7 +23,7 @@ def test_repairs_count_from_the_moment_on(words: SupervisorKeywords, context: Co
     decided = {"event": "decided", "action": "start", "reason": "its raylet ended"}
     context.operations.journal.record(node="worker-1", **decided)
     time.sleep(0.01)
-    words.note_the_moment()
+    words.start_counting_repairs()
     words.nothing_should_have_been_repaired()
     context.operations.journal.record(node="worker-2", **decided)
     words.repairs_should_have_been_at_most(1)
@@ -33,12 +33,12 @@ def test_repairs_count_from_the_moment_on(words: SupervisorKeywords, context: Co
 
 def test_a_supervisor_is_found_and_killed_and_no_other_process(words: SupervisorKeywords, context: Context) -> None:
     with pytest.raises(AssertionError, match="the supervisor was gone"):
-        words.the_supervisor()
+        words.get_supervisor_pid()
     supervision = context.supervision
     process = supervision.begin()
     assert process is not None
     supervision.await_running(process)
-    assert words.the_supervisor() == process.pid
+    assert words.get_supervisor_pid() == process.pid
     words.kill_the_supervisor()
     assert process.wait(5) == -9
 
@@ -48,7 +48,7 @@ def test_a_process_that_is_no_supervisor_is_not_killed(words: SupervisorKeywords
     process = supervision.begin()
     assert process is not None
     supervision.await_running(process)
-    words.the_supervisor()
+    words.get_supervisor_pid()
     stranger = subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE)
     lock = context.lab.config_path.with_name(f".{context.lab.config_path.name}.supervisor")
     supervisor = lock.read_text()

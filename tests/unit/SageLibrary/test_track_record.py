@@ -36,7 +36,7 @@ def test_the_release_is_that_of_the_nodes_not_of_this_environment(
     )
     monkeypatch.setattr(track_record, "build", lambda *_: lab)
     keywords = TrackRecordKeywords(cast("Context", SimpleNamespace()))
-    keywords.ray_should_be_as_recorded(55133, until="2.49.2")
+    keywords.ray_bug_should_affect_only_listed_releases(55133, until="2.49.2")
     assert asked == ["/opt/sage/bin/python"]
     with pytest.raises(AssertionError, match=r"Ray 2\.49\.2 has it, other than recorded"):
-        keywords.ray_should_be_as_recorded(55133, since="2.50.0")
+        keywords.ray_bug_should_affect_only_listed_releases(55133, since="2.50.0")

@@ -1,0 +1,82 @@
+"""The former names of renamed library keywords. They still work, and warn with the current name."""
+
+from __future__ import annotations
+
+from copy import copy
+
+from robotlibcore import DynamicCore
+
+ALIASES = {
+    "Answer In Json Should Have": "Json Output Should Have",
+    "At Most One Should Be Away": "At Most One Worker Should Be Down",
+    "Broken Command Should Have Run Once": "Disconnected Command Should Run Only Once",
+    "Callers At Once Should Agree With The Model": "Parallel Callers Should Agree With The Model",
+    "Command On File Should End With": "Command With Config Should Exit With",
+    "Command Should End With": "Command Should Exit With",
+    "Command Should Say": "Deployed Command Should Print",
+    "Command Should Touch Only": "Command Should Affect Only",
+    "Command Should Wait": "Command Should Wait While Cluster Is Busy",
+    "Commands Should Run At Once": "Commands Should Run In Parallel",
+    "End Every Operation": "Kill Background Operations",
+    "End The Supervisor": "Stop The Supervisor",
+    "End The Work": "Stop Workload",
+    "Everything On Node Is Killed": "Kill Cluster Processes On",
+    "Execute Remote Command Should Be": "Remote Command Result Should Be",
+    "Fault Should Come And Go": "Fault Should Take Effect And Heal",
+    "File Should Be Found": "First Config File Should Be Used",
+    "Job Begins": "Start Driver Script",
+    "Job Should Answer": "Driver Script Should Answer",
+    "Job Should Answer On Nodes": "Each Node Should Have Answered",
+    "Keep The Configuration": "Save The Configuration",
+    "Keep Workers In The Configuration": "Limit Configured Workers",
+    "Known Hosts With Every Key Revoked": "Create Known Hosts With Revoked Keys",
+    "Known Hosts With The Keys Swapped": "Create Known Hosts With Swapped Keys",
+    "Let Nothing Run": "Ensure The Cluster Is Stopped",
+    "Let The Cluster Run": "Ensure The Cluster Is Running",
+    "Link Flaps": "Flap The Network Link",
+    "Log In With A Locked Key": "Use A Key With A Passphrase",
+    "Login Should Work As With Ssh": "Login Should Use The Ssh Config And Agent",
+    "Node Should Be Supervised As": "Supervisor Should See Node As",
+    "Nodes That Started At Once Should Be": "Number Of Parallel Starts Should Be",
+    "Note The Moment": "Start Counting Repairs",
+    "Nothing Should Grow In A Soak": "Soak Test Should Find No Leak",
+    "Only These Are Configured": "Set Configured Workers",
+    "Only These Keep Running": "Keep Only These Workers",
+    "Operation Should Say": "Operation Should Print",
+    "Operations At Random Should Agree With The Model": "Random Operations Should Agree With The Model",
+    "Ray Is Started By Hand": "Start Ray Manually",
+    "Ray Itself Should Know Nodes": "Live Ray Nodes Should Be",
+    "Ray Should Be As Recorded": "Ray Bug Should Affect Only Listed Releases",
+    "Run Job": "Run Driver Script",
+    "Setting Should Give": "Setting A Key Should Give",
+    "Slow Command Should Be Ended": "Slow Command Should Time Out",
+    "Supervisor Should Bear A Pause": "Supervisor Should Tolerate Being Suspended",
+    "Terminal Should Ask": "Command Should Prompt",
+    "The Configured": "Get Setting",
+    "The Configured Workers": "Get Configured Workers",
+    "The Release Of": "Get Current Release",
+    "The Session": "Get Ray Session",
+    "The Supervisor": "Get Supervisor Pid",
+    "What An Editor Saves Meanwhile Should Stay": "Concurrent Edit Should Not Be Lost",
+    "Work Begins": "Start Workload",
+    "Work Should Survive Whatever Comes": "Work Should Survive Random Faults",
+    "Worker Should Be Back Without Help": "Worker Should Recover Automatically",
+    "Workers Should Have Started At Once": "Workers Should Have Started In Parallel",
+    "Workers That Fit In Memory": "Get Worker Capacity",
+    "Write Into The Configuration": "Add Worker To The Configuration",
+    "Writers At Once Should Lose Nothing": "Parallel Writes Should Lose Nothing",
+}
+"""The current name by the former one. A keyword keeps its Chinese name when it is renamed."""
+
+
+def add_aliases(library: DynamicCore) -> None:
+    """Register each former name as a deprecated keyword with the method, arguments and tags of the current one."""
+    for former, current in ALIASES.items():
+        alias, name = _method_name(former), _method_name(current)
+        library.keywords[alias] = library.attributes[alias] = library.keywords[name]
+        library.keywords_spec[alias] = spec = copy(library.keywords_spec[name])
+        spec.documentation = f"*DEPRECATED* Use `{current}`."
+
+
+def _method_name(keyword: str) -> str:
+    return keyword.lower().replace(" ", "_")
