@@ -54,25 +54,6 @@ The Cluster Is Running
     ...    | Given The Cluster Is Running |
     Ensure The Cluster Is Running
 
-The Cluster Is Started
-    [Documentation]    Same as `Start The Cluster`, for a When step. Fails if the cluster is busy.
-    ...
-    ...    | When The Cluster Is Started |
-    ...    | Then The Operation Should Succeed |
-    Start The Cluster
-
-The Cluster Is Stopped Again
-    [Documentation]    Same as `Stop The Cluster`, for a When step. Fails if the cluster is busy.
-    ...
-    ...    | When The Cluster Is Stopped Again |
-    Stop The Cluster
-
-The Cluster Is Restarted
-    [Documentation]    Same as `Restart The Cluster`, for a When step. Fails if the cluster is busy.
-    ...
-    ...    | When The Cluster Is Restarted |
-    Restart The Cluster
-
 Every Node Should Run
     [Documentation]    Fails unless the cluster status, Ray and each node's processes all show every node running.
     ...
@@ -91,11 +72,11 @@ Every Node Should Be Clean
     Every Node Should Be    stopped
     Node Should Be Clean    @{NODES}
 
-Everything Is Killed
+Kill All Cluster Processes
     [Documentation]    Kills the cluster's processes on all nodes with SIGKILL.
     ...
     ...    Fails if a process survives or a node has no session files left.
-    ...    | Everything Is Killed |
+    ...    | Kill All Cluster Processes |
     Kill Cluster Processes On    @{NODES}
     FOR    ${node}    IN    @{NODES}
         Node Should Have Stale Session Files    ${node}
@@ -117,10 +98,10 @@ Workers Use Conda Environment
         Set Test Message    With a shell stand-in for conda; real conda is tested nightly.
     END
 
-Workers Are Stopped And Worker Is Unplugged
+Stop All Workers And Unplug One
     [Documentation]    Stops all workers, then runs `Unplug` on one. Fails if the stop fails.
     ...
-    ...    | Workers Are Stopped And Worker Is Unplugged | worker-2 |
+    ...    | Stop All Workers And Unplug One | worker-2 |
     [Tags]    left-broken
     [Arguments]    ${worker}
     Stop Workers
@@ -155,21 +136,21 @@ Everything Runs
     Everything Should Run
     Start Counting Repairs
 
-End The Story
+Clean Up After The Test
     [Documentation]    Test teardown: kills background operations, heals all faults and restores the configuration.
     ...
     ...    Fails if a fault cannot be healed, or after two minutes.
-    ...    | End The Story |
+    ...    | Clean Up After The Test |
     [Timeout]    2 minutes
     Kill Background Operations
     Heal Every Fault
     Restore The Configuration
 
-End The Story And Remove Worker
-    [Documentation]    Like `End The Story`, and also removes a worker that the test added.
+Clean Up And Remove Worker
+    [Documentation]    Like `Clean Up After The Test`, and also removes a worker that the test added.
     ...
     ...    Also fails if the cluster is busy; the result of the removal is not checked.
-    ...    | End The Story And Remove Worker | new-worker |
+    ...    | Clean Up And Remove Worker | new-worker |
     [Arguments]    ${worker}
     [Timeout]    2 minutes
     Kill Background Operations
@@ -177,23 +158,23 @@ End The Story And Remove Worker
     Scale The Cluster    remove    ${worker}
     Restore The Configuration
 
-Repairs Are Given Up After
+Limit Repair Attempts To
     [Documentation]    Configures the supervisor to quarantine a node after ``attempts`` unsuccessful repairs.
     ...
     ...    Also shortens the backoff and the start timeout; a node is stable after a minute. Fails if the number is
     ...    invalid.
-    ...    | Repairs Are Given Up After | 2 |
+    ...    | Limit Repair Attempts To | 2 |
     [Arguments]    ${attempts}
     Configure    recovery.attempts    ${attempts}
     Configure    recovery.stable_after    60
     Configure    recovery.backoff    0.5
     Configure    cluster.start_timeout    25
 
-Stopping Takes Long On
+Make Stopping Slow On
     [Documentation]    Adds a cluster process that ignores SIGTERM for two minutes, so that a stop must kill it.
     ...
     ...    Fails if no raylet runs on the node.
-    ...    | Stopping Takes Long On | worker-2 |
+    ...    | Make Stopping Slow On | worker-2 |
     [Arguments]    ${node}
     ${process}=    Catenate    pid=$(ps -C raylet -o pid=) && xargs -0 -a /proc/$((pid))/environ
     ...    sh -c 'setsid env "$@" sh -c "trap \\"\\" TERM; sleep 120" </dev/null >/dev/null 2>&1 &' sh
@@ -219,11 +200,11 @@ Another Cluster Runs On
     ...    mv -n $file.draft $file || test -e $file; }; wait $start
     Run On Node    ${node}    ${start}    timeout=1 minute
 
-Bystanders Run On
+Start Unrelated Processes On
     [Documentation]    Starts processes of the cluster's user that resemble the cluster's but must survive its stop.
     ...
     ...    They include a second Ray cluster and a reader of Ray's log. Fails if they cannot be started.
-    ...    | Bystanders Run On | worker-1 |
+    ...    | Start Unrelated Processes On | worker-1 |
     [Arguments]    ${node}
     Another Cluster Runs On    ${node}    sage
     ${directory}=    Get Setting    worker.temp_dir
@@ -239,56 +220,57 @@ Bystanders Run On
     ...    record "$pid" a process with a bracket in its name
     Run On Node    ${node}    ${begin}    user=sage
 
-Bystanders Should Live On
-    [Documentation]    Fails if a process started by `Bystanders Run On` has ended.
+Unrelated Processes Should Still Run On
+    [Documentation]    Fails if a process started by `Start Unrelated Processes On` has ended.
     ...
-    ...    | Bystanders Should Live On | worker-1 |
+    ...    | Unrelated Processes Should Still Run On | worker-1 |
     [Arguments]    ${node}
-    ${look}=    Catenate    while read pid name; do kill -0 $pid 2>/dev/null || echo "$name"; done < /tmp/bystanders
-    ${ended}=    Run On Node    ${node}    ${look}
-    Should Be Empty    ${ended}    the stop ended what is not the cluster's: ${{ $ended.strip().replace("\n", ", ") }}
+    ${check}=    Catenate    while read pid name; do kill -0 $pid 2>/dev/null || echo "$name"; done < /tmp/bystanders
+    ${ended}=    Run On Node    ${node}    ${check}
+    Should Be Empty    ${ended}    the stop ended unrelated processes: ${{ $ended.strip().replace("\n", ", ") }}
 
-Bystanders Are Gone From
-    [Documentation]    Removes the processes and files of `Bystanders Run On`, and any other Ray of that user.
+Remove Unrelated Processes From
+    [Documentation]    Removes the processes and files of `Start Unrelated Processes On`, and any other Ray of that
+    ...    user.
     ...
     ...    Fails if one of the processes outside Ray has already ended.
-    ...    | Bystanders Are Gone From | worker-1 |
+    ...    | Remove Unrelated Processes From | worker-1 |
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
     Run On Node    ${node}    ${ray} stop --force    user=sage
     Run On Node    ${node}    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'    user=sage
 
-The Address That The Head Has For
+Get Node Address
     [Documentation]    Returns the node's IPv4 address as the head resolves it. If the lookup fails, it is empty.
     ...
-    ...    | \${address}= | The Address That The Head Has For | worker-1 |
+    ...    | \${address}= | Get Node Address | worker-1 |
     [Arguments]    ${node}
     ${address}=    Run On Node    head    getent ahostsv4 ${node} | cut -d ' ' -f 1 | head -n 1
     RETURN    ${address.strip()}
 
-The Raylet Of
+Get Raylet Identity
     [Documentation]    Returns the process ID and start time of the node's raylet. Fails if none is running.
     ...
-    ...    | \${before}= | The Raylet Of | worker-1 |
+    ...    | \${before}= | Get Raylet Identity | worker-1 |
     [Arguments]    ${node}
     ${raylet}=    Run On Node    ${node}    pid=$(ps -C raylet -o pid=) && cut -d ' ' -f 1,22 /proc/$((pid))/stat
     RETURN    ${raylet}
 
-Raylet Should Be The One Before
-    [Documentation]    Fails unless the node's raylet is still ``before``, a result of `The Raylet Of`.
+Raylet Should Be Unchanged
+    [Documentation]    Fails unless the node's raylet is still ``before``, a result of `Get Raylet Identity`.
     ...
-    ...    | Raylet Should Be The One Before | worker-1 | \${before} |
+    ...    | Raylet Should Be Unchanged | worker-1 | \${before} |
     [Arguments]    ${node}    ${before}
-    ${now}=    The Raylet Of    ${node}
+    ${now}=    Get Raylet Identity    ${node}
     Should Be Equal    ${now}    ${before}
 
 Raylet Should Have Changed From
-    [Documentation]    Fails unless the node runs a raylet other than ``before``, a result of `The Raylet Of`.
+    [Documentation]    Fails unless the node runs a raylet other than ``before``, a result of `Get Raylet Identity`.
     ...
     ...    | Raylet Should Have Changed From | worker-1 | \${before} |
     [Arguments]    ${node}    ${before}
-    ${now}=    The Raylet Of    ${node}
+    ${now}=    Get Raylet Identity    ${node}
     Should Not Be Equal    ${now}    ${before}
 
 Supervisor Should Have Changed From
@@ -306,11 +288,11 @@ Wait Until Ray Is Being Started On
     [Arguments]    ${node}
     Run On Node    ${node}    until ps -u sage -o args= | grep -q 'ray start '; do sleep 0.05; done    timeout=60
 
-The Job's Answer Should Be Right
+Driver Script Should Finish Correctly
     [Documentation]    Tells the script ``rounds_until_told.py`` to finish. Fails unless all its rounds were correct.
     ...
     ...    | Start Driver Script | rounds_until_told.py |
-    ...    | The Job's Answer Should Be Right |
+    ...    | Driver Script Should Finish Correctly |
     Run On Node    head    touch /tmp/job.enough    user=sage
     Driver Script Should Answer    right
 
@@ -322,3 +304,82 @@ Leave The Lab With A Timeline
     [Timeout]    2 minutes
     Show The Timeline
     Leave The Lab
+
+# Former names, kept for existing suites.
+
+The Cluster Is Started
+    [Documentation]    *DEPRECATED* Use `Start The Cluster`.
+    Start The Cluster
+
+The Cluster Is Stopped Again
+    [Documentation]    *DEPRECATED* Use `Stop The Cluster`.
+    Stop The Cluster
+
+The Cluster Is Restarted
+    [Documentation]    *DEPRECATED* Use `Restart The Cluster`.
+    Restart The Cluster
+
+Everything Is Killed
+    [Documentation]    *DEPRECATED* Use `Kill All Cluster Processes`.
+    Kill All Cluster Processes
+
+Workers Are Stopped And Worker Is Unplugged
+    [Documentation]    *DEPRECATED* Use `Stop All Workers And Unplug One`.
+    [Tags]    left-broken
+    [Arguments]    ${worker}
+    Stop All Workers And Unplug One    ${worker}
+
+End The Story
+    [Documentation]    *DEPRECATED* Use `Clean Up After The Test`.
+    Clean Up After The Test
+
+End The Story And Remove Worker
+    [Documentation]    *DEPRECATED* Use `Clean Up And Remove Worker`.
+    [Arguments]    ${worker}
+    Clean Up And Remove Worker    ${worker}
+
+Repairs Are Given Up After
+    [Documentation]    *DEPRECATED* Use `Limit Repair Attempts To`.
+    [Arguments]    ${attempts}
+    Limit Repair Attempts To    ${attempts}
+
+Stopping Takes Long On
+    [Documentation]    *DEPRECATED* Use `Make Stopping Slow On`.
+    [Arguments]    ${node}
+    Make Stopping Slow On    ${node}
+
+Bystanders Run On
+    [Documentation]    *DEPRECATED* Use `Start Unrelated Processes On`.
+    [Arguments]    ${node}
+    Start Unrelated Processes On    ${node}
+
+Bystanders Should Live On
+    [Documentation]    *DEPRECATED* Use `Unrelated Processes Should Still Run On`.
+    [Arguments]    ${node}
+    Unrelated Processes Should Still Run On    ${node}
+
+Bystanders Are Gone From
+    [Documentation]    *DEPRECATED* Use `Remove Unrelated Processes From`.
+    [Arguments]    ${node}
+    Remove Unrelated Processes From    ${node}
+
+The Address That The Head Has For
+    [Documentation]    *DEPRECATED* Use `Get Node Address`.
+    [Arguments]    ${node}
+    ${value}=    Get Node Address    ${node}
+    RETURN    ${value}
+
+The Raylet Of
+    [Documentation]    *DEPRECATED* Use `Get Raylet Identity`.
+    [Arguments]    ${node}
+    ${value}=    Get Raylet Identity    ${node}
+    RETURN    ${value}
+
+Raylet Should Be The One Before
+    [Documentation]    *DEPRECATED* Use `Raylet Should Be Unchanged`.
+    [Arguments]    ${node}    ${before}
+    Raylet Should Be Unchanged    ${node}    ${before}
+
+The Job's Answer Should Be Right
+    [Documentation]    *DEPRECATED* Use `Driver Script Should Finish Correctly`.
+    Driver Script Should Finish Correctly

@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation     Work and faults by chance, and the smallest part of them that does harm.
-...               'sage-test explore' runs this.
+Documentation     Runs random workloads under random faults, and reduces a failure to its smallest combination.
+...               'sage-test explore' runs this suite.
 
 Resource          cluster.resource
 
@@ -17,5 +17,5 @@ ${SEED}       ${EMPTY}
 
 
 *** Test Cases ***
-Work Survives Whatever Comes
+Work Survives Random Faults
     Work Should Survive Random Faults    ${MINUTES} minutes    ${SEED}    lose nothing    fail as documented

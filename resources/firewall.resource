@@ -1,15 +1,15 @@
 *** Settings ***
-Documentation    Sets up typical firewalls on nodes with ``nft``. Put `No Firewall Is On` in the teardown.
+Documentation    Sets up typical firewalls on nodes with ``nft``. Put `Remove The Firewall From` in the teardown.
 
 Library          SageLibrary
 
 
 *** Keywords ***
-Firewall Lets Only Ssh In To
+Block All Ports Except Ssh On
     [Documentation]    Drops all incoming connections to the node except SSH. Outgoing connections still work.
     ...
-    ...    Fails if ``nft`` fails on the node. `No Firewall Is On` removes the rules.
-    ...    | Firewall Lets Only Ssh In To | worker-2 |
+    ...    Fails if ``nft`` fails on the node. `Remove The Firewall From` removes the rules.
+    ...    | Block All Ports Except Ssh On | worker-2 |
     [Arguments]    ${node}
     ${rules}=    Catenate    add table inet field;
     ...    add chain inet field input { type filter hook input priority 0; policy drop; };
@@ -18,30 +18,30 @@ Firewall Lets Only Ssh In To
     ...    add rule inet field input tcp dport 22 accept
     Run On Node    ${node}    nft '${rules}'
 
-Firewall Closes The Ports Of Ray's Workers On
+Block Ray Worker Ports On
     [Documentation]    Drops incoming TCP packets to Ray's worker ports, 10002-19999. The raylet stays reachable.
     ...
-    ...    Fails if ``nft`` fails on the node. `No Firewall Is On` removes the rules.
-    ...    | Firewall Closes The Ports Of Ray's Workers On | worker-1 |
+    ...    Fails if ``nft`` fails on the node. `Remove The Firewall From` removes the rules.
+    ...    | Block Ray Worker Ports On | worker-1 |
     [Arguments]    ${node}
-    Firewall Closes    ${node}    10002-19999
+    Block Ports On    ${node}    10002-19999
 
-Firewall Refuses The Last Port Of The Raylet On
+Block The Highest Raylet Port On
     [Documentation]    Rejects connections to the raylet's highest port with a TCP reset. Other ports stay open.
     ...
     ...    Fails if no raylet listens on the node, or if ``nft`` fails there.
-    ...    | Firewall Refuses The Last Port Of The Raylet On | head |
+    ...    | Block The Highest Raylet Port On | head |
     [Arguments]    ${node}
     ${find}=    Catenate    ss -Hltnp | grep '"raylet"' | awk '{ print $4 }' | grep -v '127\\.0\\.0\\.1\\|::1\\]'
     ...    | sed 's/.*://' | sort -n | tail -n 1 | grep .
     ${port}=    Run On Node    ${node}    ${find}
-    Firewall Closes    ${node}    ${port.strip()}    reject with tcp reset
+    Block Ports On    ${node}    ${port.strip()}    reject with tcp reset
 
-Firewall Closes
+Block Ports On
     [Documentation]    Drops or rejects incoming TCP packets to these ports, except those from the node itself.
     ...
-    ...    Fails if ``nft`` fails on the node. `No Firewall Is On` removes the rules.
-    ...    | Firewall Closes | head | 6379 | how=reject with tcp reset |
+    ...    Fails if ``nft`` fails on the node. `Remove The Firewall From` removes the rules.
+    ...    | Block Ports On | head | 6379 | how=reject with tcp reset |
     [Arguments]    ${node}    ${ports}    ${how}=drop
     ${rules}=    Catenate    add table inet field;
     ...    add chain inet field input { type filter hook input priority 0; };
@@ -49,13 +49,40 @@ Firewall Closes
     ...    add rule inet field input tcp dport ${ports} ${how}
     Run On Node    ${node}    nft '${rules}'
 
-No Firewall Is On
+Remove The Firewall From
     [Documentation]    Removes the firewall rules from these nodes and runs `Restore The Configuration`.
     ...
     ...    Fails if ``nft`` fails on a node, but not if a node has no rules.
-    ...    | No Firewall Is On | head | worker-1 |
+    ...    | Remove The Firewall From | head | worker-1 |
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    nft 'add table inet field; delete table inet field'
     END
     Restore The Configuration
+
+# Former names, kept for existing suites.
+
+Firewall Lets Only Ssh In To
+    [Documentation]    *DEPRECATED* Use `Block All Ports Except Ssh On`.
+    [Arguments]    ${node}
+    Block All Ports Except Ssh On    ${node}
+
+Firewall Closes The Ports Of Ray's Workers On
+    [Documentation]    *DEPRECATED* Use `Block Ray Worker Ports On`.
+    [Arguments]    ${node}
+    Block Ray Worker Ports On    ${node}
+
+Firewall Refuses The Last Port Of The Raylet On
+    [Documentation]    *DEPRECATED* Use `Block The Highest Raylet Port On`.
+    [Arguments]    ${node}
+    Block The Highest Raylet Port On    ${node}
+
+Firewall Closes
+    [Documentation]    *DEPRECATED* Use `Block Ports On`.
+    [Arguments]    ${node}    ${ports}    ${how}=drop
+    Block Ports On    ${node}    ${ports}    ${how}
+
+No Firewall Is On
+    [Documentation]    *DEPRECATED* Use `Remove The Firewall From`.
+    [Arguments]    @{nodes}
+    Remove The Firewall From    @{nodes}

@@ -13,13 +13,20 @@ Log Out Of Every Node
     ...    | Log Out Of Every Node |
     Close All Connections
 
-Both Clients Should Say The Same
+Both Ssh Clients Should Get The Same Result
     [Documentation]    Runs a command with SSHLibrary and with the cluster manager's SSH client.
     ...
     ...    Fails if the exit status or the output differs. Closes all SSHLibrary connections afterwards.
-    ...    | Both Clients Should Say The Same | worker-1 | hostname |
+    ...    | Both Ssh Clients Should Get The Same Result | worker-1 | hostname |
     [Arguments]    ${node}    ${command}
     Log In To Node    ${node}
     ${output}    ${status}=    Execute Command    ${command}    return_rc=True
     Remote Command Should Give    ${node}    ${command}    ${status}    ${output}
     [Teardown]    Log Out Of Every Node
+
+# Former names, kept for existing suites.
+
+Both Clients Should Say The Same
+    [Documentation]    *DEPRECATED* Use `Both Ssh Clients Should Get The Same Result`.
+    [Arguments]    ${node}    ${command}
+    Both Ssh Clients Should Get The Same Result    ${node}    ${command}

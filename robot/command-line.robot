@@ -38,12 +38,12 @@ Questions Are Answered
 The Information Has The Head's Own Port
     [Documentation]    It also has the address at which other machines reach the head, however they resolve its name.
     ${port}=    Get Setting    head.head_port
-    ${address}=    The Address That The Head Has For    head
+    ${address}=    Get Node Address    head
     Command Should Exit With    0    info    gcs_address    ${address}:${port}
 
 The Head May Be Written In Another Way
     [Documentation]    A head named by its address is still the head of the same cluster, which can be stopped.
-    ${address}=    The Address That The Head Has For    head
+    ${address}=    Get Node Address    head
     Given Configure    head.host    ${address}
     Then Command Should Exit With    0    stop --dry-run    worker-1    end
     [Teardown]    Restore The Configuration
@@ -183,7 +183,7 @@ A Cluster Whose Head Does Not Answer Is Left Alone
     [Teardown]    Restore The Configuration
 
 An Interrupted Operation Says How Far It Came
-    Given Stopping Takes Long On    worker-2
+    Given Make Stopping Slow On    worker-2
     And Begin Operation    worker    stop    worker-2
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-2    ! pgrep -x raylet
     When Interrupt The Operation
@@ -213,7 +213,7 @@ A Foreign Worker Is Named And Drained
     And The Active Workers Should Be    @{WORKERS}
     When Command Should Exit With    0    config remove-worker no-such-node
     Then Command Should Exit With    0    worker restart --rolling worker-1
-    [Teardown]    End The Story And Remove Worker    new-worker
+    [Teardown]    Clean Up And Remove Worker    new-worker
 
 Nothing Is Taken Away While The Head Does Not Answer
     [Documentation]    Only the head's Ray can drain a worker, or say whether one that does not answer is still in the
@@ -228,7 +228,7 @@ Nothing Is Taken Away While The Head Does Not Answer
     When Configure    head.ssh_port    ${port}
     And Inject Fault    gcs stopped    the head
     Then Command Should Exit With    1    scale remove no-such-node    does not resolve
-    [Teardown]    End The Story
+    [Teardown]    Clean Up After The Test
 
 A Head That Does Not Start Again Is Not Given Up
     [Documentation]    The head is still meant to run, so a supervisor would try again, and so are the workers of a
@@ -252,18 +252,18 @@ Workers That Could Not Start Again Are Not Restarted
     ${session}=    Get Ray Session
     Given Begin Operation    status    --watch
     And Operation Should Print    "state": "running"
-    And Stopping Takes Long On    head
+    And Make Stopping Slow On    head
     When Command Should Affect Only    head stop --force    head    worker-1    worker-2
     Then The Operation Should Succeed    within=10 s
     And Operation Should Print    "state": "stopped"
     And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     And Command Should Exit With    1    worker restart worker-1    the head does not run
-    And Raylet Should Be The One Before    worker-1    ${before}
-    When Stopping Takes Long On    worker-2
+    And Raylet Should Be Unchanged    worker-1    ${before}
+    When Make Stopping Slow On    worker-2
     And Command Should Affect Only    worker stop --force worker-2    worker-2    worker-1
     Then The Operation Should Succeed    within=10 s
-    When Stopping Takes Long On    worker-1
+    When Make Stopping Slow On    worker-1
     And Command Should Affect Only    stop --force    worker-1
     Then The Operation Should Succeed    within=10 s
     [Teardown]    Interrupt The Operation
@@ -277,7 +277,7 @@ Logs Of Earlier Sessions Are Kept
     And Run On Node    head    cd ${logs} && seq -f session_20%g-01_0_0_0 20 26 | xargs mkdir    user=sage
     Then Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     When Configure    cluster.stop_timeout    2
-    And Stopping Takes Long On    head
+    And Make Stopping Slow On    head
     And Stop The Head
     Then The Operation Should Succeed    within=15 s
     And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
@@ -320,7 +320,7 @@ What Is Configured Reaches Ray
 Ray Gets The Address And The Directory Of A Node
     [Documentation]    Every worker gets the head's own address. Directories may contain the names of node and user.
     [Setup]    The Cluster Is Stopped
-    ${address}=    The Address That The Head Has For    head
+    ${address}=    Get Node Address    head
     Given Configure    worker.temp_dir    /tmp/ray_{user}_{name}
     Then Command Should Exit With    0    start --dry-run    --address=${address}:    --temp-dir=/tmp/ray_sage_worker-2
     When Configure    head.bind_host    worker-1
@@ -387,7 +387,7 @@ Remove The Link And Restore The Configuration
 End The Server And The Story
     [Documentation]    The web server that took a port is gone, and the fault is healed.
     Run On Node    head    kill "$(cat /tmp/server.pid)"
-    End The Story
+    Clean Up After The Test
 
 Only The Second Worker Runs
     [Documentation]    The head runs as well.

@@ -60,16 +60,16 @@ Connection Times Out If A Firewall Drops Its Packets
     When Begin Operation    logs    worker-2
     Then Operation Should End    within=20 s
     And The Operation Should Fail    worker-2    does not answer
-    [Teardown]    End The Story
+    [Teardown]    Clean Up After The Test
 
 Connection Survives A Few Lost Packets
     [Documentation]    The node drops the first four large packets, which TCP must resend. The login is not retried.
     [Tags]    destructive
     Given Configure    ssh.retries    0
     And Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid
-    And Firewall Closes    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
+    And Block Ports On    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
     Then Remote Command Result Should Be    worker-1    true    yes    port=2222
-    [Teardown]    Run Keywords    No Firewall Is On    worker-1
+    [Teardown]    Run Keywords    Remove The Firewall From    worker-1
     ...    AND    Only The Usual Ssh Server Runs On    worker-1
 
 Node Without A Cable Does Not Answer
@@ -133,7 +133,7 @@ Commands Give Their Status And Output
     head    kill -9 $$    -1
 
 Another Client Gets The Same Answers
-    [Template]    Both Clients Should Say The Same
+    [Template]    Both Ssh Clients Should Get The Same Result
     # NODE    COMMAND
     head    hostname
     worker-1    id -un; echo to nobody >&2; exit 3
@@ -207,7 +207,7 @@ A Person Logs In As The Managers Do
     When Inject Fault    frozen    worker-1
     And Begin Operation    ssh    worker-1    true
     Then Operation Should End    within=20 s
-    [Teardown]    Remove The Link And End The Story
+    [Teardown]    Remove The Link And Clean Up After The Test
 
 A New Key Goes To The Port Where The Node Listens
     [Documentation]    Without a terminal, the commands that would copy the key are printed. Remote commands use that
@@ -242,10 +242,10 @@ Only The Usual Ssh Server Runs On
     Run On Node    ${node}    kill "$(cat /run/sshd-${port}.pid)"
     Restore The Configuration
 
-Remove The Link And End The Story
+Remove The Link And Clean Up After The Test
     [Documentation]    No link to the key stays in the results: on existing machines it is a person's own.
     Evaluate    pathlib.Path($output_dir, "a key").unlink(missing_ok=True)
-    End The Story
+    Clean Up After The Test
 
 Plug In And Log Out
     [Documentation]    For the teardown: the cable is in again, and no session is left.

@@ -25,7 +25,7 @@ The Real SAGE Package Works On Every Node
     When Deploy The Project
     Then The Operation Should Succeed
     And Module Should Be Importable    sage    @{NODES}
-    And The Cluster Is Restarted
+    And Restart The Cluster
     And The Operation Should Succeed
     ${answers}=    Run Driver Script    sage_on_every_node.py
     Each Node Should Have Answered    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
@@ -150,7 +150,7 @@ A Transfer That Was Cut Goes On Where It Ended
     And Deploy The Project    worker-1
     And The Operation Should Succeed
     And Deployment Should Have Sent Fewer Files    worker-1    than=121
-    [Teardown]    Plug In And End The Story    worker-1
+    [Teardown]    Plug In And Clean Up After The Test    worker-1
 
 A Project That Hangs Is Given Up
     [Documentation]    The node keeps its previous release, and accepts the next one, which is only slow.
@@ -224,7 +224,7 @@ One Node On Which It Does Not Work Keeps Its Release
     And Roll The Deployment Back
     Then The Operation Should Fail    licence    to try again, name only head, worker-2:
     And Deployed Command Should Print    greet    Welcome, world!    head
-    [Teardown]    Remove The Licence And End The Story
+    [Teardown]    Remove The Licence And Clean Up After The Test
 
 One Full Disk Holds Up No Other Node
     [Tags]    destructive
@@ -260,7 +260,7 @@ Of Two Deployments At Once One Is Refused
     And Command Should Exit With    0    deploy --wait 60    unchanged
     And Operation Should End
     And The Operation Should Succeed
-    [Teardown]    Plug In And End The Story    worker-1
+    [Teardown]    Plug In And Clean Up After The Test    worker-1
 
 A New Worker Gets The Project Before It Joins
     [Documentation]    Workers that cannot get it are named, each by its own name, stay out, and do not block others.
@@ -294,7 +294,7 @@ Bring The Lab Up For Deployments
 
 End The Story And Remove Every Release
     [Documentation]    Whatever happened: nothing of a deployment is left on any node, and no operation runs.
-    End The Story
+    Clean Up After The Test
     Remove Every Release
 
 The Greeting Is Deployed
@@ -350,17 +350,17 @@ Deploying Again Should Be Refused
 Remove Worker And Every Release
     [Documentation]    For a story that added a worker.
     [Arguments]    ${worker}
-    End The Story And Remove Worker    ${worker}
+    Clean Up And Remove Worker    ${worker}
     Remove Every Release
 
-Remove The Licence And End The Story
+Remove The Licence And Clean Up After The Test
     [Documentation]    For the story that needs a licence.
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    rm -f /etc/licence
     END
     End The Story And Remove Every Release
 
-Plug In And End The Story
+Plug In And Clean Up After The Test
     [Documentation]    For a story that may leave a worker unplugged.
     [Arguments]    ${worker}
     Plug In    ${worker}

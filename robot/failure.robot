@@ -114,12 +114,12 @@ A Slow Login Only Delays A Repair
     Given Configure    ssh.connect_timeout    ${{ $timeout + 5 }}
     And Everything Runs
     And Inject Fault    slow login    worker-1
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    raylet killed    worker-1
     Then Supervisor Should Record    worker-1    repaired    within=60 s
     And Everything Should Run    within=30 s
     And Raylet Should Have Changed From    worker-1    ${before}
-    [Teardown]    End The Story
+    [Teardown]    Clean Up After The Test
 
 Lost Logins
     [Documentation]    Reported, not repaired: Ray on the node is healthy.

@@ -26,7 +26,7 @@ Login Scripts Do No Harm
     And Run On Node    worker-1    echo 'raise SystemExit("not yours")' > ~/tty.py    user=sage
     And Configure    worker.setup_commands    ["export MODULE=loaded"]
     Then Remote Command Result Should Be    worker-1    true    yes
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Raylet Should Have In Its Environment    worker-2    MODULE    loaded
     And Everything Should Run    within=1 minute
@@ -49,7 +49,7 @@ Any Login Shell Will Do
     And Login Shell Is    worker-1    tcsh
     And Login Shell Is    worker-2    zsh
     And Kill Cluster Processes On    @{NODES}
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Everything Should Run
     [Teardown]    Login Shell Is Bash On    @{NODES}
@@ -58,18 +58,18 @@ A Firewall That Lets Only Ssh In Is Named
     [Documentation]    Ray would call the worker ALIVE, and its first task would hang. The same happens when only the
     ...    ports of Ray's worker processes are closed. No raylet is left there, as Ray would give it work. The workers
     ...    have to reach the head as well, on every port of its raylet. The error names the machine to open.
-    ${address}=    The Address That The Head Has For    head
-    Given Firewall Lets Only Ssh In To    worker-2
-    And Firewall Closes The Ports Of Ray's Workers On    worker-1
+    ${address}=    Get Node Address    head
+    Given Block All Ports Except Ssh On    worker-2
+    And Block Ray Worker Ports On    worker-1
     And Configure    recovery.enabled    false
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Fail    worker-1: Ray's packets do not pass    worker-2: Ray's packets    ufw allow
     And Node Should Run Ray Processes    worker-1
     And Node Should Run Ray Processes    worker-2
-    When Firewall Refuses The Last Port Of The Raylet On    head
+    When Block The Highest Raylet Port On    head
     Then Command Should Exit With    1    start --dry-run    worker-1: Ray's packets do not pass
     ...    let ${address} accept
-    [Teardown]    No Firewall Is On    worker-1    worker-2    head
+    [Teardown]    Remove The Firewall From    worker-1    worker-2    head
 
 A Worker With Another Python Is Refused
     [Documentation]    Ray joins only nodes with the same Python version. Here a script reports 3.0.0 for the worker.
@@ -97,21 +97,21 @@ A Ray That Cannot Keep Workers Is Refused
 A Cluster That Could Not Start Again Runs On
     [Documentation]    The configuration has a mistake: a restart reports it, and stops nothing.
     [Setup]    The Cluster Is Running
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     Given Configure    head.ray_command    /nowhere/ray
     When Restart The Cluster
     Then The Operation Should Fail    /nowhere/ray    nothing was stopped
     When Restart The Head
     Then The Operation Should Fail    /nowhere/ray    nothing was stopped
     And Everything Should Run
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
     [Teardown]    Restore The Configuration
 
 The Head's Own Name May Lead To Itself
     [Documentation]    Debian's installer gives a machine's name the address 127.0.1.1, which no worker could use. How a
     ...    worker resolves the name does not matter either.
     Given The Head's Name Means The Node Itself On    head    worker-1
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And A Task Should Run On Nodes    @{NODES}
     [Teardown]    The Head's Name Means The Head On    head    worker-1
@@ -120,7 +120,7 @@ The Controller May Be The Head Itself
     [Documentation]    The head is localhost then, as in every new configuration, and workers get an address that
     ...    reaches it. Here a tunnel makes this machine's localhost the head, whose own name resolves only to itself.
     ...    The cluster can still be stopped when the configuration has the head's name again.
-    ${address}=    The Address That The Head Has For    head
+    ${address}=    Get Node Address    head
     Given A Tunnel Leads To The Head From    2222
     And The Head's Name Means The Node Itself On    head
     And Configure    head.host    localhost
@@ -149,11 +149,11 @@ A Long User Name Is Shortened
 A Firewall That Is Closed Later Ends No Work
     [Documentation]    A start names only the worker that the head can no longer reach. Its raylet keeps running.
     [Setup]    The Cluster Is Running
-    Given Firewall Closes The Ports Of Ray's Workers On    worker-1
+    Given Block Ray Worker Ports On    worker-1
     When Start Workers
     Then The Operation Should Fail Only On    worker-1
     And Node Should Run Ray Processes    worker-1    raylet
-    [Teardown]    No Firewall Is On    worker-1
+    [Teardown]    Remove The Firewall From    worker-1
 
 What Ray Says When It Does Not Start Is Passed On
     [Documentation]    Here a script in place of `ray` prints the environment that it got. A file in the home directory
@@ -177,7 +177,7 @@ Another User's Ray Is Left Alone
     ...    The token outlives a crash, a start with another one is refused, and a stop removes it.
     Given Another User Runs Ray On    worker-1
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Every Node Should Run
     And Run On Node    worker-1    find -L /tmp/ray -name '*token' -user sage -perm 600 | grep .
@@ -199,7 +199,7 @@ Clients Without Access Are Refused
     ...    reached from another machine at all.
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     And Command Should Exit With    0    config unset head.dashboard_host
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Live Ray Nodes Should Be    @{NODES}
     And The Gcs Should Refuse A Client Without The Token
@@ -220,7 +220,7 @@ Of Two People At Once The Later One Prevails
     [Documentation]    Their configurations name the head differently, so they share no lease for the same worker. The
     ...    first one's command is delayed there, and runs only during the second one's stop: it has to give up.
     [Setup]    The Cluster Is Running
-    Given Stopping Takes Long On    worker-1
+    Given Make Stopping Slow On    worker-1
     And Configure    cluster.stop_timeout    8
     And Another Person's Commands Are Held Up On    worker-1
     And Begin Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
@@ -230,7 +230,7 @@ Of Two People At Once The Later One Prevails
     And Run On Node    worker-1    rm /home/sage/held-up
     Then Operation Should End
     And The Operation Should Succeed
-    [Teardown]    End The Story
+    [Teardown]    Clean Up After The Test
 
 Two Workers May Share A Machine
     [Documentation]    Each has a name, a directory and ports of its own, and their logs do not mix in the shared home.
@@ -239,7 +239,7 @@ Two Workers May Share A Machine
     And Configure    ssh.workers    [{host: worker-1}]
     And Configure    head.dashboard    false
     And Configure    head.dashboard_port    999
-    When The Cluster Is Started
+    When Start The Cluster
     And Scale The Cluster    add    second\=sage@worker-1
     Then The Operation Should Succeed
     And Command Should Exit With    0    worker list    worker-1    second
@@ -268,7 +268,7 @@ Another Person's Commands Are Held Up On
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    touch ~/held-up
     ...    while [ -e ~/held-up ]; do sleep 0.1; done    exec python3 "$@"
     Run On Node    ${node}    echo '${program}' > ${python} && chmod +x ${python}    user=sage
-    ${address}=    The Address That The Head Has For    head
+    ${address}=    Get Node Address    head
     ${head}=    Get Setting    head
     ${ssh}=    Get Setting    ssh
     ${directory}=    Get Setting    worker.temp_dir
@@ -355,7 +355,7 @@ Ray Is Itself Again On
     [Documentation]    Nothing is left of that program, and the configuration is as it was.
     [Arguments]    ${node}
     Run On Node    ${node}    cd && rm -f says .bash_profile email.py    user=sage
-    End The Story
+    Clean Up After The Test
 
 The Gcs Should Refuse A Client Without The Token
     [Documentation]    The client is a driver on a worker.

@@ -15,7 +15,7 @@ Test Tags         lifecycle    service
 Cluster Starts From Nothing
     [Tags]    smoke
     Given The Cluster Is Stopped
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Workers Should Have Started In Parallel
     And The Active Workers Should Be    @{WORKERS}
@@ -24,7 +24,7 @@ Starting Twice Changes Nothing
     [Tags]    idempotent
     Given The Cluster Is Running
     ${before}=    Get Ray Session
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Nothing Should Have Been Started
     ${after}=    Get Ray Session
@@ -57,8 +57,8 @@ Conda Environment Is Activated Where Configured
 One Unreachable Worker Holds Up No Other
     [Tags]    destructive
     Given The Cluster Is Running
-    And Workers Are Stopped And Worker Is Unplugged    worker-2
-    When The Cluster Is Started
+    And Stop All Workers And Unplug One    worker-2
+    When Start The Cluster
     Then The Operation Should Fail Only On    worker-2
     And All Other Workers Should Be Active    worker-2
     And Node Should Be    worker-2    unreachable
@@ -67,7 +67,7 @@ One Unreachable Worker Holds Up No Other
 Restart Changes The Session And Keeps The Members
     Given The Cluster Is Running
     ${before}=    Get Ray Session
-    When The Cluster Is Restarted
+    When Restart The Cluster
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
     And Session Should Have Changed From    ${before}
@@ -75,9 +75,9 @@ Restart Changes The Session And Keeps The Members
 Cluster Starts After An Unclean Death
     [Tags]    destructive
     Given The Cluster Is Running
-    And Everything Is Killed
+    And Kill All Cluster Processes
     And Every Node Should Be    stopped
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
 
@@ -94,12 +94,12 @@ Stop Leaves Nothing Behind
 Stop Ends Nothing But The Cluster
     [Documentation]    The same user also runs another cluster, a reader of Ray's log and an editor of Ray's source.
     Given The Cluster Is Running
-    And Bystanders Run On    worker-1
+    And Start Unrelated Processes On    worker-1
     When Stop The Cluster
-    Then Bystanders Should Live On    worker-1
+    Then Unrelated Processes Should Still Run On    worker-1
     And The Operation Should Succeed
     And Node Should Be    worker-1    stopped
-    [Teardown]    Bystanders Are Gone From    worker-1
+    [Teardown]    Remove Unrelated Processes From    worker-1
 
 The Head Starts And Stops Alone
     Given The Cluster Is Stopped
@@ -115,7 +115,7 @@ The Head Starts And Stops Alone
 Stopping Twice Is No Error
     [Tags]    idempotent
     Given The Cluster Is Stopped
-    When The Cluster Is Stopped Again
+    When Stop The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be Clean
 
@@ -124,7 +124,7 @@ A Taken Head Port Is Named
     Given The Cluster Is Stopped
     ${port}=    Get Setting    head.head_port
     And Inject Fault    port taken    the head
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Fail    port ${port}    head.head_port    taken by
     And Node Should Be    head    stopped
     [Teardown]    Heal Every Fault

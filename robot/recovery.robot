@@ -7,7 +7,7 @@ Resource          ../resources/cluster.resource
 Suite Setup       Bring The Lab Up With A Running Cluster
 Suite Teardown    Leave The Lab With A Timeline
 Test Setup        Everything Runs
-Test Teardown     End The Story
+Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
 Test Tags         recovery    orchestration    destructive
@@ -28,7 +28,7 @@ A Failed Worker Is Back Without Help
 
 Repair Count Is Reset Once A Worker Is Stable
     [Documentation]    Only one repair is allowed, so the second failure would otherwise quarantine the worker.
-    Given Repairs Are Given Up After    1
+    Given Limit Repair Attempts To    1
     And Configure    recovery.stable_after    0.1
     And Start Workers    worker-1
     When Simulate Failure    worker-1
@@ -70,7 +70,7 @@ A Job Gives The Right Answer Though Two Of Three Workers Die At Once
     When Inject Fault    raylet killed    two workers
     Then Driver Script Should Answer    333283335000
     And Everything Should Run
-    [Teardown]    End The Story And Remove Worker    new-worker
+    [Teardown]    Clean Up And Remove Worker    new-worker
 
 The Cluster Forms Anew When Its Head Dies
     [Tags]    smoke
@@ -85,7 +85,7 @@ Start Replaces A Worker Of An Earlier Session
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
     And Stop The Supervisor
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     And Restart The Head
     And The Operation Should Succeed
     When Start Workers
@@ -109,10 +109,10 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
     When Restart The Cluster
     Then The Operation Should Succeed
     And Everything Should Run
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    gcs killed    the head
     Then Everything Should Run    within=90 s
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
     And A Task Should Run On Nodes    @{NODES}
     When Run On Node    head    find ~sage/.sage -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
     And Inject Fault    gcs killed    the head
@@ -120,24 +120,24 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
     And Everything Should Run    within=2 minutes
 
 A Cut Shorter Than Ray's Patience Restarts Nothing
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
     Then Supervisor Should See Node As    worker-1    lost    within=6 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
 
 A Cut Longer Than Ray's Patience Ends In A Restart
     [Documentation]    Ray calls the worker DEAD after about a minute; its raylet exits when it learns of that.
     [Tags]    slow
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
     Then Node Should Be    worker-1    cut off    within=10 s
     And Node Should Stay    worker-1    cut off    10 s
     And Supervisor Should See Node As    worker-1    lost    within=1 s
     And Node Should Be    worker-1    unreachable    within=90 s
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
     When Heal Every Fault
     Then Everything Should Run    within=1 minute
     And Raylet Should Have Changed From    worker-1    ${before}
@@ -161,18 +161,18 @@ A Busy Node Is No Hung Node
     Fault Should Be Reported    agent stopped    worker-1    6 s    its raylet hangs
 
 A Flapping Worker Is Left To Its Work
-    ${before}=    The Raylet Of    worker-2
+    ${before}=    Get Raylet Identity    worker-2
     ${silence}=    Get Setting    recovery.suspect_after
     When Flap The Network Link    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
     Then Supervisor Should Record    worker-2    observed
     And Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be The One Before    worker-2    ${before}
+    And Raylet Should Be Unchanged    worker-2    ${before}
 
 A Crash Loop Ends In Quarantine And A Person Lifts It
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
-    Given Repairs Are Given Up After    2
+    Given Limit Repair Attempts To    2
     When Simulate Failure    worker-2
     Then Worker Should Recover Automatically    worker-2    within=30 s
     And Everything Should Run    within=5 s
@@ -193,14 +193,14 @@ A Crash Loop Ends In Quarantine And A Person Lifts It
 
 A Lost Login Is Reported And Nothing Is Restarted
     [Documentation]    The SSH server of a worker is down, Ray on it is healthy.
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    sshd down    worker-1
     Then Supervisor Should Report    worker-1    sshd does not listen    within=20 s
     And Supervisor Should See Node As    worker-1    suspect    within=1 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
 
 The Cluster Outlives Its Supervisor
     [Documentation]    An operator starts a worker that died meanwhile. That also starts the supervisor again, which
@@ -268,7 +268,7 @@ A Person Goes Before A Repair
     ...    however short --wait is. A restart of both workers then fails at that one, and leaves the other stopped. The
     ...    only repair allowed from then on gives way to the operator once more, and does not count.
     Given Stop Workers    worker-2
-    And Repairs Are Given Up After    1
+    And Limit Repair Attempts To    1
     And Inject Fault    raylet crash loop    worker-1
     And Supervisor Should See Node As    worker-1    recovering    within=10 s
     When Command Should Exit With    0    worker stop worker-1 --wait 0.01
@@ -307,10 +307,10 @@ A Node That Dies While It Is Added Can Be Added Again
     When Heal Every Fault
     And Scale The Cluster    add    new-worker
     Then The Operation Should Succeed
-    [Teardown]    End The Story And Remove Worker    new-worker
+    [Teardown]    Clean Up And Remove Worker    new-worker
 
 A Worker Unplugged During The Stop Is Named
-    Given Stopping Takes Long On    worker-2
+    Given Make Stopping Slow On    worker-2
     And Begin Operation    stop
     And Operation Should Print    worker-2: stopping
     When Inject Fault    unplugged    worker-2
@@ -378,4 +378,4 @@ A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
     When Evaluate    os.kill($supervisor, signal.SIGSTOP)
     And Stop The Cluster
     Then The Operation Should Succeed
-    [Teardown]    Run Keywords    Run Keyword And Ignore Error    Kill The Supervisor    AND    End The Story
+    [Teardown]    Run Keywords    Run Keyword And Ignore Error    Kill The Supervisor    AND    Clean Up After The Test

@@ -7,7 +7,7 @@ Resource          ../resources/cluster.resource
 Suite Setup       Bring The Lab Up For Scaling
 Suite Teardown    Leave The Lab With A Timeline
 Test Setup        Only Two Workers Run
-Test Teardown     End The Story
+Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
 Test Tags         scaling    orchestration
@@ -40,7 +40,7 @@ One Joins And Leaves While A Job Runs
     Then The Operation Should Succeed
     And The Configured Workers Should Be    @{WORKERS}
     And Node Should Be Clean    ${SPARE}
-    And The Job's Answer Should Be Right
+    And Driver Script Should Finish Correctly
 
 A Busy Worker Ends Its Work Before It Leaves
     [Documentation]    It has cluster.drain_timeout seconds, whatever the other timeouts are. Ray gets this deadline.
@@ -68,7 +68,7 @@ Work Without An End Keeps No Worker
 
 A Rolling Restart Lets A Busy Worker End Its Work
     [Documentation]    The task may not be retried: a retry would hide that its worker was stopped without a drain.
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     Given Start Driver Script    work_on_node.py    worker-1    15
     When Command Should Exit With    0    worker restart --rolling worker-1
     Then Driver Script Should Answer    worker-1
@@ -84,7 +84,7 @@ A New Worker Offers Tasks What Is Configured
     Then The Operation Should Succeed
     When Start Driver Script    task_with_demands.py
     Then Driver Script Should Answer    ${SPARE}, 2 GPUs, team blue
-    [Teardown]    End The Story And Remove Worker    ${SPARE}
+    [Teardown]    Clean Up And Remove Worker    ${SPARE}
 
 Three Join At Once
     Given Scale The Cluster    remove    @{WORKERS}
@@ -135,11 +135,11 @@ A Worker Without Power Is Removed When Ray Has Given It Up
     And The Active Workers Should Be    worker-1
 
 One That Is There Already Stays As It Is
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Scale The Cluster    add    worker-1
     Then The Operation Should Succeed
     And Nothing Should Have Been Started
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
     And The Configured Workers Should Be    @{WORKERS}
 
 One That Is Not There Cannot Leave
@@ -182,7 +182,7 @@ A Stale Session Keeps Nobody Out
     And The Active Workers Should Be    @{WORKERS}    ${SPARE}
     And Run On Node    ${SPARE}    test ! -e ~/first-start    user=sage
     And Run On Node    ${SPARE}    test $(stat -c %a ~/shared) = 755 && rmdir ~/shared    user=sage
-    [Teardown]    End The Story And Remove Worker    ${SPARE}
+    [Teardown]    Clean Up And Remove Worker    ${SPARE}
 
 Another Ray Is Refused Before Anything Starts
     [Documentation]    The error names the node and both versions; the head's Ray is not touched.
@@ -218,7 +218,7 @@ Two Workers Restart One After Another Under The Supervisor's Eyes
     And At Most One Worker Should Be Down    @{WORKERS}    within=2 minutes
     And Operation Should End
     And The Operation Should Succeed
-    And The Job's Answer Should Be Right
+    And Driver Script Should Finish Correctly
     And Nothing Should Have Been Repaired
     [Teardown]    End The Supervised Story
 
@@ -244,7 +244,7 @@ Ten Workers Restart One After Another And The Job Is Unharmed
     And Operation Should End
     And The Operation Should Succeed
     And Live Ray Nodes Should Be    head    @{TEN WORKERS}
-    And The Job's Answer Should Be Right
+    And Driver Script Should Finish Correctly
     ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
@@ -257,7 +257,7 @@ Nine Of Ten Workers Leave At Once And The Last One Does The Work
     And The Configured Workers Should Be    worker-1
     And Live Ray Nodes Should Be    head    worker-1
     And Node Should Be Clean    @{TEN WORKERS}[1:]
-    And The Job's Answer Should Be Right
+    And Driver Script Should Finish Correctly
 
 
 *** Keywords ***
@@ -289,7 +289,7 @@ The Cluster Is Supervised
 End The Supervised Story
     [Documentation]    For the story that needs a supervisor.
     Stop The Supervisor
-    End The Story
+    Clean Up After The Test
 
 Adding Should Be Refused
     [Documentation]    Something is wrong with the spare: it does not join, and nothing else changes.

@@ -41,7 +41,7 @@ A Dead Dashboard Keeps No Worker Out
     When Remove Environment Variable    PYTHONHOME
     And Inject Fault    dashboard killed    the head
     And Set Environment Variable    PYTHONHOME    /nowhere
-    And The Cluster Is Started
+    And Start The Cluster
     Then The Operation Should Fail    the dashboard at    the supervisor did not start    /nowhere/lib
     And Node Should Be    worker-1    running
     [Teardown]    Stop What Was Started
@@ -51,14 +51,14 @@ What Hangs Is Started Anew Or Ends
     [Setup]    The Cluster Is Running
     Given Inject Fault    raylet stopped    worker-1
     Then All Other Workers Should Be Active    worker-1
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Node Should Be    worker-1    running
     When Configure    cluster.stop_timeout    60
     And Inject Fault    raylet stopped    worker-2
     And Stop The Cluster
     Then The Operation Should Succeed    within=30 s
-    [Teardown]    End The Story
+    [Teardown]    Clean Up After The Test
 
 A Slow Stop Ends At Its Own Timeout
     [Documentation]    The stop takes longer than cluster.answer_timeout, and ends soon after cluster.stop_timeout.
@@ -66,7 +66,7 @@ A Slow Stop Ends At Its Own Timeout
     [Setup]    The Cluster Is Running
     Given Configure    cluster.stop_timeout    10
     And Configure    cluster.answer_timeout    4
-    And Stopping Takes Long On    worker-1
+    And Make Stopping Slow On    worker-1
     When Stop Workers    worker-1
     Then The Operation Should Succeed    within=18 s
     And Command Should Exit With    0    logs worker-1 --grep SIGTERM    received SIGTERM
@@ -77,5 +77,5 @@ A Slow Stop Ends At Its Own Timeout
 Stop What Was Started
     [Documentation]    Python can start again, and nothing of the cluster runs.
     Remove Environment Variable    PYTHONHOME
-    End The Story
+    Clean Up After The Test
     The Cluster Is Stopped

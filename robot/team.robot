@@ -8,7 +8,7 @@ Resource          ../resources/team/steps.resource
 Suite Setup       Bring The Lab Up
 Suite Teardown    Leave The Lab
 Test Setup        The Team's Cluster Runs
-Test Teardown     End The Team's Story
+Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
 Test Tags         team    orchestration    destructive

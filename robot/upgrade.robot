@@ -23,12 +23,12 @@ ${AFTER}     ${{ importlib.metadata.version("ray") }}
 *** Test Cases ***
 All At Once And Back Again
     Given Install Ray    ${AFTER}    @{NODES}
-    When The Cluster Is Restarted
+    When Restart The Cluster
     Then The Operation Should Succeed
     And Every Node Should Run Ray    ${AFTER}
     And A Task Should Run On Nodes    @{NODES}
     When Install Ray    ${BEFORE}    @{NODES}
-    And The Cluster Is Restarted
+    And Restart The Cluster
     Then The Operation Should Succeed
     And Every Node Should Run Ray    ${BEFORE}
 
@@ -39,7 +39,7 @@ One After Another Is Refused
     When Restart The Cluster    rolling=True
     Then The Operation Should Fail    Ray ${AFTER}    Ray ${BEFORE}    nothing was started
     And Every Node Should Run Ray    ${BEFORE}
-    And The Job's Answer Should Be Right
+    And Driver Script Should Finish Correctly
 
 A Worker That Was Upgraded Too Early Is Not Stopped
     Given Install Ray    ${AFTER}    worker-1
@@ -49,7 +49,7 @@ A Worker That Was Upgraded Too Early Is Not Stopped
 
 A Worker That Was Forgotten Holds Up No Other
     Given Install Ray    ${AFTER}    head    worker-1
-    When The Cluster Is Restarted
+    When Restart The Cluster
     Then The Operation Should Fail Only On    worker-2
     And The Operation Should Fail    Ray ${AFTER}    Ray ${BEFORE}
     And The Active Workers Should Be    worker-1

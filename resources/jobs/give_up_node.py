@@ -1,4 +1,4 @@
-"""Have Ray call a node DEAD, whatever runs there, as after a long silence. Usage: give_up_node.py GCS_ADDRESS NODE"""
+"""Make Ray mark a running node as DEAD, as after a long silence. Usage: give_up_node.py GCS_ADDRESS NODE"""
 
 import os
 import sys

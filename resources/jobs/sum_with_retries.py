@@ -1,4 +1,4 @@
-"""Sum squares in many short tasks with retries; says when they run, and the answer. Usage: ... GCS_ADDRESS [LOST]
+"""Sum squares in many short tasks with retries; print "running", then the answer. Usage: ... GCS_ADDRESS [LOST]
 
 With LOST, one task on each worker stays unfinished until that many of them were retried: there is no answer unless
 that many workers failed while they had work of this job.
@@ -26,7 +26,7 @@ class Attempts:
         self.by_task: dict[int, int] = {}
 
     def begin(self, task: int) -> None:
-        """An attempt of this task begins."""
+        """Count one attempt of this task."""
         self.by_task[task] = self.by_task.get(task, 0) + 1
 
     def at_least(self, attempts: int) -> int:
@@ -43,7 +43,7 @@ def square_sum(begin: int, end: int) -> int:
 
 @ray.remote(max_retries=5, num_cpus=0)
 def held_square_sum(begin: int, end: int, attempts: ray.actor.ActorHandle) -> int:
-    """The same, but not before LOST of these tasks were retried."""
+    """The sum of the squares of a range, held back until LOST of these tasks have been retried."""
     ray.get(attempts.begin.remote(begin))
     while ray.get(attempts.at_least.remote(2)) < LOST:
         time.sleep(POLL_SECONDS)

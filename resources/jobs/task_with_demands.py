@@ -16,7 +16,7 @@ ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
 
 @ray.remote(num_gpus=2, resources={"fast_disk": 3}, label_selector={"zone": "east"})
 def describe() -> str:
-    """What the task finds where it runs."""
+    """Return the task's host name, number of GPUs and TEAM variable."""
     return f"{socket.gethostname()}, {len(ray.get_gpu_ids())} GPUs, team {os.environ.get('TEAM')}"
 
 

@@ -1,4 +1,4 @@
-"""Work for some seconds on one node, once; print its begin and its host. Usage: ... GCS_ADDRESS NODE SECONDS"""
+"""Run one long task on a node; print "running", then its host. Usage: ... GCS_ADDRESS NODE SECONDS"""
 
 import os
 import socket
@@ -22,17 +22,17 @@ class Signal:
         self.sent = False
 
     def send(self) -> None:
-        """It has."""
+        """Record that the work has begun."""
         self.sent = True
 
     def was_sent(self) -> bool:
-        """Whether it has."""
+        """Whether the work has begun."""
         return self.sent
 
 
 @ray.remote(max_retries=0)
 def work(signal: ray.actor.ActorHandle, seconds: float) -> str:
-    """The host name of the node, after some time; a second try would not be allowed."""
+    """Sleep, then return the node's host name. Ray may not retry this task."""
     ray.get(signal.send.remote())
     time.sleep(seconds)
     return socket.gethostname()

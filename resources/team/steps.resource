@@ -30,7 +30,7 @@ The Colleague Runs
     [Arguments]    ${command}    @{texts}
     Command Should Exit With    0    --config "${COLLEAGUE}" ${command}    @{texts}
 
-The Colleague Is Told
+The Colleague's Command Should Fail
     [Documentation]    Fails unless the colleague's command exits with status 1 and prints the texts.
     [Arguments]    ${command}    @{texts}
     Command Should Exit With    1    --config "${COLLEAGUE}" ${command}    @{texts}
@@ -38,13 +38,13 @@ The Colleague Is Told
 You Run
     [Documentation]    Runs this ``sage-cluster`` command as a process; fails unless it succeeds. Returns its output.
     [Arguments]    ${command}    ${directory}=${OUTPUT DIR}
-    ${process}=    You Begin    ${command}    ${directory}
+    ${process}=    Start Your Command    ${command}    ${directory}
     ${done}=    Wait For Process    ${process}    timeout=5 minutes    on_timeout=kill
     Should Be Equal As Integers    ${done.rc}    0    '${command}' failed: ${done.stdout} ${done.stderr}
     RETURN    ${done.stdout}
 
-You Begin
-    [Documentation]    Begins this ``sage-cluster`` command, and returns its process.
+Start Your Command
+    [Documentation]    Starts this ``sage-cluster`` command in the background, and returns its process.
     [Arguments]    ${command}    ${directory}=${OUTPUT DIR}    ${output}=${None}
     ${library}=    Get Library Instance    SageLibrary
     ${process}=    Start Process    ${{ sys.executable }}    -m    sage_cluster.cli    --config
@@ -56,8 +56,8 @@ Your Supervisor Should End
     [Arguments]    ${reason}
     Wait Until Keyword Succeeds    30 s    0.5 s    Command Should Exit With    0    journal --last 3    ${reason}
 
-Work Should Be
-    [Documentation]    Within a time, ``status`` succeeds and shows this state for a declared application or job.
+Declared Work Should Have State
+    [Documentation]    Waits until ``status`` succeeds and shows this state for a declared application or job.
     [Arguments]    ${number}    ${state}    ${within}=2 minutes
     Wait Until Keyword Succeeds
     ...    ${within}
@@ -76,8 +76,8 @@ The Jobs Are Declared
     Configure    work.jobs.endless    "echo ${unique} >> ~/endless.runs; exec sleep 86399"
     Configure    work.jobs.once    "echo ${unique} >> ~/once.runs"
 
-Runs Of Job Should Be
-    [Documentation]    The job has been started this many times on the node.
+Job Run Count Should Be
+    [Documentation]    Waits until the job has been started ``count`` times on the node.
     [Arguments]    ${job}    ${node}    ${count}
     Wait Until Keyword Succeeds    1 minute    0.5 s
     ...    Run On Node    ${node}    test "$(cat ~/${job}.runs 2> /dev/null | wc -l)" -eq ${count}    user=sage
@@ -89,7 +89,7 @@ Copies Of The Endless Job Should Be
     ...    Run On Node    ${node}    test "$(ps -C sleep -o args= | grep -c 86399)" -eq ${count}
 
 The Shop Is Declared
-    [Documentation]    A Serve application whose code lies on every node, with Serve's packages deployed.
+    [Documentation]    Declares a Serve application, copies its code to every node, and installs Serve's packages.
     Install Requirements    ray[serve]
     ${source}=    Get File    ${CURDIR}/../applications/shop/shop.py
     FOR    ${node}    IN    @{NODES}
@@ -100,15 +100,15 @@ The Shop Is Declared
     Configure    work.serve    {applications: [{name: shop, import_path: "shop:app", runtime_env: ${environment}}]}
 
 The Shop Should Answer On
-    [Documentation]    Within a time, the proxy on this node answers a request correctly.
+    [Documentation]    Waits until the Serve proxy on this node answers a request correctly.
     [Arguments]    ${node}    ${within}=2 minutes
     ${python}=    Get Setting    head.python_path
     ${ask}=    Catenate
     ...    import urllib.request as r; assert b'42' in r.urlopen('http://127.0.0.1:8000/?item=3', None, 9).read()
     Wait Until Keyword Succeeds    ${within}    1 s    Run On Node    ${node}    ${python} -S -c "${ask}"
 
-The Answers To A Stranger
-    [Documentation]    What each of Ray's ports on all nodes answers to this user on this node, who has no token.
+Get Responses Without A Token
+    [Documentation]    Queries all of Ray's ports without a token, as this user on this node. Returns the responses.
     [Arguments]    ${node}    ${user}
     ${status}=    You Run    status --json
     VAR    ${status}=    ${{ json.loads($status) }}
@@ -123,7 +123,7 @@ The Answers To A Stranger
 Stranger Should Be Refused On Every Port
     [Documentation]    Only metrics can be read. A port that has closed since it was listed does not count.
     [Arguments]    ${node}    ${user}
-    ${answers}=    The Answers To A Stranger    ${node}    ${user}
+    ${answers}=    Get Responses Without A Token    ${node}    ${user}
     Should Not Contain Any    ${answers}    served    unknown
     FOR    ${service}    IN    NodeInfoGcs    NodeManager    ObjectManager    Reporter    RayletDriver    /api/jobs/
         Should Contain    ${answers}    refused ${service}
@@ -132,14 +132,14 @@ Stranger Should Be Refused On Every Port
 Stranger Should Be Served
     [Documentation]    The control case: without a token, the GCS and Ray Client must answer any user.
     [Arguments]    ${node}    ${user}
-    ${answers}=    The Answers To A Stranger    ${node}    ${user}
+    ${answers}=    Get Responses Without A Token    ${node}    ${user}
     Should Contain    ${answers}    served NodeInfoGcs
     Should Contain    ${answers}    served RayletDriver
 
 The Dashboard Link Should Log One Browser In
     [Documentation]    ``sage-cluster dashboard`` prints a link; only its first visitor may then list the jobs.
     Create File    ${TEAM}/link.txt
-    ${process}=    You Begin    dashboard --port 0    output=${TEAM}/link.txt
+    ${process}=    Start Your Command    dashboard --port 0    output=${TEAM}/link.txt
     Wait Until Keyword Succeeds    30 s    0.2 s    File Should Not Be Empty    ${TEAM}/link.txt
     ${link}=    Get File    ${TEAM}/link.txt
     FOR    ${expected}    IN    200    401
@@ -151,7 +151,7 @@ The Dashboard Link Should Log One Browser In
     [Teardown]    Terminate Process    ${process}
 
 Events Should Have Been
-    [Documentation]    Within a time, the event command has received these events for the node, in this order.
+    [Documentation]    Waits until the event command has received these events for the node, in this order.
     [Arguments]    ${node}    @{events}
     Wait Until Keyword Succeeds    1 minute    0.5 s    The Events So Far Should Be    ${node}    ${events}
 
@@ -163,7 +163,7 @@ The Events So Far Should Be
     Lists Should Be Equal    ${seen}    ${events}
 
 Metrics Should Contain
-    [Documentation]    Within a time, the supervisor's metrics on this machine's loopback address have this line.
+    [Documentation]    Waits until the supervisor's metrics, read on this machine's loopback address, have this line.
     [Arguments]    ${line}
     ${port}=    Get Setting    recovery.metrics_port
     ${read}=    Catenate    urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -179,15 +179,15 @@ The Head Has Systemd
     Run On Node    head    loginctl enable-linger sage
     Fetch Wheels    sage-cluster
 
-The Head Is As Before
-    [Documentation]    No service of the cluster's user is left.
+Remove The Supervisor Service
+    [Documentation]    Uninstalls the supervisor service and stops all other services of the cluster's user.
     Command Should Exit With    0    --wait 60 supervisor uninstall
     Run On Node    head    test ! -d /run/systemd/system || loginctl disable-linger sage
     Run On Node
     ...    head
     ...    test ! -d /run/systemd/system || systemctl stop user@$(id -u sage) user-runtime-dir@$(id -u sage)
 
-Keys Of The Supervisor Should Be
+Supervisor Key Count Should Be
     [Documentation]    Every node accepts this many keys of a supervisor, and none has your private key.
     [Arguments]    ${count}
     ${path}=    Get Setting    ssh.key_path
@@ -238,13 +238,14 @@ The Witnesses Lose The Lease
     END
 
 Your Start Should Be Refused
-    [Documentation]    Lets the process of `You Hold The Lease Before Starting` go on.
+    [Documentation]    Resumes the process of `You Hold The Lease Before Starting`. Fails unless its start is refused.
     [Arguments]    ${process}
     ${output}=    Evaluate    $process.communicate(timeout=120)[0].decode()
     Should Contain    ${output}    an operator stopped this node
 
 The Colleague Should Complete
-    [Documentation]    Ends your command at this progress message. The colleague is told to repeat it, and does.
+    [Documentation]    Aborts your command at this progress message. The colleague's ``status`` must advise repeating
+    ...    the command, and repeating it must succeed.
     [Arguments]    ${command}    ${progress}    ${ending}
     Begin Operation    --wait    60    @{{ $command.split() }}
     Operation Should Print    ${progress}
@@ -260,9 +261,9 @@ The Colleague Should Complete
 Undo The Colleague's Changes And Clean Up
     [Documentation]    Test teardown for tests in which the colleague adds or removes workers.
     Command Should Exit With    0    --wait 60 reconcile --from-file
-    End The Team's Story
+    Clean Up After The Team Test
 
-End The Team's Story
+Clean Up After The Team Test
     [Documentation]    Test teardown: heals all faults, resumes and stops the cluster, and restores the configuration.
     [Timeout]    4 minutes
     Kill Background Operations
@@ -275,3 +276,45 @@ End The Team's Story
     The Colleague Runs    --wait 60 stop
     Ensure The Cluster Is Stopped
     Restore The Configuration
+
+# Former names, kept for existing suites.
+
+The Colleague Is Told
+    [Documentation]    *DEPRECATED* Use `The Colleague's Command Should Fail`.
+    [Arguments]    ${command}    @{texts}
+    The Colleague's Command Should Fail    ${command}    @{texts}
+
+You Begin
+    [Documentation]    *DEPRECATED* Use `Start Your Command`.
+    [Arguments]    ${command}    ${directory}=${OUTPUT DIR}    ${output}=${None}
+    ${value}=    Start Your Command    ${command}    ${directory}    ${output}
+    RETURN    ${value}
+
+Work Should Be
+    [Documentation]    *DEPRECATED* Use `Declared Work Should Have State`.
+    [Arguments]    ${number}    ${state}    ${within}=2 minutes
+    Declared Work Should Have State    ${number}    ${state}    ${within}
+
+Runs Of Job Should Be
+    [Documentation]    *DEPRECATED* Use `Job Run Count Should Be`.
+    [Arguments]    ${job}    ${node}    ${count}
+    Job Run Count Should Be    ${job}    ${node}    ${count}
+
+The Answers To A Stranger
+    [Documentation]    *DEPRECATED* Use `Get Responses Without A Token`.
+    [Arguments]    ${node}    ${user}
+    ${value}=    Get Responses Without A Token    ${node}    ${user}
+    RETURN    ${value}
+
+The Head Is As Before
+    [Documentation]    *DEPRECATED* Use `Remove The Supervisor Service`.
+    Remove The Supervisor Service
+
+Keys Of The Supervisor Should Be
+    [Documentation]    *DEPRECATED* Use `Supervisor Key Count Should Be`.
+    [Arguments]    ${count}
+    Supervisor Key Count Should Be    ${count}
+
+End The Team's Story
+    [Documentation]    *DEPRECATED* Use `Clean Up After The Team Test`.
+    Clean Up After The Team Test

@@ -1,5 +1,5 @@
-# What the reproductions have in common. SSH_CONFIG is the lab's OpenSSH configuration, RAY_PROGRAMS where they have Ray.
-# A reproduction ends by itself where Ray is right, and by 'shows' where the bug is there; anything else is no result.
+# Helpers for the reproductions. SSH_CONFIG is the lab's OpenSSH configuration, RAY_PROGRAMS the nodes' directory with ray.
+# A reproduction exits with 0 if Ray is correct, and calls 'shows' if the bug is present; any other exit is inconclusive.
 on() {   # NODE COMMAND...: run it in a shell there
     # Ray wants a token since 2.61, by default.
     ssh -F "$SSH_CONFIG" "$1" "PATH=$RAY_PROGRAMS:\$PATH; export RAY_AUTH_MODE=disabled; ${*:2}"

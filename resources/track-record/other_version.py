@@ -1,4 +1,4 @@
-"""`ray start` by a Ray that takes itself for another version."""
+"""Run `ray start` with a Ray that reports a different version."""
 
 import sys
 

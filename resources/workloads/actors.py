@@ -22,7 +22,7 @@ counters: list[tuple[str, ray.actor.ActorHandle]] = []
 
 
 async def begin(run: str) -> None:
-    """Start them where no driver is."""
+    """Start the counters on all nodes except the driver's."""
     here = ray.get_runtime_context().get_node_id()
     for node in ray.nodes():
         if node["Alive"] and node["NodeID"] != here:
@@ -34,7 +34,7 @@ async def begin(run: str) -> None:
 
 
 async def answer(request: Request) -> dict[str, str | int]:
-    """Let one of them count."""
+    """Call one of the counters."""
     key, counter = counters[request.number % len(counters)]
     request.ask(key=key, again=False)
     return await counter.add.remote(request.id)

@@ -24,7 +24,7 @@ Answer = TypeVar("Answer")
 
 
 async def ask(question: Callable[[JobSubmissionClient], Answer]) -> Answer:
-    """What the dashboard answers, asked again while it is away, as `ray job submit` is by people."""
+    """Return the dashboard's response. Retry while it is down, as a user of `ray job submit` would."""
     address = f"http://{ray._private.worker.global_worker.node.webui_url}"
     while True:
         try:
@@ -34,7 +34,7 @@ async def ask(question: Callable[[JobSubmissionClient], Answer]) -> Answer:
 
 
 async def answer(request: Request) -> list[str | int]:
-    """Submit one, wait for its end, and read its log."""
+    """Submit a job, wait until it ends, and read its log."""
     job = request.id.replace(" ", "-")
     program = f"python3 -c 'for line in range({LINES}): print(\"{job}\", line)'"
     request.ask(expects=["SUCCEEDED", LINES])

@@ -22,7 +22,7 @@ Coordinator = ray.remote(**COUNTER)(Counter)
 
 
 async def begin(run: str) -> None:
-    """Start it on the last worker."""
+    """Start the actor on the last worker."""
     last = max((node for node in ray.nodes() if node["Alive"]), key=lambda node: node["NodeName"])
     there = NodeAffinitySchedulingStrategy(last["NodeID"], soft=True)
     coordinator = Coordinator.options(name=NAME, lifetime="detached", scheduling_strategy=there).remote(run, NAME)
@@ -30,12 +30,12 @@ async def begin(run: str) -> None:
 
 
 async def answer(request: Request) -> dict[str, str | int]:
-    """Find it, and call it."""
+    """Look the actor up by name, and call it."""
     request.ask(key=NAME, again=False)
     coordinator = await asyncio.to_thread(ray.get_actor, NAME)
     return await coordinator.add.remote(request.id)
 
 
 async def end(_run: str) -> None:
-    """It would outlive its driver."""
+    """Kill the detached actor, which would outlive its driver."""
     ray.kill(await asyncio.to_thread(ray.get_actor, NAME))

@@ -23,7 +23,7 @@ held: list[ray.ObjectRef] = []
 
 
 def content(number: int) -> bytes:
-    """What an object has in it."""
+    """The expected content of an object."""
     seed = hashlib.sha256(str(number).encode()).digest()
     return seed * (BYTES // len(seed))
 
@@ -42,14 +42,14 @@ def read(run: str, request: str, data: bytes) -> str:
 
 
 async def begin(run: str) -> None:
-    """Make them all."""
+    """Create all objects."""
     for number in range(OBJECTS):
         held.append(make.remote(number))
         await read.remote(run, "begin", held[-1])
 
 
 async def answer(request: Request) -> str:
-    """Read one, and put a new one in its place."""
+    """Read an object, and replace it with a new one."""
     number = request.number % OBJECTS
     old, held[number] = held[number], make.remote(number)
     request.ask(expects=hashlib.sha256(content(number)).hexdigest(), key=f"object {number}")

@@ -1,7 +1,7 @@
 """Tasks in a placement group of two bundles on different nodes.
 
-Ray promises: with STRICT_SPREAD the places of a group are on nodes of their own, also after one of these nodes died and
-its place was given to another.
+Ray promises: with STRICT_SPREAD the bundles of a group are on different nodes, also after one of these nodes died and
+its bundle was moved to another.
 https://docs.ray.io/en/latest/ray-core/scheduling/placement-group.html
 """
 
@@ -26,30 +26,30 @@ groups: list[PlacementGroup] = []
 
 @ray.remote(num_cpus=0, memory=BYTES)
 def where(run: str, request: str) -> str:
-    """The node that this place is on."""
+    """The node of this task's bundle."""
     with executing(run, request):
         return ray.get_runtime_context().get_node_id()
 
 
 async def nodes(run: str, request: str) -> int:
-    """On how many nodes the places are."""
+    """Count the distinct nodes that hold the bundles."""
     places = [PlacementGroupSchedulingStrategy(groups[0], placement_group_bundle_index=i) for i in range(PLACES)]
     found = [where.options(scheduling_strategy=place).remote(run, request) for place in places]
     return len(set(await asyncio.gather(*found)))
 
 
 async def begin(run: str) -> None:
-    """Reserve the places, and let each have a process."""
+    """Create the placement group, and start a process in each bundle."""
     groups.append(placement_group([{"memory": BYTES}] * PLACES, strategy="STRICT_SPREAD"))
     await nodes(run, "begin")
 
 
 async def answer(request: Request) -> int:
-    """Look where they are."""
+    """Check that the bundles are on different nodes."""
     request.ask(expects=PLACES)
     return await nodes(request.run, request.id)
 
 
 async def end(_run: str) -> None:
-    """Give them back."""
+    """Remove the placement group."""
     remove_placement_group(groups[0])

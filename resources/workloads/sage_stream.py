@@ -1,8 +1,8 @@
 """A SAGE stream that partitions numbers by key across all nodes, and squares them.
 
-SAGE promises nothing for the death of a node: its operators are actors that Ray does not start again, so the stream
-stands still, and nobody is told. Who needs the answers has to submit it anew when none comes, and to send again what is
-open, as this program does: then each number comes out, and right.
+SAGE promises nothing when a node dies: its operators are actors that Ray does not restart, so the stream stalls without
+an error. The client must resubmit a silent stream and resend the unanswered numbers, as this program does. Then every
+number gets a correct answer.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 EVERY_SECONDS = 0.5
 SLOW_SECONDS = 3.0
 PATIENCE_SECONDS = 5.0
-"""A stream that gave no answer for so long is taken for dead."""
+"""A stream that is silent for this long counts as dead."""
 POLL_SECONDS = 0.5
 KEYS = 16
 
@@ -73,7 +73,7 @@ def delete(job: str) -> None:
 
 @ray.remote(num_cpus=0)
 class Ends:
-    """Both ends of the stream: numbers wait here for it, and who asked waits for what comes out of it."""
+    """The stream's source and sink: queues the input numbers, and hands the results to the waiting callers."""
 
     def __init__(self, run: str) -> None:
         self._run = run
@@ -98,7 +98,7 @@ class Ends:
             return None
 
     async def give(self, request: str, answer: int) -> None:
-        """What came out; a number that was sent twice may do so twice."""
+        """Receive a result. A number that was sent twice may produce two."""
         self._heard = time.monotonic()
         if request in self._open:
             self._open.pop(request)[1].set_result(answer)
@@ -127,7 +127,7 @@ streams: list[ray.actor.ActorHandle] = []
 
 
 async def begin(run: str) -> None:
-    """Submit it from here, and see one answer."""
+    """Submit the stream from the driver's node, and wait for one answer."""
     here = NodeAffinitySchedulingStrategy(ray.get_runtime_context().get_node_id(), soft=False)
     streams.append(Ends.options(scheduling_strategy=here).remote(run))
     streams[0].keep_going.remote()
@@ -141,6 +141,6 @@ async def answer(request: Request) -> int:
 
 
 async def end(_run: str) -> None:
-    """SAGE's actors would outlive their driver."""
+    """Stop the stream, because SAGE's actors would outlive their driver."""
     await streams[0].stop.remote()
     ray.kill(await asyncio.to_thread(ray.get_actor, "global_ray_queue_manager", "sage_global"))

@@ -27,7 +27,7 @@ def square(run: str, request: str, number: int) -> int:
 
 
 async def begin(run: str) -> None:
-    """Let each node have a process for them."""
+    """Warm up a worker process on each node."""
     await asyncio.gather(*(square.remote(run, "begin", 0) for _ in ray.nodes()))
 
 

@@ -1,7 +1,7 @@
 """HTTP requests to an actor, which is looked up by name each time.
 
-Ray promises: with max_restarts the actor is started again when its process or its node dies. Who asks meanwhile gets an
-error, so what counts is how many requests are answered, and how long nobody is.
+Ray promises: with max_restarts the actor is started again when its process or its node dies. Meanwhile clients get an
+error, so what counts is how many requests are answered, and how long the outage lasts.
 https://docs.ray.io/en/latest/ray-core/fault_tolerance/actors.html
 """
 
@@ -43,7 +43,7 @@ class Square(BaseHTTPRequestHandler):
 
 @ray.remote(**COUNTER)
 class Service:
-    """Serves from its begin to its end."""
+    """An actor that runs an HTTP server for its whole lifetime."""
 
     def __init__(self, run: str) -> None:
         Square.run = run
@@ -51,13 +51,13 @@ class Service:
         Thread(target=self._server.serve_forever, daemon=True).start()
 
     def address(self) -> str:
-        """Where it listens."""
+        """The server's address."""
         host, port = self._server.server_address[:2]
         return f"http://{host}:{port}"
 
 
 async def begin(run: str) -> None:
-    """Start it on any other node than this one: a fault of its node must not hit those who ask it."""
+    """Start the service away from the driver's node, so that a fault on its node does not hit the clients."""
     own = ray.get_runtime_context().get_node_id()
     has_others = any(node["Alive"] and node["NodeID"] != own for node in ray.nodes())
     elsewhere = {"ray.io/node-id": f"!{own}"} if has_others else {}
@@ -66,7 +66,7 @@ async def begin(run: str) -> None:
 
 
 async def answer(request: Request) -> int:
-    """Look it up, and ask it for one square."""
+    """Look the service up by name, and request one square."""
     request.ask(expects=request.number**2, again=False)
     service = await asyncio.to_thread(ray.get_actor, NAME)
     url = f"{await service.address.remote()}/{quote(request.id)}/{request.number}"
@@ -74,5 +74,5 @@ async def answer(request: Request) -> int:
 
 
 async def end(_run: str) -> None:
-    """It would outlive its driver."""
+    """Kill the detached actor, which would outlive its driver."""
     ray.kill(await asyncio.to_thread(ray.get_actor, NAME))

@@ -31,7 +31,7 @@ Language: zh-CN
     ...
     ...    | 作业开始 | rounds_until_told.py |
     ...    | 作业的答案应正确 |
-    The Job's Answer Should Be Right
+    Driver Script Should Finish Correctly
 
 离开实验环境并留下时间线
     [说明]    用例集终程：先“显示时间线”，再“离开实验环境”。两分钟内无法拆除实验环境则失败。
@@ -53,23 +53,16 @@ Language: zh-CN
     The Cluster Is Running
 
 集群被启动
-    [说明]    与“启动集群”相同。集群忙则失败；结果用“操作应成功”检查。
-    ...
-    ...    | 当 集群被启动 |
-    ...    | 那么 操作应成功 |
-    The Cluster Is Started
+    [说明]    *DEPRECATED* 请改用“启动集群”。
+    启动集群
 
 集群再次被停止
-    [说明]    与“停止集群”相同。集群忙则失败；结果用“操作应成功”检查。
-    ...
-    ...    | 当 集群再次被停止 |
-    The Cluster Is Stopped Again
+    [说明]    *DEPRECATED* 请改用“停止集群”。
+    停止集群
 
 集群被重启
-    [说明]    与“重启集群”相同。集群忙则失败；结果用“操作应成功”检查。
-    ...
-    ...    | 当 集群被重启 |
-    The Cluster Is Restarted
+    [说明]    *DEPRECATED* 请改用“重启集群”。
+    重启集群
 
 每个节点都应在运行
     [说明]    集群状态、Ray 和各节点的进程应一致表明所有节点都在运行，否则失败。
@@ -87,7 +80,7 @@ Language: zh-CN
     [说明]    用 SIGKILL 杀死所有节点上集群的进程。仍有进程，或有节点没有留下会话文件，则失败。
     ...
     ...    | 所有进程被强制杀死 |
-    Everything Is Killed
+    Kill All Cluster Processes
 
 一切都被杀死
     [说明]    *DEPRECATED* 请改用“所有进程被强制杀死”。
@@ -106,7 +99,7 @@ Language: zh-CN
     ...    | 工作节点全部停止且其中一个被拔掉网线 | worker-2 |
     [标签]    left-broken
     [参数]    ${工作节点}
-    Workers Are Stopped And Worker Is Unplugged    ${工作节点}
+    Stop All Workers And Unplug One    ${工作节点}
 
 其他工作节点应全部活跃
     [说明]    正在运行的应恰好是除这一个以外的所有工作节点，否则失败。
@@ -133,7 +126,7 @@ Language: zh-CN
     ...
     ...    | 结束场景 |
     [超时]    2 minutes
-    End The Story
+    Clean Up After The Test
 
 结束场景并移除工作节点
     [说明]    与“结束场景”相同，并移除用例添加的工作节点。集群忙时也会失败。
@@ -141,14 +134,14 @@ Language: zh-CN
     ...    | 结束场景并移除工作节点 | new-worker |
     [参数]    ${工作节点}
     [超时]    2 minutes
-    End The Story And Remove Worker    ${工作节点}
+    Clean Up And Remove Worker    ${工作节点}
 
 若干次修复无效后放弃
     [说明]    让监督进程在这么多次修复无效后隔离节点，并缩短退避和启动超时。次数无效则失败。
     ...
     ...    | 若干次修复无效后放弃 | 2 |
     [参数]    ${次数}
-    Repairs Are Given Up After    ${次数}
+    Limit Repair Attempts To    ${次数}
 
 另一个集群在运行
     [说明]    以这个用户在节点的 6600 端口启动另一个 Ray 集群的头节点。一分钟内没有启动则失败。
@@ -162,35 +155,35 @@ Language: zh-CN
     ...
     ...    | 无关的进程在运行 | worker-1 |
     [参数]    ${节点}
-    Bystanders Run On    ${节点}
+    Start Unrelated Processes On    ${节点}
 
 无关的进程应仍在运行
     [说明]    “无关的进程在运行”启动的进程有任何一个已结束则失败。
     ...
     ...    | 无关的进程应仍在运行 | worker-1 |
     [参数]    ${节点}
-    Bystanders Should Live On    ${节点}
+    Unrelated Processes Should Still Run On    ${节点}
 
 无关的进程已清除
     [说明]    清除“无关的进程在运行”留下的进程和文件，并停止该用户的所有 Ray。其中 Ray 以外的进程已经结束则失败。
     ...
     ...    | 无关的进程已清除 | worker-1 |
     [参数]    ${节点}
-    Bystanders Are Gone From    ${节点}
+    Remove Unrelated Processes From    ${节点}
 
 停止过程很久的节点
     [说明]    在节点上添加一个两分钟内忽略 SIGTERM 的集群进程，停止时只能强制杀死。节点上没有 raylet 则失败。
     ...
     ...    | 停止过程很久的节点 | worker-2 |
     [参数]    ${节点}
-    Stopping Takes Long On    ${节点}
+    Make Stopping Slow On    ${节点}
 
 头节点所知的地址
     [说明]    返回节点名在头节点上解析到的 IPv4 地址；解析失败则返回空值。
     ...
     ...    | \${地址}= | 头节点所知的地址 | worker-1 |
     [参数]    ${节点}
-    ${地址}=    The Address That The Head Has For    ${节点}
+    ${地址}=    Get Node Address    ${节点}
     RETURN    ${地址}
 
 节点的raylet
@@ -198,7 +191,7 @@ Language: zh-CN
     ...
     ...    | \${之前}= | 节点的raylet | worker-1 |
     [参数]    ${节点}
-    ${raylet}=    The Raylet Of    ${节点}
+    ${raylet}=    Get Raylet Identity    ${节点}
     RETURN    ${raylet}
 
 raylet应仍是之前的
@@ -206,7 +199,7 @@ raylet应仍是之前的
     ...
     ...    | raylet应仍是之前的 | worker-1 | \${之前} |
     [参数]    ${节点}    ${之前}
-    Raylet Should Be The One Before    ${节点}    ${之前}
+    Raylet Should Be Unchanged    ${节点}    ${之前}
 
 raylet应已不同于
     [说明]    节点上应有 raylet，且不是之前“节点的raylet”返回的那个，否则失败。

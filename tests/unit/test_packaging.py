@@ -73,7 +73,7 @@ def test_a_new_project_finds_the_installed_vocabulary(site, tmp_path):
 @pytest.mark.parametrize(
     ("command", "status", "text"),
     [
-        ("sage_lab.cli vocabulary bystanders", 0, "Bystanders Run On"),
+        ("sage_lab.cli vocabulary unrelated", 0, "Start Unrelated Processes On"),
         ("sage_test.running.cli plan lifecycle", 0, "Cluster Starts From Nothing"),
         ("sage_test.running.cli defects --list", 1, "in a clone"),
     ],

@@ -24,7 +24,7 @@ INTERRUPTED = 128 + signal.SIGINT
 class BackgroundKeywords(Component):
     """Background operations.
 
-    Put `Kill Background Operations` or `End The Story` in the teardown of a test that begins one.
+    Put `Kill Background Operations` or `Clean Up After The Test` in the teardown of a test that begins one.
     """
 
     def __init__(self, context: Context) -> None:

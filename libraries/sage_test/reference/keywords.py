@@ -66,13 +66,13 @@ class Keyword:
 def keywords() -> list[Keyword]:
     """Those of the library, group by group, without deprecated ones, and those of each resource in ``resources/``."""
     group_of, chinese = groups(), {english: name for english, (name, _) in words().keywords.items()}
-    current = [one for one in LibraryDocumentation("SageLibrary").keywords if not one.deprecated]
+    current = _current("SageLibrary")
     found = [_keyword(one, group_of[one.name], chinese) for one in current]
     order = list(dict.fromkeys(group_of.values()))
     found.sort(key=lambda keyword: (order.index(keyword.group), keyword.name))
     for path in resources():
         group, chinese = str(path.relative_to(ROOT)), words_of_resource(path.name)
-        more = [_keyword(one, group, chinese) for one in LibraryDocumentation(str(path)).keywords]
+        more = [_keyword(one, group, chinese) for one in _current(path)]
         found += sorted(more, key=lambda keyword: keyword.name)
     return found
 
@@ -112,9 +112,9 @@ def write_page(path: Path) -> None:
     group_of = groups()
     for keyword in page.keywords:
         keyword.tags.add([group_of[keyword.name]])
-    found = list(page.keywords)
+    found = [keyword for keyword in page.keywords if not keyword.deprecated]
     for resource in resources():
-        more = LibraryDocumentation(str(resource)).keywords
+        more = _current(resource)
         for keyword in more:
             keyword.tags.add([f"resources/{resource.name}"])
         found += more
@@ -124,6 +124,11 @@ def write_page(path: Path) -> None:
     page.source = None
     path.parent.mkdir(parents=True, exist_ok=True)
     page.save(str(path), "HTML")
+
+
+def _current(source: str | Path) -> list[Any]:
+    """Libdoc's keywords of a library or resource, without the deprecated ones."""
+    return [keyword for keyword in LibraryDocumentation(str(source)).keywords if not keyword.deprecated]
 
 
 def _keyword(one: Any, group: str, chinese: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints

@@ -160,6 +160,6 @@ def test_the_twin_of_the_lifecycle_suite_says_the_same() -> None:
 
 def test_every_word_of_the_resource_has_its_chinese_one() -> None:
     keywords = LibraryDocumentation(str(ROOT / "resources/cluster.resource")).keywords
-    assert sorted(words_of_resource("cluster.resource")) == sorted(keyword.name for keyword in keywords), (
-        f"add it to {RESOURCE}"
-    )
+    assert sorted(words_of_resource("cluster.resource")) == sorted(
+        keyword.name for keyword in keywords if not keyword.deprecated
+    ), f"add it to {RESOURCE}"

@@ -27,7 +27,7 @@ WRONG = {
     "unknown value": "| Node Should Be | head | asleep |",
     "unknown option": "| Inject Fault | lossy | head | share=30 |",
     "missing file": "| Submit Job | python no_such_script.py |",
-    "argument of a resource": "| The Raylet Of | head | worker-1 |",
+    "argument of a resource": "| Get Raylet Identity | head | worker-1 |",
 }
 
 
