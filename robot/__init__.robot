@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     Acceptance of a Ray cluster and its managers on the nodes of a lab.
+Documentation     Acceptance tests for a Ray cluster and its managers on the nodes of a lab.
 ...               All suites below share one lab.
 
 Resource          ../resources/cluster.resource

@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation     `sage-cluster` as a person types it: exit status, output, and what it did to which node.
-...               One running cluster serves all read-only rows.
+Documentation     Tests the `sage-cluster` commands: their exit status, their output and the nodes they affect. All
+...               read-only rows share one running cluster.
 
 Resource          ../resources/cluster.resource
 
@@ -13,10 +13,10 @@ Test Tags         command-line    service
 
 
 *** Test Cases ***
-Questions Are Answered
+Read-Only Commands Print The Expected Output
     [Tags]    smoke
     [Template]    Command Should Exit With
-    # STATUS    COMMAND    WORDS OF THE ANSWER
+    # STATUS    COMMAND    EXPECTED OUTPUT
     0    status    worker-2    running    ALIVE    1 CPU
     0    head status    head    running
     0    worker status    worker-1    worker-2    running
@@ -35,37 +35,38 @@ Questions Are Answered
     0    --version    version
     0    scale --help    HOST[:PORT]    Examples
 
-The Information Has The Head's Own Port
-    [Documentation]    It also has the address at which other machines reach the head, however they resolve its name.
+Info Shows The Configured Head Port
+    [Documentation]    The output also has the address at which other machines reach the head, however they resolve its
+    ...    name.
     ${port}=    Get Setting    head.head_port
     ${address}=    Get Node Address    head
     Command Should Exit With    0    info    gcs_address    ${address}:${port}
 
-The Head May Be Written In Another Way
+Head Is Recognised By Its Address
     [Documentation]    A head named by its address is still the head of the same cluster, which can be stopped.
     ${address}=    Get Node Address    head
     Given Configure    head.host    ${address}
     Then Command Should Exit With    0    stop --dry-run    worker-1    end
     [Teardown]    Restore The Configuration
 
-One Machine Is Not Taken For Two
+Two Workers In One Directory Of A Machine Are Refused
     [Documentation]    Two workers with the same directory on one machine would end each other's Ray.
     ${directory}=    Get Setting    worker.temp_dir
     Given Configure    ssh.workers    [{host: worker-1}, {host: worker-1, name: second, temp_dir: "${directory}"}]
     Then Command Should Exit With    1    start --dry-run    the Ray of another node, 'worker-1', runs on this machine
     [Teardown]    Restore The Configuration
 
-A Plan Names Every Step
+Dry Run Lists Every Step
     Command Should Exit With    0    restart --dry-run    , then start Ray
     Json Output Should Have    restart --dry-run    nodes.2.details.already_running    false
     Command Should Exit With    0    scale add new-worker --dry-run    start Ray, then put it into the configuration
     Command Should Exit With    0    scale remove worker-1 --dry-run    drain it, then end    , then take it out of the
 
-What Cannot Be Done Says Why
+Failing Commands Explain The Error
     [Documentation]    Exit status 1, and the error says what to do. Nothing on any node changes.
     [Tags]    smoke
     [Template]    Command Should Exit With
-    # STATUS    COMMAND    WORDS OF THE ERROR
+    # STATUS    COMMAND    EXPECTED ERROR
     1    worker start worker-9    no worker worker-9    worker-1, worker-2
     1    worker stop worker-1 worker-9    no worker worker-9
     1    logs worker-9    no node worker-9    worker-1, worker-2
@@ -81,8 +82,8 @@ What Cannot Be Done Says Why
     1    deploy --rollback    worker-1
 
 A Token That Others Can Read Is Refused
-    [Documentation]    Whoever has the token can run code on the nodes. Here the file's group can read it. One written
-    ...    by hand, with a newline, is accepted if only its owner can read it; but Ray was started without it.
+    [Documentation]    The token lets anyone run code on the nodes, so a group-readable file is refused. A private,
+    ...    hand-written token with a newline is accepted; the dry run then fails because Ray was started without it.
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     And Make Key    ${OUTPUT DIR}/token
     And Evaluate    os.chmod($output_dir + "/token", 0o640)
@@ -92,11 +93,11 @@ A Token That Others Can Read Is Refused
     Then Command Should Exit With    1    start --dry-run    another authentication than configured
     [Teardown]    Restore The Configuration
 
-Wrong Use Is Refused
+Invalid Arguments Cause A Usage Error
     [Documentation]    Exit status 2, and the usage.
     [Tags]    smoke
     [Template]    Command Should Exit With
-    # STATUS    COMMAND    WORDS OF THE ERROR
+    # STATUS    COMMAND    EXPECTED ERROR
     2    begin    No such command
     2    scale grow worker-1    'add', 'remove'
     2    scale add    HOST
@@ -109,7 +110,7 @@ Wrong Use Is Refused
     2    config set head.head_port    VALUE
     2    deploy --rollback --dry-run    --rollback
 
-Programs Read The Answers
+JSON Output Has The Expected Values
     [Tags]    smoke
     [Template]    Json Output Should Have
     # COMMAND    KEY    VALUE
@@ -123,7 +124,7 @@ Programs Read The Answers
     config get head.host    ${EMPTY}    head
     journal --last 1    0.event    end
 
-Operations Touch What They Name
+Operations Affect Only The Named Nodes
     [Documentation]    Each row starts where the previous one ended. Nodes that are not named keep running untouched.
     [Template]    Command Should Affect Only
     # COMMAND    TOUCHED    RUNNING AFTERWARDS
@@ -145,8 +146,8 @@ Operations Touch What They Name
     [Teardown]    Restore The Configuration
 
 A Log Is Followed As It Grows
-    [Documentation]    It begins with the last lines, and none is lost. Lines written in two pieces are shown whole,
-    ...    bytes that are not UTF-8 do no harm, and when Ray begins a new file, that one is followed.
+    [Documentation]    The output begins with the last lines and loses none. A line written in two pieces is shown
+    ...    whole, invalid UTF-8 does no harm, and log rotation is followed.
     ${directory}=    Get Setting    head.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/followed.log'
     Given Run On Node    head    printf 'begun \\377\\nlast\\n' > ${log}    user=sage
@@ -163,7 +164,7 @@ A Log Is Followed As It Grows
     Then Operation Should Print    in a new file    within=20 s
     [Teardown]    Interrupt The Operation
 
-The Log Of A Worker Is Its Own
+Logs Are Read From The Named Worker
     ${directory}=    Get Setting    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
     Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
@@ -173,7 +174,7 @@ The Log Of A Worker Is Its Own
     Then Operation Should Print    of the second\nand more    within=5 s
     [Teardown]    Interrupt The Operation
 
-A Cluster Whose Head Does Not Answer Is Left Alone
+Restart Stops Nothing If The Head Is Unreachable
     [Documentation]    The workers keep running; the check after every operation verifies that.
     Given Configure    head.ssh_port    2222
     When Restart The Cluster
@@ -182,7 +183,7 @@ A Cluster Whose Head Does Not Answer Is Left Alone
     Then The Operation Should Fail    head    nothing listens on this port
     [Teardown]    Restore The Configuration
 
-An Interrupted Operation Says How Far It Came
+Interrupted Operation Reports Its Progress
     Given Make Stopping Slow On    worker-2
     And Begin Operation    worker    stop    worker-2
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-2    ! pgrep -x raylet
@@ -193,12 +194,12 @@ An Interrupted Operation Says How Far It Came
 Status Names A Missing Worker
     [Setup]    Only The Second Worker Runs
     [Template]    Command Should Exit With
-    # STATUS    COMMAND    WORDS OF THE ANSWER
+    # STATUS    COMMAND    EXPECTED OUTPUT
     1    status    worker-1    stopped    worker-2    running
     1    worker status    worker-1    stopped    worker-2    running
     0    head status    running
 
-A Foreign Worker Is Named And Drained
+Unconfigured Worker Is Reported And Drained
     [Documentation]    Ray was started on a machine that is not in the configuration. It is drained even while a
     ...    configured worker does not answer. That worker does not block a restart of the others; a rolling restart is
     ...    refused until it is removed from the configuration.
@@ -215,9 +216,9 @@ A Foreign Worker Is Named And Drained
     Then Command Should Exit With    0    worker restart --rolling worker-1
     [Teardown]    Clean Up And Remove Worker    new-worker
 
-Nothing Is Taken Away While The Head Does Not Answer
-    [Documentation]    Only the head's Ray can drain a worker, or say whether one that does not answer is still in the
-    ...    cluster. The same holds when the head answers and its Ray does not.
+No Worker Is Removed While The Head Is Unreachable
+    [Documentation]    Only the head's Ray can drain a worker, or tell whether an unreachable worker is still in the
+    ...    cluster. Removal is also refused when the head is reachable but its Ray hangs.
     [Tags]    destructive
     ${port}=    Get Setting    head.ssh_port
     Given Configure    head.ssh_port    2222
@@ -230,10 +231,10 @@ Nothing Is Taken Away While The Head Does Not Answer
     Then Command Should Exit With    1    scale remove no-such-node    does not resolve
     [Teardown]    Clean Up After The Test
 
-A Head That Does Not Start Again Is Not Given Up
-    [Documentation]    The head is still meant to run, so a supervisor would try again, and so are the workers of a
-    ...    restart; the check after every operation verifies that. Before that it restarts without a dashboard and
-    ...    without a place for its logs, and does not wait for the workers, which keep running.
+Head Stays Eligible For Repair After A Failed Restart
+    [Documentation]    First the head restarts without a dashboard or a usable log directory, and does not wait for the
+    ...    workers, which keep running. Then two restarts fail. The head and the workers must still be marked as wanted,
+    ...    so that a supervisor would try again; the check after every operation verifies that.
     Given Configure    head.dashboard    false
     And Configure    head.log_dir    /proc/nowhere
     And Configure    cluster.stop_timeout    60
@@ -246,9 +247,9 @@ A Head That Does Not Start Again Is Not Given Up
     Then The Operation Should Fail    head    no_such_hook
     [Teardown]    Restore The Configuration
 
-Workers That Could Not Start Again Are Not Restarted
-    [Documentation]    Without a head they keep the work that they have. The head is stopped by force, which waits for
-    ...    no process. `status --watch` shows that it stopped, and its logs can still be read.
+Worker Restart Is Refused While The Head Is Stopped
+    [Documentation]    Workers could not rejoin without a head, so they keep running their work. A forced stop waits for
+    ...    no process. `status --watch` shows that the head stopped, and its logs can still be read.
     ${session}=    Get Ray Session
     Given Begin Operation    status    --watch
     And Operation Should Print    "state": "running"
@@ -269,7 +270,7 @@ Workers That Could Not Start Again Are Not Restarted
     [Teardown]    Interrupt The Operation
 
 Logs Of Earlier Sessions Are Kept
-    [Documentation]    The newest are shown, also when a head died and continued in the same session.
+    [Documentation]    The newest logs are shown, even if the head died and continued in the same session.
     ${session}=    Get Ray Session
     ${place}=    Get Setting    head.log_dir
     VAR    ${logs}=    '/home/sage/${place}[2:]/head'
@@ -284,10 +285,10 @@ Logs Of Earlier Sessions Are Kept
     And Run On Node    head    cd ${logs} && ls -d session_2020*
     [Teardown]    Restore The Configuration
 
-A Cluster That Does Not Run Says So
+Commands Report That The Cluster Is Stopped
     [Setup]    The Cluster Is Stopped
     [Template]    Command Should Exit With
-    # STATUS    COMMAND    WORDS OF THE ANSWER
+    # STATUS    COMMAND    EXPECTED OUTPUT
     1    status    head    stopped
     1    worker status    worker-1    stopped
     1    worker start worker-1    the head does not run    sage-cluster head start
@@ -295,7 +296,7 @@ A Cluster That Does Not Run Says So
     1    scale add new-worker    the head does not run
     0    info    head_running    False
 
-What Is Configured Reaches Ray
+Configured Resources Are Passed To Ray
     [Documentation]    A dry run shows the commands that would start Ray, with all amounts, even 0. On the head, Ray is
     ...    found where `pip install --user` puts it, even if no login script has it in PATH.
     [Setup]    The Cluster Is Stopped
@@ -317,7 +318,7 @@ What Is Configured Reaches Ray
     Then Command Should Exit With    1    start --dry-run    worker.bind_host    not an address of this machine
     [Teardown]    Remove The Link And Restore The Configuration
 
-Ray Gets The Address And The Directory Of A Node
+Head Address And Temp Dir Are Passed To Ray
     [Documentation]    Every worker gets the head's own address. Directories may contain the names of node and user.
     [Setup]    The Cluster Is Stopped
     ${address}=    Get Node Address    head
@@ -327,11 +328,11 @@ Ray Gets The Address And The Directory Of A Node
     Then Command Should Exit With    1    start --dry-run    head.bind_host    not an address of this machine
     [Teardown]    Restore The Configuration
 
-What Would Not Start Is Said Before
+Dry Run Reports Settings That Would Break A Start
     [Documentation]    A configured value, and the error that a dry run reports for it.
-    [Setup]    Nothing Runs And A Directory Is Another User's
-    [Template]    Dry Run Should Warn
-    # KEY    VALUE    WORDS OF THE ERROR
+    [Setup]    Stop The Cluster And Create Another User's Directory
+    [Template]    Dry Run Should Fail With Setting
+    # KEY    VALUE    EXPECTED ERROR
     head.ray_command    no-such-ray    'no-such-ray' is not an executable file
     head.conda_env    nothing    conda environment 'nothing' is not on this node
     head.setup_commands    ["no-such-command", "true"]    a command of setup_commands failed    no-such-command
@@ -344,9 +345,9 @@ What Would Not Start Is Said Before
     worker.bind_host    no-such-node    worker-1    does not resolve on this node
     [Teardown]    Run On Node    head    rmdir /tmp/of-daemon
 
-A Dry Run Names A Taken Port
-    [Documentation]    The port of the GCS, of the dashboard or of Ray's clients, even when it is taken on one address
-    ...    only. The process that uses it is named when the cluster's user may see it.
+Dry Run Reports A Port In Use
+    [Documentation]    Covers the ports of the GCS, the dashboard and Ray Client, even if a port is in use on one
+    ...    address only. The error names the process if the cluster's user can see it.
     [Tags]    destructive
     [Setup]    The Cluster Is Stopped
     ${port}=    Get Setting    head.head_port
@@ -362,30 +363,30 @@ A Dry Run Names A Taken Port
     When Run On Node    head    ${server} echo $! > /tmp/server.pid    user=sage
     Then Wait Until Keyword Succeeds    5 s    0.5 s
     ...    Command Should Exit With    1    start --dry-run    port 6701    is taken by process    http.server
-    [Teardown]    End The Server And The Story
+    [Teardown]    Stop The Web Server And Clean Up
 
 
 *** Keywords ***
-Dry Run Should Warn
-    [Documentation]    With this value a start would fail, and a dry run says so in these words.
-    [Arguments]    ${key}    ${value}    @{words}
+Dry Run Should Fail With Setting
+    [Documentation]    Sets the key. Fails unless a dry run of the start fails and prints all the texts.
+    [Arguments]    ${key}    ${value}    @{texts}
     Configure    ${key}    ${value}
-    Command Should Exit With    1    start --dry-run    @{words}
+    Command Should Exit With    1    start --dry-run    @{texts}
     [Teardown]    Restore The Configuration
 
-Nothing Runs And A Directory Is Another User's
-    [Documentation]    Everybody may write there, and its owner could replace what others write.
+Stop The Cluster And Create Another User's Directory
+    [Documentation]    The directory is world-writable, but unsafe: its owner could replace other users' files.
     The Cluster Is Stopped
     Run On Node    head    install -d -o daemon -m 1777 /tmp/of-daemon
 
 Remove The Link And Restore The Configuration
-    [Documentation]    The link to `ray` and the login script are gone from the head, the configuration is as it was.
+    [Documentation]    Removes the link to `ray` and the login script from the head, and restores the configuration.
     Run On Node    head    cd && rm .bash_profile .local/bin/ray    user=sage
     Run On Node    head    cd && rmdir -p --ignore-fail-on-non-empty .local/bin    user=sage
     Restore The Configuration
 
-End The Server And The Story
-    [Documentation]    The web server that took a port is gone, and the fault is healed.
+Stop The Web Server And Clean Up
+    [Documentation]    Stops the web server that occupies a port, and heals the fault.
     Run On Node    head    kill "$(cat /tmp/server.pid)"
     Clean Up After The Test
 

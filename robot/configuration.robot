@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation    Layer A: the configuration file. What loads, what is refused with which error, and that an
-...              update changes only what it should. Needs no machine.
+Documentation    Layer A: the configuration file. Valid files load, invalid ones get a precise error, and an update
+...              changes only the intended value. Needs no machine.
 
 Library          OperatingSystem
 Library          Process
@@ -36,7 +36,7 @@ Every Form Of The Worker List Loads
 
 Bad Files Are Refused With A Reason
     [Template]    File Should Be Refused
-    # FILE    WORDS OF THE ERROR
+    # FILE    EXPECTED ERROR
     head: {head_port: 70000}    head.head_port    70000    1 to 65535
     head:\n \ head_port: 0\nssh:\n \ retries: -1    :2: head.head_port is 0    1 to 65535    :4: ssh.retries
     head: {temp_dir: /}    head.temp_dir    /
@@ -58,7 +58,7 @@ Bad Files Are Refused With A Reason
 
 Further Bad Files Are Refused With A Reason
     [Template]    File Should Be Refused
-    # FILE    WORDS OF THE ERROR
+    # FILE    EXPECTED ERROR
     workers_ssh_hosts: "::1"    workers_ssh_hosts    in brackets
     workers_ssh_hosts:\n- a\n- b:99999    :3: workers_ssh_hosts[1].port is 99999
     head: {head_port: 10500}    worker ports    10500    head.head_port has it
@@ -80,7 +80,7 @@ A Worker Is Added In The Form That The File Uses
     ssh:\n \ workers:\n \ - host: a\n \ \ \ port: 22\n    b:2222
     ...    ssh:\n \ workers:\n \ - host: a\n \ \ \ port: 22\n \ - host: b\n \ \ \ port: 2222\n
 
-A Worker Is Removed And Nothing Else
+Removing A Worker Changes Nothing Else
     [Template]    Removing A Worker Should Give
     # BEFORE    WORKER    AFTER
     workers_ssh_hosts: "a:22,b:2222" # mine\n    b:2222    workers_ssh_hosts: "a:22" # mine\n
@@ -88,13 +88,13 @@ A Worker Is Removed And Nothing Else
     ssh: {workers: [{host: a}]}\nworkers_ssh_hosts: "b"\n    a    ssh: {workers: []}\nworkers_ssh_hosts: ""\n
     worker_groups: {gpu: {hosts: "a,b"}}\n    b    worker_groups: {gpu: {hosts: "a"}}\n
 
-A Worker Keeps Its Name When Another One Of Its Host Leaves
+Removing A Worker Does Not Rename Others On Its Host
     [Template]    Removing A Worker Should Give
     # BEFORE    WORKER    AFTER
     workers_ssh_hosts: [{host: a}, {host: a, port: 23}]\n    a:22
     ...    workers_ssh_hosts: [{host: a, port: 23, name: 'a:23'}]\n
 
-A Value Is Set And Nothing Else
+Setting A Value Changes Nothing Else
     [Documentation]    Without a key, the value is the whole content of the file.
     [Template]    Setting A Key Should Give
     # BEFORE    KEY    VALUE    AFTER
@@ -103,23 +103,23 @@ A Value Is Set And Nothing Else
 
 Wrong Settings Leave The File As It Was
     [Template]    Setting Should Be Refused
-    # KEY    VALUE    WORDS OF THE ERROR
+    # KEY    VALUE    EXPECTED ERROR
     head.head_port    70000    1 to 65535
     head.head_port    many    1 to 65535
     head.temp_dir    /usr/
     head.temp_dir    /tmp/雷    ASCII
     ssh.retries    -1
 
-Writers At Once Lose Nothing
+Parallel Writes Lose No Change
     Parallel Writes Should Lose Nothing    8
 
-An Editor Meanwhile Loses Nothing
+Concurrent Edit In A Text Editor Is Not Lost
     Concurrent Edit Should Not Be Lost
 
-Commands Do Right By Any File
+Commands Handle Unusual Configuration Files
     [Documentation]    Files unlike the lab's: other names, other forms, nodes that do not answer.
     [Template]    Command With Config Should Exit With
-    # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
+    # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     ${EMPTY}    0    config init    written
     pool: {hosts: [a, b, c]}    0    config import FILE    good, 2 workers
     head: {host: a}    0    config get head.num_cpus    null
@@ -138,9 +138,9 @@ Commands Do Right By Any File
     ${NOBODY THERE}    1    scale add a a:2222    add workers a, a:2222
     head: {host: a}    0    journal    earlier\nthen \ later
 
-No Worker Is Taken For Another
+Workers With Similar Names Are Not Confused
     [Template]    Command With Config Should Exit With
-    # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
+    # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     workers_ssh_hosts: "x=a, y=a"    1    config remove-worker a    several workers    x, y
     workers_ssh_hosts: b    1    scale add b=c    another node is named b
     workers_ssh_hosts: b    1    config add-worker b=c    another node is named b
@@ -148,9 +148,9 @@ No Worker Is Taken For Another
     worker: {temp_dir: /ray}\nworkers_ssh_hosts: "gpu-of-laboratory-1=a, gpu-of-laboratory-2=a"    0    config check
     ...    /ray-630bd342    /ray-fa0282f8
 
-What Counts In A File Is Shown
+Commands Show The Effective Settings
     [Template]    Command With Config Should Exit With
-    # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
+    # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     worker: {python_path: /all}\nworker_groups: {gpu: {hosts: "a, b", conda_env: mine}}    0    config check
     ...    good, 2 workers    conda_env mine
     remote: {ray_command: /old}\nworker: {ray_command: /new}\nworkers_ssh_hosts: a    0    config check    /new
@@ -168,25 +168,25 @@ What Counts In A File Is Shown
     worker: {temp_dir: /ray}\nworkers_ssh_hosts: 127.0.0.1    0    config check    /ray-127.0.0.1
     head: {host: "::1", ssh_port: 1}    0    info    [::1]:6379
 
-The File Goes Before The User's Settings For Ssh
+Configuration File Overrides The User's SSH Config
     [Documentation]    ~/.ssh/config applies where the file sets nothing. Its jump host has a port of its own.
-    [Setup]    The User's Settings For Ssh Are    UserKnownHostsFile /known-to-ssh\nProxyJump gateway:2222
+    [Setup]    Write The User's Ssh Config    UserKnownHostsFile /known-to-ssh\nProxyJump gateway:2222
     [Template]    Command With Config Should Exit With
-    # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
+    # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     head: {host: a}    0    config check --resolve    /known-to-ssh    -p 2222 -W '[a]:22' -- gateway
     head: {host: a}\nssh: {known_hosts: /of-the-file}    0    config check --resolve    /of-the-file
     [Teardown]    Set Environment Variable    HOME    ${HOME}
 
-What SAGE Calls Otherwise Works Too
+SAGE Command Aliases Work
     [Documentation]    SAGE's own command line has other names for some commands.
     [Template]    Command With Config Should Exit With
-    # FILE    STATUS    COMMAND    WORDS OF THE ANSWER
+    # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     head: {host: a}    0    config show    head.head_port    6379
     worker: {num_cpus: 3}    0    worker config    "num_cpus": 3
     recovery: {beat: 7}    0    config set recovery.beat 5    7.0 -> 5.0
     ${NOBODY THERE}    1    worker add 127.0.0.4:1    nothing listens
 
-A Cluster File Of Ray Becomes A Configuration
+Ray Cluster File Is Imported
     [Template]    Imported File Should Give
     # FILE    CONFIGURATION
     provider: {head_ip: a, worker_ips: [b]}\nauth: {ssh_user: me, ssh_private_key: /key}
@@ -196,30 +196,30 @@ A Cluster File Of Ray Becomes A Configuration
     provider: {head_ip: a}\nworker_start_ray_commands: [conda activate gpu && ray start --num-gpus 4]
     ...    {head: {host: a}, worker: {conda_env: gpu, num_gpus: 4}, workers_ssh_hosts: []}
 
-The File Is Found Where Users Have It
+Configuration File Is Found In The Usual Locations
     [Template]    First Config File Should Be Used
-    # FILES, THE FIRST COUNTS
+    # FILES, THE FIRST IS USED
     .sage/config.yaml    .sage/cluster.yaml
     .sage/cluster.yaml
     named.yaml    .sage/config.yaml
 
 Wrong Options Are Refused
-    [Documentation]    They are refused before a node is touched.
+    [Documentation]    Invalid options are refused before any node is touched.
     [Template]    Call Should Be Refused
-    # CALL    OPTION    WORDS OF THE ERROR
+    # CALL    OPTION    EXPECTED ERROR
     stop_cluster    force: "no"    force    True or False
     restart_cluster    dry_run: "no"    dry_run    True or False
     start_cluster    wait: -1    wait    seconds
 
-A Selection Of No Worker Is Not All Of Them
+Empty Worker List Selects No Worker
     [Template]    Call Should Touch No Worker
     # CALL    OPTION
     start_workers    names: []
     stop_workers    names: []
 
-Every Operation Waits When It Is Told To
+Every Operation Supports The Wait Option
     [Template]    Command Should Wait While Cluster Is Busy
-    # COMMAND    MORE OF THE FILE
+    # COMMAND    EXTRA CONFIGURATION
     start
     stop
     restart
@@ -238,7 +238,7 @@ Every Operation Waits When It Is Told To
     deploy
     deploy --rollback
 
-A Person At A Terminal Is Asked First
+Disruptive Commands Ask For Confirmation
     [Documentation]    With --yes the command runs without asking.
     [Setup]    Run Process    rm -f '${LOCKED KEY}' && ssh-keygen -q -t ed25519 -N word -f '${LOCKED KEY}'    shell=True
     [Template]    Command Should Prompt
@@ -257,8 +257,8 @@ A Person At A Terminal Is Asked First
 
 
 *** Keywords ***
-The User's Settings For Ssh Are
-    [Documentation]    They are in the ~/.ssh/config of another home directory, below the results.
+Write The User's Ssh Config
+    [Documentation]    Writes ~/.ssh/config in a temporary home directory under the results, and points HOME there.
     [Arguments]    ${text}
     Create File    ${OUTPUT DIR}/home/.ssh/config    ${text}\n
     Set Environment Variable    HOME    ${OUTPUT DIR}/home

@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     Layer B: SSH to the nodes. What works, and which error each problem gives, with its fix.
+Documentation     Layer B: SSH to the nodes. Logins and commands work, and each problem has its own error and fix.
 
 Resource          ../resources/cluster.resource
 Resource          ../resources/firewall.resource
@@ -18,7 +18,7 @@ ${WRONG KEY}     ${OUTPUT DIR}/wrong_key
 
 
 *** Test Cases ***
-Each Problem Has Its Own Error
+Each SSH Problem Has Its Own Error
     [Documentation]    One row per problem: what is wrong, and where. No route leads to 192.0.2.1 (RFC 5737).
     [Tags]    smoke
     [Setup]    Make Key    ${WRONG KEY}
@@ -50,7 +50,7 @@ Host Key Of Another Type Is Refused
     Then Connecting Should Fail    changed host key    worker-1    port=2223    known_hosts=${file}
     And Connecting Should Fail    changed host key    worker-1    port=2223    known_hosts=${file}
     ...    host_keys=accept-new
-    [Teardown]    Only The Usual Ssh Server Runs On    worker-1    2223
+    [Teardown]    Stop The Extra Ssh Server On    worker-1    2223
 
 Connection Times Out If A Firewall Drops Its Packets
     [Documentation]    Unlike an unplugged node, this one answers ARP, so the kernel would keep trying for two minutes.
@@ -70,15 +70,15 @@ Connection Survives A Few Lost Packets
     And Block Ports On    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
     Then Remote Command Result Should Be    worker-1    true    yes    port=2222
     [Teardown]    Run Keywords    Remove The Firewall From    worker-1
-    ...    AND    Only The Usual Ssh Server Runs On    worker-1
+    ...    AND    Stop The Extra Ssh Server On    worker-1
 
-Node Without A Cable Does Not Answer
+Unplugged Node Does Not Answer
     [Tags]    destructive
     Given Unplug    worker-2
     Then Connecting Should Fail    no answer    worker-2
     [Teardown]    Plug In    worker-2
 
-Another Client Reaches A Node Without A Cable By The Control Link
+SSHLibrary Reaches An Unplugged Node Over The Control Link
     [Documentation]    The node itself is healthy: only the unplugged cable keeps it from answering the managers.
     [Tags]    destructive
     Given Unplug    worker-2
@@ -88,7 +88,7 @@ Another Client Reaches A Node Without A Cable By The Control Link
     Then Should Be Equal    ${name}    worker-2
     [Teardown]    Plug In And Log Out    worker-2
 
-Another Client Knows The Nodes As Well
+SSHLibrary Refuses A Changed Host Key
     [Documentation]    SSHLibrary has the lab's known hosts: it refuses a node that shows another key.
     [Tags]    destructive
     Given Inject Fault    host key changed    worker-1
@@ -96,7 +96,7 @@ Another Client Knows The Nodes As Well
     And Connecting Should Fail    changed host key    worker-1
     [Teardown]    Heal Every Fault
 
-First Contact Is Refused By Default
+Unknown Host Key Is Refused By Default
     [Documentation]    The configuration does not set ssh.host_keys. The key that the node shows is not recorded.
     Given Evaluate    pathlib.Path($output_dir, "nobody_known").write_text("")
     And Configure    ssh.known_hosts    ${OUTPUT DIR}/nobody_known
@@ -105,17 +105,17 @@ First Contact Is Refused By Default
     [Teardown]    Restore The Configuration
 
 A Key That Others Can Read Is Refused
-    [Documentation]    It is refused for its mode before the node sees it, as by `ssh`.
+    [Documentation]    Like `ssh`, the client refuses the key for its file mode before offering it to the node.
     Given Make Key    ${WRONG KEY}
     And Evaluate    os.chmod($wrong_key, 0o640)
     And Configure    worker.key_path    ${WRONG KEY}
     Then Command Should Exit With    1    logs worker-1    others can read it    chmod 600
     [Teardown]    Restore The Configuration
 
-First Contact Is Kept Where It Is Allowed
+Unknown Host Key Is Saved In Accept-New Mode
     New Host Key Should Be Accepted And Kept    worker-1    ${OUTPUT DIR}/accepted_known_hosts
 
-What Works With Ssh Works Here
+Login Uses The User's SSH Config And Agent
     [Documentation]    The user's own ~/.ssh/config, hashed known hosts and SSH agent are used.
     Login Should Use The Ssh Config And Agent    worker-1
 
@@ -132,7 +132,7 @@ Commands Give Their Status And Output
     worker-2    sleep 20 & echo in the background    0    in the background
     head    kill -9 $$    -1
 
-Another Client Gets The Same Answers
+SSHLibrary Gets The Same Command Results
     [Template]    Both Ssh Clients Should Get The Same Result
     # NODE    COMMAND
     head    hostname
@@ -141,7 +141,7 @@ Another Client Gets The Same Answers
     worker-2    printf '%s' '两 words $HOME \ "'
     worker-2    ss -Hltn | wc -l
 
-Remote Command Answers Yes Or No
+Remote Command Reports Success Or Failure
     [Template]    Remote Command Result Should Be
     # NODE    COMMAND    ANSWER
     head    true    yes
@@ -149,31 +149,31 @@ Remote Command Answers Yes Or No
     head    sleep 30    no    within=1 s
     no-such-node    true    no
 
-A Command Ends At Its Deadline
+Slow Command Is Killed At Its Timeout
     [Template]    Slow Command Should Time Out
-    # NODE    DEADLINE    THE SHELL DOES
+    # NODE    DEADLINE    SHELL PREFIX
     worker-1    2    exec
     worker-1    1    trap '' TERM; printf '\\033[2J'; exec
 
-A Command Whose Connection Broke Ran Once
-    [Documentation]    It may have begun when the connection broke: it must not be run again.
+Command Is Not Rerun After A Lost Connection
+    [Documentation]    The command may have started before the connection broke, so a retry is unsafe.
     Disconnected Command Should Run Only Once    worker-1
 
-Output Arrives Whole
-    [Documentation]    More than any buffer holds, on both outputs at once.
+Large Output Arrives Intact
+    [Documentation]    Writes more than any buffer holds to standard output and standard error at the same time.
     Output Should Arrive Whole    worker-1    4
 
-A Server That Is Busy For A Moment Is Tried Again
+Login To A Busy SSH Server Is Retried
     [Documentation]    As when several people log in at once: sshd rejects those it cannot serve (MaxStartups).
     Given Run On Node    worker-1
     ...    /usr/sbin/sshd -f /dev/null -p 2222 -E /run/2222.log -o PidFile=/run/sshd-2222.pid -o MaxStartups=1
     Then Busy Server Should Be Reached    worker-1    2222
-    [Teardown]    Only The Usual Ssh Server Runs On    worker-1
+    [Teardown]    Stop The Extra Ssh Server On    worker-1
 
-A Node Is Known By One Of Its Keys
-    [Documentation]    Its SSH server has two, and only the less common one is in the known hosts: the client asks for
-    ...    that one, as `ssh` does. A former key beside it does no harm; where that is the only one, the advice names
-    ...    the port as well. The known hosts file was configured a moment ago.
+One Known Host Key Is Enough To Log In
+    [Documentation]    The server has two host keys, and only the less common type is in the known hosts file. Like
+    ...    `ssh`, the client asks for that type. An outdated key in the file does no harm; if it is the only one, the
+    ...    advice includes the port. The file is configured just before the login.
     Given Run On Node    worker-1    rm -f /run/new-key* && ssh-keygen -q -t ed25519 -N '' -f /run/new-key
     And Run On Node    worker-1    for n in 2 3; do ssh-keygen -q -t ecdsa -N '' -f /run/new-key-$n || exit; done
     ${known}=    Run On Node    worker-1    sed 's/^/[worker-1]:2223 /' /run/new-key-?.pub
@@ -185,15 +185,16 @@ A Node Is Known By One Of Its Keys
     When Evaluate    pathlib.Path($output_dir, "one_key").write_text($known.splitlines()[1])
     And Configure    ssh.workers    [{host: worker-1, port: 2223}]
     Then Command Should Exit With    1    setup-ssh    ssh-keygen -R '[worker-1]:2223'
-    [Teardown]    Only The Usual Ssh Server Runs On    worker-1    2223
+    [Teardown]    Stop The Extra Ssh Server On    worker-1    2223
 
-Many Commands Run At Once
-    [Documentation]    But no more than its SSH server allows per connection (MaxSessions): those of the lab allow 200.
+Many Commands Run In Parallel
+    [Documentation]    The client stays within the server's limit per connection (MaxSessions). The test starts a server
+    ...    with a low limit, because the lab's servers allow 200.
     Given Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid -o MaxSessions=6
     Then Commands Should Run In Parallel    16    8    worker-1    port=2222
-    [Teardown]    Only The Usual Ssh Server Runs On    worker-1
+    [Teardown]    Stop The Extra Ssh Server On    worker-1
 
-A Person Logs In As The Managers Do
+SSH Command Uses The Configured User, Key And Timeout
     [Documentation]    `sage-cluster ssh` uses the managers' user, key and timeout: it gives up on a node that does not
     ...    answer. The workers have a key of their own, which remote commands use as well.
     [Tags]    destructive
@@ -207,9 +208,9 @@ A Person Logs In As The Managers Do
     When Inject Fault    frozen    worker-1
     And Begin Operation    ssh    worker-1    true
     Then Operation Should End    within=20 s
-    [Teardown]    Remove The Link And Clean Up After The Test
+    [Teardown]    Remove The Key Link And Clean Up
 
-A New Key Goes To The Port Where The Node Listens
+Key Setup And Logins Use The Node's SSH Port
     [Documentation]    Without a terminal, the commands that would copy the key are printed. Remote commands use that
     ...    port too, and so does `sage-cluster ssh`. A host key that was accepted there is not trusted at another port.
     Given Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid
@@ -228,7 +229,7 @@ A New Key Goes To The Port Where The Node Listens
     Then Operation Should Print    -p 2222
     And Operation Should Print    nobody@worker-1
     And Operation Should Print    ${WRONG KEY}.pub
-    [Teardown]    Only The Usual Ssh Server Runs On    worker-1
+    [Teardown]    Stop The Extra Ssh Server On    worker-1
 
 Connections Survive A Power Cycle
     [Tags]    destructive
@@ -236,19 +237,19 @@ Connections Survive A Power Cycle
 
 
 *** Keywords ***
-Only The Usual Ssh Server Runs On
-    [Documentation]    The server at the other port is gone, and the configuration is as it was.
+Stop The Extra Ssh Server On
+    [Documentation]    Stops the SSH server on this port, and restores the configuration.
     [Arguments]    ${node}    ${port}=2222
     Run On Node    ${node}    kill "$(cat /run/sshd-${port}.pid)"
     Restore The Configuration
 
-Remove The Link And Clean Up After The Test
-    [Documentation]    No link to the key stays in the results: on existing machines it is a person's own.
+Remove The Key Link And Clean Up
+    [Documentation]    Removes the link from the results, because on existing machines it points to a personal key.
     Evaluate    pathlib.Path($output_dir, "a key").unlink(missing_ok=True)
     Clean Up After The Test
 
 Plug In And Log Out
-    [Documentation]    For the teardown: the cable is in again, and no session is left.
+    [Documentation]    Teardown: reconnects the node and closes all SSHLibrary connections.
     [Arguments]    ${node}
     Plug In    ${node}
     Log Out Of Every Node

@@ -24,21 +24,21 @@ A New Configuration Needs Only Hosts And A Login To Run A Task
     [Documentation]    One cluster goes through a start, a second start, a task, its logs, a repair and a stop.
     [Tags]    smoke
     Given The Cluster Is Stopped
-    And Ray Is On The Users Path On    head    worker-1
+    And Add Ray To The User's Path On    head    worker-1
     And A New Configuration Has The Lab's Hosts And Login
     When Command Should Exit With    0    --config "${FILE}" start    start cluster: done
-    Then A Second Start Should Keep The Raylets And Name The Authentication
+    Then Second Start Should Keep The Raylets And Print Token Advice
     And A Plain Program Should Run A Task On    head    worker-1
     And Command Should Exit With    0    --config "${FILE}" logs worker-1 --lines 1000    (raylet)
     And A Killed Raylet Should Be Replaced On    worker-1
     When Command Should Exit With    0    --config "${FILE}" stop    stop cluster: done
     Then Only Logs Should Be Left On    head    worker-1
-    [Teardown]    Stop And Forget The New Cluster
+    [Teardown]    Stop The New Cluster And Clean Up
 
 
 *** Keywords ***
-Ray Is On The Users Path On
-    [Documentation]    Where 'pip install --user' puts it.
+Add Ray To The User's Path On
+    [Documentation]    Links `ray` into ~/.local/bin, where 'pip install --user' puts it.
     [Arguments]    @{nodes}
     ${ray}=    Get Setting    remote.ray_command
     FOR    ${node}    IN    @{nodes}
@@ -46,7 +46,7 @@ Ray Is On The Users Path On
     END
 
 A New Configuration Has The Lab's Hosts And Login
-    [Documentation]    Nothing else of it is changed, but that its token stays out of your home.
+    [Documentation]    Keeps all other defaults, except that the token is stored outside your home directory.
     Remove Directory    ${OUTPUT DIR}/defaults    recursive=True
     Command Should Exit With    0    --config "${FILE}" config init
     Command Should Exit With    0    --config "${FILE}" config get cluster.auth_token_path    .sage/tokens/
@@ -58,8 +58,8 @@ A New Configuration Has The Lab's Hosts And Login
         Command Should Exit With    0    --config "${FILE}" config set ${key} "${value}"
     END
 
-The Raylets
-    [Documentation]    The pids on these nodes, each of which has to have one.
+Get Raylet Pids
+    [Documentation]    Returns the pid of each node's raylet. Fails if a node has none.
     [Arguments]    @{nodes}
     VAR    @{pids}=    @{EMPTY}
     FOR    ${node}    IN    @{nodes}
@@ -68,30 +68,30 @@ The Raylets
     END
     RETURN    ${pids}
 
-The Variables Of A Driver
-    [Documentation]    None before Ray 2.52, which has no tokens.
+Get Driver Environment
+    [Documentation]    Returns the token variables for a driver. Empty before Ray 2.52, which has no tokens.
     ${python}=    Get Setting    head.python_path
     ${version}=    Run On Node    head    ${python} -c "from importlib.metadata import version; print(version('ray'))"
     IF    int($version.split('.')[1]) < 52    RETURN    ${EMPTY}
     RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
 
-A Second Start Should Keep The Raylets And Name The Authentication
-    [Documentation]    It prints the variables that a driver needs, or warns that this Ray has no tokens.
-    ${before}=    The Raylets    head    worker-1
-    ${variables}=    The Variables Of A Driver
+Second Start Should Keep The Raylets And Print Token Advice
+    [Documentation]    The start prints the variables that a driver needs, or warns that this Ray has no tokens.
+    ${before}=    Get Raylet Pids    head    worker-1
+    ${variables}=    Get Driver Environment
     VAR    ${advice}=    ${{ $variables or 'install Ray 2.52 or newer, which has tokens' }}
     Command Should Exit With    0    --config "${FILE}" start    start cluster: done    ${advice}
-    ${after}=    The Raylets    head    worker-1
+    ${after}=    Get Raylet Pids    head    worker-1
     Should Be Equal    ${after}    ${before}    the second start replaced a raylet
 
 A Killed Raylet Should Be Replaced On
-    [Documentation]    By the supervisor that the start began. The other raylet stays.
+    [Documentation]    Kills the node's raylet. The supervisor must replace it and leave the head's raylet alone.
     [Arguments]    ${node}
-    ${head}    ${killed}=    The Raylets    head    ${node}
+    ${head}    ${killed}=    Get Raylet Pids    head    ${node}
     Run On Node    ${node}    kill -KILL ${killed}
     Run On Node    ${node}    until pgrep -x raylet | grep -qvx ${killed}; do sleep 0.2; done    timeout=2 minutes
     Wait Until Keyword Succeeds    2 minutes    0.5 s    Command Should Exit With    0    --config "${FILE}" status
-    ${now}=    The Raylets    head    ${node}
+    ${now}=    Get Raylet Pids    head    ${node}
     Should Be Equal    ${now}[0]    ${head}
     Should Not Be Equal    ${now}[1]    ${killed}
 
@@ -106,16 +106,16 @@ Only Logs Should Be Left On
     END
 
 A Plain Program Should Run A Task On
-    [Documentation]    It runs on the head with the variables that ``start`` names, and has to join the cluster without
-    ...    an address rather than start a Ray of its own.
+    [Documentation]    The program runs on the head with the variables that ``start`` names, and has to join the cluster
+    ...    without an address rather than start a Ray of its own.
     [Arguments]    @{nodes}
     ${python}=    Get Setting    head.python_path
-    ${variables}=    The Variables Of A Driver
+    ${variables}=    Get Driver Environment
     ${hosts}=    Run On Node    head    ${variables} ${python} -c "${TASK}"    user=sage    timeout=90 s
     Should Contain    ${hosts}    ${{ str($nodes) }}
 
-Stop And Forget The New Cluster
-    [Documentation]    A plain program no longer looks for it afterwards.
+Stop The New Cluster And Clean Up
+    [Documentation]    Also checks that Ray's address file is gone, so that programs no longer look for the cluster.
     Command Should Exit With    0    --config "${FILE}" stop
     Run On Node    head    rm ~sage/.local/bin/ray && test ! -e /tmp/ray/ray_current_cluster
     Run On Node    worker-1    rm ~sage/.local/bin/ray

@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     A project and what it needs reaches every node; a node that fails keeps what it had.
+Documentation     A project and its dependencies reach every node; a node that fails keeps its previous release.
 ...               The nodes have no internet: wheels are fetched once, by the controller.
 
 Library           Process
@@ -7,7 +7,7 @@ Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up For Deployments
 Suite Teardown    Leave The Lab With A Timeline
-Test Teardown     End The Story And Remove Every Release
+Test Teardown     Clean Up And Remove Every Release
 Test Timeout      5 minutes
 
 Test Tags         deployment    orchestration
@@ -31,8 +31,8 @@ The Real SAGE Package Works On Every Node
     Each Node Should Have Answered    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
 
 A Second Deployment Sends Nothing
-    [Documentation]    Unless files were damaged on a node since, or its releases are now kept elsewhere. The
-    ...    configuration that a node gets has the node's own name, and no path of a key on the controller.
+    [Documentation]    Files are sent again only if they were damaged on a node, or its release directory changed. A
+    ...    node's copy of the configuration has the node's own name, and none of the controller's key paths.
     [Tags]    smoke
     ${key}=    Get Setting    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
@@ -52,9 +52,9 @@ A Second Deployment Sends Nothing
     And Deploy The Project    head
     Then Run On Node    head    cd ~/elsewhere && deploy/current/bin/greet && rm -rf ~/elsewhere    user=sage
 
-A Project's Programs Work There As Here
-    [Documentation]    A file that became executable is so on the node; commands keep their capitals and their exit
-    ...    status.
+Deployed Programs Keep Their Name, Mode And Exit Status
+    [Documentation]    A file that becomes executable is also executable on the node. Commands keep their upper-case
+    ...    letters and their exit status.
     Given The Greeting Is Deployed    Hello
     ${project}=    Get Setting    deploy.project
     When Evaluate    os.chmod($project + "/src/greeting/words.py", 0o755)
@@ -62,7 +62,7 @@ A Project's Programs Work There As Here
     Then Run On Node    head    test -x ${GREETING}/words.py
     And Run On Node    head    cd ~/.sage/deploy/current && bin/Greet && ! bin/greet me    user=sage
 
-A Changed File Is Sent And Nothing Else
+Only Changed Files Are Sent
     Given The Greeting Is Deployed    Hello
     When The Greeting Is Changed    Goodbye
     And Write Into The Project    src/greeting/.env    PASSWORD=secret
@@ -95,9 +95,9 @@ A Newer Wheel Is Noticed
     And Deploy The Project    head
     Then Run On Node    head    grep Goodbye ${GREETING}/words.py
 
-What Has To Stay Here Is Not Sent
-    [Documentation]    That is whatever deploy.exclude or git excludes, and secrets, even behind a link or in the middle
-    ...    of a file. A renamed file is sent. On one node a dangling link in the configuration's place does no harm.
+Secrets And Excluded Files Are Not Sent
+    [Documentation]    Exclusions come from deploy.exclude and git. Secrets are found even behind a link or inside a
+    ...    file. A renamed file is sent. A dangling link in place of one node's configuration does no harm.
     Given The Greeting Is Deployed    Hello
     And Run On Node    worker-1    ln -sf /nowhere ~/.sage/config.yaml    user=sage
     And Configure    deploy.exclude    ["*.big", "!wanted*.log"]
@@ -117,8 +117,8 @@ What Has To Stay Here Is Not Sent
     And Run On Node    worker-1    test -e ${GREETING}/wanted-too.log
     And Run On Node    worker-1    readlink ~/.sage/config.yaml | grep -Fx /nowhere    user=sage
 
-Rollback Brings The Release Before
-    [Documentation]    That is the release that was current before, not one that was itself rolled back.
+Rollback Restores The Previous Release
+    [Documentation]    The previous release is the one that was current before; a rolled-back release is skipped.
     [Tags]    smoke
     Given The Greeting Is Deployed    Hello
     And The Greeting Is Changed    Goodbye
@@ -136,7 +136,7 @@ Rollback Brings The Release Before
     And Roll The Deployment Back    worker-1
     Then Deployed Command Should Print    greet    Hello, world!    worker-1
 
-A Transfer That Was Cut Goes On Where It Ended
+Interrupted Transfer Is Resumed
     [Tags]    destructive
     Given The Greeting Is Deployed    Hello
     And Put Random Files Into The Project    120
@@ -150,9 +150,9 @@ A Transfer That Was Cut Goes On Where It Ended
     And Deploy The Project    worker-1
     And The Operation Should Succeed
     And Deployment Should Have Sent Fewer Files    worker-1    than=121
-    [Teardown]    Plug In And Clean Up After The Test    worker-1
+    [Teardown]    Plug In And Clean Up    worker-1
 
-A Project That Hangs Is Given Up
+Deployment Times Out If The Project Hangs On Import
     [Documentation]    The node keeps its previous release, and accepts the next one, which is only slow.
     Given The Greeting Is Deployed    Hello
     And Configure    deploy.timeout    5
@@ -165,7 +165,7 @@ A Project That Hangs Is Given Up
     And Deploy The Project    worker-1
     Then The Operation Should Succeed
 
-Each Node Is Served As It Is Configured
+Deployment Follows Each Node's Own Settings
     [Documentation]    One worker has a Python without Ray: what works on the head need not work there, so it gets
     ...    nothing. The other one keeps its releases elsewhere, and only as many as deploy.keep says.
     Given The Greeting Is Deployed    Hello
@@ -186,10 +186,10 @@ Each Node Is Served As It Is Configured
     Then Run On Node    worker-2    cd ~/.sage/deploy/elsewhere/deploy && current/bin/greet | grep Welcome    user=sage
     And Run On Node    worker-2    test $(ls ~/.sage/deploy/elsewhere/deploy/releases | wc -l) = 1    user=sage
 
-Each Node Gets What It Lacks
-    [Documentation]    What came with Ray on the head is not sent there again; one worker has a Python with Ray alone.
+Each Node Gets Its Missing Dependencies
+    [Documentation]    The head already has Ray's dependencies and does not get them. One worker's Python lacks them.
     Given The Project Is The Wheel Of    isage
-    And Python Has Ray And Nothing Else On    worker-1
+    And Create A Python With Only Ray On    worker-1
     When Deploy The Project    worker-1
     Then The Operation Should Succeed
 
@@ -208,9 +208,9 @@ A Damaged Archive Is Refused
     And Command Should Exit With    1    deploy --project /etc    not a Python project
     And Every Node Should Greet    Hello
 
-One Node On Which It Does Not Work Keeps Its Release
+Node Keeps Its Release If The New One Fails There
     Given The Greeting Is Deployed    Hello
-    And Everyone Needs A Licence And Worker Has None    worker-2
+    And Require A Licence File That Is Missing On    worker-2
     ${before}=    Get Current Release    worker-2
     When Deploy The Project
     Then The Operation Should Fail Only On    worker-2
@@ -224,9 +224,9 @@ One Node On Which It Does Not Work Keeps Its Release
     And Roll The Deployment Back
     Then The Operation Should Fail    licence    to try again, name only head, worker-2:
     And Deployed Command Should Print    greet    Welcome, world!    head
-    [Teardown]    Remove The Licence And Clean Up After The Test
+    [Teardown]    Remove The Licence And Clean Up
 
-One Full Disk Holds Up No Other Node
+Full Disk On One Node Does Not Block The Others
     [Tags]    destructive
     Given The Greeting Is Deployed    Hello
     And The Greeting Is Changed    Goodbye
@@ -241,9 +241,9 @@ One Full Disk Holds Up No Other Node
     And Json Output Should Have    worker status    0.free_bytes    0
     And Project Should Reach Workers    worker-2
 
-Of Two Deployments At Once One Is Refused
-    [Documentation]    Unless it is told to wait. The first one survives a cable that is unplugged for a moment.
-    ...    A node that cannot write what arrives says so: that is not called a broken connection.
+Concurrent Deployment Is Refused
+    [Documentation]    With --wait, the second deployment waits instead. The first one survives a brief disconnection. A
+    ...    write error on a node is reported as such, not as a broken connection.
     [Tags]    destructive
     Given The Greeting Is Deployed    Hello
     And Put Random Files Into The Project    30
@@ -260,10 +260,10 @@ Of Two Deployments At Once One Is Refused
     And Command Should Exit With    0    deploy --wait 60    unchanged
     And Operation Should End
     And The Operation Should Succeed
-    [Teardown]    Plug In And Clean Up After The Test    worker-1
+    [Teardown]    Plug In And Clean Up    worker-1
 
 A New Worker Gets The Project Before It Joins
-    [Documentation]    Workers that cannot get it are named, each by its own name, stay out, and do not block others.
+    [Documentation]    Workers on which the deployment fails are reported by name, do not join, and do not block others.
     Given The Greeting Is Deployed    Hello
     And The Cluster Is Running
     And Stop Workers    worker-2
@@ -292,13 +292,13 @@ Bring The Lab Up For Deployments
     Fetch Wheels    isage>=0.3.2,<0.4    flit_core>=3.9,<4
     Save The Configuration
 
-End The Story And Remove Every Release
-    [Documentation]    Whatever happened: nothing of a deployment is left on any node, and no operation runs.
+Clean Up And Remove Every Release
+    [Documentation]    Test teardown: kills background operations and removes all releases from every node.
     Clean Up After The Test
     Remove Every Release
 
 The Greeting Is Deployed
-    [Documentation]    Whatever was deployed before: every node greets with this word now.
+    [Documentation]    Deploys a fresh copy of the sample project, so that every node greets with this word.
     [Arguments]    ${word}
     The Project Is A Copy Of    greeting
     The Greeting Is Changed    ${word}
@@ -312,7 +312,7 @@ The Greeting Is Changed
     Write Into The Project    src/greeting/words.py    GREETING = "${word}"
 
 The Greeting Is Offered As A Wheel
-    [Documentation]    For projects that need it. It is the wheel that was just built for a deployment.
+    [Documentation]    Deploys the sample project, and copies its wheel to deploy.wheels for projects that depend on it.
     [Arguments]    ${word}
     The Greeting Is Deployed    ${word}
     ${wheels}=    Get Setting    deploy.wheels
@@ -324,7 +324,7 @@ Every Node Should Greet
     [Arguments]    ${word}
     Deployed Command Should Print    greet    ${word}, world!    @{NODES}
 
-Everyone Needs A Licence And Worker Has None
+Require A Licence File That Is Missing On
     [Documentation]    The project reads a file when it is imported, and one node lacks it.
     [Arguments]    ${worker}
     FOR    ${node}    IN    @{NODES}
@@ -333,7 +333,7 @@ Everyone Needs A Licence And Worker Has None
     Run On Node    ${worker}    rm /etc/licence
     Write Into The Project    src/greeting/words.py    open("/etc/licence").close()\nGREETING = "Goodbye"
 
-Python Has Ray And Nothing Else On
+Create A Python With Only Ray On
     [Documentation]    Another Python on this worker has the usual Ray, without the packages that came with it.
     [Arguments]    ${worker}
     ${python}=    Get Setting    remote.python_path
@@ -348,20 +348,20 @@ Deploying Again Should Be Refused
     Run Keyword And Expect Error    *busy*deploy*    Deploy The Project
 
 Remove Worker And Every Release
-    [Documentation]    For a story that added a worker.
+    [Documentation]    Teardown for a test that added a worker.
     [Arguments]    ${worker}
     Clean Up And Remove Worker    ${worker}
     Remove Every Release
 
-Remove The Licence And Clean Up After The Test
-    [Documentation]    For the story that needs a licence.
+Remove The Licence And Clean Up
+    [Documentation]    Teardown for the test that creates a licence file.
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    rm -f /etc/licence
     END
-    End The Story And Remove Every Release
+    Clean Up And Remove Every Release
 
-Plug In And Clean Up After The Test
-    [Documentation]    For a story that may leave a worker unplugged.
+Plug In And Clean Up
+    [Documentation]    Teardown for a test that may leave a worker unplugged.
     [Arguments]    ${worker}
     Plug In    ${worker}
-    End The Story And Remove Every Release
+    Clean Up And Remove Every Release

@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation     Break it on purpose: one table per family of faults. A row says what breaks, where, for how long, and
-...               within what time it is to be noticed and to be over. Add a row to test more.
+Documentation     Injects faults, with one table per fault family. A row gives the fault, its target, its duration, and
+...               the time limits for detection and recovery. Add a row to test more.
 ...
 ...               A row's keyword says what the cluster is to do: repair it, wait until it is over, report it and leave
 ...               it alone, or take no harm. Targets: the head, one worker, two workers, all workers, every node, or
@@ -17,7 +17,7 @@ Test Tags         failure    orchestration    destructive
 
 
 *** Test Cases ***
-A Plain Start For Comparison
+Manual Ray Start Is Timed As A Baseline
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed
@@ -35,22 +35,22 @@ Processes
     raylet stopped    worker-1    5 s    noticed=3 s    repaired=45 s
     gcs stopped    the head    5 s    noticed=3 s    repaired=90 s
 
-More Processes
-    [Documentation]    Raylets that unregister, all at once; and a process that Ray can do without.
+Terminated Raylets And A Killed Dashboard Are Repaired
+    [Documentation]    All workers' raylets unregister at the same time. Ray can run without the dashboard.
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     raylet terminated    all workers    0 s    noticed=2 s    repaired=60 s
     dashboard killed    the head    0 s    noticed=1 s    repaired=45 s
 
-Deleted Files
+Node Is Repaired After Its Temp Dir Is Emptied
     [Documentation]    Ray's processes run on, but no new task can start without their sockets.
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     temp dir emptied    one worker    0 s    noticed=4 s    repaired=60 s
     temp dir emptied    the head    0 s    noticed=4 s    repaired=90 s
 
-Nodes
-    [Documentation]    What ran on them is gone: it is started again when they are back.
+Nodes Are Repaired After A Power Cut Or Reboot
+    [Documentation]    The nodes lose all their processes. Ray is started again when they are back.
     [Tags]    cgroup
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
@@ -58,7 +58,7 @@ Nodes
     reboot    two workers    0 s    noticed=5 s    repaired=60 s
     power cut    the head    4 s    noticed=5 s    repaired=90 s
 
-Nodes That Come Back By Themselves
+Briefly Frozen Nodes Recover Without A Repair
     [Documentation]    Ray itself waits for about a minute: nothing may be restarted.
     [Tags]    cgroup
     [Template]    Fault Should Be Waited Out
@@ -66,7 +66,7 @@ Nodes That Come Back By Themselves
     frozen    all workers    3 s    noticed=5 s
     frozen    the head    3 s    noticed=5 s
 
-Partitions
+Short Partitions Need No Repair
     [Documentation]    The cut is shorter than Ray's own timeout: the supervisor waits for the nodes behind it.
     [Tags]    smoke
     [Template]    Fault Should Be Waited Out
@@ -78,18 +78,18 @@ Partitions
     halves    one worker    3 s    noticed=5 s
     rejecting    one worker    3 s    noticed=5 s
 
-Partitions That Ray Does Not Feel
+Briefly Blocked GCS Port Raises No Alarm
     [Documentation]    The GCS cannot be reached for a moment, the nodes answer on all other ports.
     [Template]    Fault Should Do No Harm
     # FAULT    TARGET    LASTING
     port cut    every node    4 s
 
-Unplugged Links
+Briefly Unplugged Nodes Need No Repair
     [Template]    Fault Should Be Waited Out
     # FAULT    TARGET    LASTING    NOTICED
     unplugged    every node    3 s    noticed=5 s
 
-Bad Links
+Slow Or Lossy Links Raise No Alarm
     [Documentation]    Slow and lossy, but not cut: no alarm. Delay needs a kernel with sch_netem, else it is skipped.
     [Template]    Fault Should Do No Harm
     # FAULT    TARGET    LASTING
@@ -97,7 +97,7 @@ Bad Links
     limited bandwidth    all workers    4 s
     delayed    all workers    4 s
 
-Repairs While SSH Is Broken
+Repair Is Retried Until SSH Works Again
     [Documentation]    A worker's raylet dies while SSH to it is broken: a repair fails with the fault's error and
     ...    starts nothing, and a later one succeeds once SSH works.
     [Template]    Dead Raylet Should Be Repaired After
@@ -121,13 +121,13 @@ A Slow Login Only Delays A Repair
     And Raylet Should Have Changed From    worker-1    ${before}
     [Teardown]    Clean Up After The Test
 
-Lost Logins
+Stopped SSH Server Is Reported
     [Documentation]    Reported, not repaired: Ray on the node is healthy.
     [Template]    Fault Should Be Reported
     # FAULT    TARGET    LASTING    REASON    NOTICED
     sshd down    one worker    0 s    sshd does not listen    noticed=8 s
 
-Resources
+Resource Exhaustion Raises No Alarm
     [Documentation]    A busy node must not be taken for a dead one.
     [Tags]    cgroup
     [Template]    Fault Should Do No Harm
@@ -137,13 +137,13 @@ Resources
     process table exhausted    worker-1    4 s
     file descriptors exhausted    all workers    4 s
 
-Clocks
+Clock Jump Raises No Alarm
     [Documentation]    Nodes that share this machine's clock cannot have a wrong one: skipped in the container lab.
     [Template]    Fault Should Do No Harm
     # FAULT    TARGET    LASTING
     clock jumped    one worker    4 s
 
-Faults That Outlast Ray's Patience
+Faults Longer Than Ray's Timeout Are Repaired
     [Documentation]    Ray calls a node DEAD after about a minute of silence; when it is back, it is started again.
     [Tags]    slow
     [Timeout]    12 minutes

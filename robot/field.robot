@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     The machines that users really have: their login scripts, firewalls, hosts files and neighbours.
+Documentation     Tests real-world machines: login scripts, firewalls, hosts files and other users.
 ...               docs/supported.md lists all set-ups that were tried, also those that need no lab.
 
 Library           Process
@@ -16,9 +16,9 @@ Test Tags         field    service    destructive
 
 *** Test Cases ***
 Login Scripts Do No Harm
-    [Documentation]    One prints no newline, one reads all input, one is slow and puts a broken Python first in PATH:
-    ...    start and supervisor cope with them, and with a file in the home directory that is named like a module of
-    ...    Python. Ray gets the variables that setup_commands export.
+    [Documentation]    One script prints no newline, one reads all input, and one is slow and puts a broken Python first
+    ...    in PATH. A file in the home directory shadows a Python module. The start and the supervisor must still work,
+    ...    and Ray must get the variables that setup_commands export.
     Given Login Script Is    head    printf 'mail for you'
     And Login Script Is    worker-1    cat > /dev/null
     And Login Script Is    worker-2    sleep 3; PATH=~/old:$PATH
@@ -30,19 +30,19 @@ Login Scripts Do No Harm
     Then The Operation Should Succeed
     And Raylet Should Have In Its Environment    worker-2    MODULE    loaded
     And Everything Should Run    within=1 minute
-    [Teardown]    No Login Script Is On    @{NODES}
+    [Teardown]    Restore The Login Script On    @{NODES}
 
-A Command That Comes Too Late Does Nothing
-    [Documentation]    The controller that sent it is gone by the time that the login scripts have ended.
+Delayed Command Does Nothing Once Its Controller Is Gone
+    [Documentation]    The controller is killed while a slow login script delays its command.
     Given Login Script Is    head    sleep 2
     And Begin Operation    start
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    head    pgrep -u sage -x sleep
     When Kill The Operation
     Then Wait Until Keyword Succeeds    10 s    0.2 s    Run On Node    head    ! pgrep -u sage 'bash|timeout'
     And Node Should Run Ray Processes    head
-    [Teardown]    No Login Script Is On    head
+    [Teardown]    Restore The Login Script On    head
 
-Any Login Shell Will Do
+Cluster Starts With Any Login Shell
     [Documentation]    Skipped on machines that do not have these shells. Open sessions keep the former shell: all
     ...    connections are broken, and the start makes new ones.
     Given Login Shell Is    head    fish
@@ -52,9 +52,9 @@ Any Login Shell Will Do
     When Start The Cluster
     Then The Operation Should Succeed
     And Everything Should Run
-    [Teardown]    Login Shell Is Bash On    @{NODES}
+    [Teardown]    Restore The Login Shell On    @{NODES}
 
-A Firewall That Lets Only Ssh In Is Named
+Start Reports A Firewall That Allows Only SSH
     [Documentation]    Ray would call the worker ALIVE, and its first task would hang. The same happens when only the
     ...    ports of Ray's worker processes are closed. No raylet is left there, as Ray would give it work. The workers
     ...    have to reach the head as well, on every port of its raylet. The error names the machine to open.
@@ -83,7 +83,7 @@ A Worker With Another Python Is Refused
     Then Command Should Exit With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
     [Teardown]    Restore The Configuration
 
-A Ray That Cannot Keep Workers Is Refused
+Keep-Workers Setting Is Refused On An Old Ray
     [Documentation]    An older Ray would ignore recovery.keep_workers. Here a script reports one for the head.
     ${python}=    Get Setting    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
@@ -94,7 +94,7 @@ A Ray That Cannot Keep Workers Is Refused
     Then Command Should Exit With    1    start --dry-run    recovery.keep_workers needs    Ray 2.40.0 has not
     [Teardown]    Restore The Configuration
 
-A Cluster That Could Not Start Again Runs On
+Restart With A Broken Configuration Stops Nothing
     [Documentation]    The configuration has a mistake: a restart reports it, and stops nothing.
     [Setup]    The Cluster Is Running
     ${before}=    Get Raylet Identity    worker-1
@@ -107,22 +107,22 @@ A Cluster That Could Not Start Again Runs On
     And Raylet Should Be Unchanged    worker-1    ${before}
     [Teardown]    Restore The Configuration
 
-The Head's Own Name May Lead To Itself
+Cluster Starts If The Head's Name Resolves To Loopback
     [Documentation]    Debian's installer gives a machine's name the address 127.0.1.1, which no worker could use. How a
     ...    worker resolves the name does not matter either.
-    Given The Head's Name Means The Node Itself On    head    worker-1
+    Given Map The Head's Name To Loopback On    head    worker-1
     When Start The Cluster
     Then The Operation Should Succeed
     And A Task Should Run On Nodes    @{NODES}
-    [Teardown]    The Head's Name Means The Head On    head    worker-1
+    [Teardown]    Restore The Hosts File On    head    worker-1
 
 The Controller May Be The Head Itself
     [Documentation]    The head is localhost then, as in every new configuration, and workers get an address that
     ...    reaches it. Here a tunnel makes this machine's localhost the head, whose own name resolves only to itself.
     ...    The cluster can still be stopped when the configuration has the head's name again.
     ${address}=    Get Node Address    head
-    Given A Tunnel Leads To The Head From    2222
-    And The Head's Name Means The Node Itself On    head
+    Given Open A Tunnel To The Head From Port    2222
+    And Map The Head's Name To Loopback On    head
     And Configure    head.host    localhost
     And Configure    head.ssh_port    2222
     And Configure    ssh.host_keys    accept-new
@@ -133,7 +133,7 @@ The Controller May Be The Head Itself
     Then Command Should Exit With    0    info    gcs_address    ${address}:
     When Restore The Configuration
     Then Command Should Exit With    0    stop
-    [Teardown]    Run Keywords    No Tunnel Leads To The Head    AND    The Head's Name Means The Head On    head
+    [Teardown]    Run Keywords    Close The Tunnel To The Head    AND    Restore The Hosts File On    head
 
 A Long User Name Is Shortened
     [Documentation]    Ray's sockets allow only short paths: in the directory's name the user's number replaces a long
@@ -144,9 +144,9 @@ A Long User Name Is Shortened
     And Configure    worker.temp_dir    /dev/shm/{user}
     Then Command Should Exit With    0    start --dry-run    --temp-dir=/dev/shm/${number.strip()}
     And Json Output Should Have    worker status    0.free_bytes    ${free}
-    [Teardown]    The User Has A Short Name Again On    worker-1
+    [Teardown]    Restore The User Name On    worker-1
 
-A Firewall That Is Closed Later Ends No Work
+New Firewall Rule Is Reported Without Stopping The Worker
     [Documentation]    A start names only the worker that the head can no longer reach. Its raylet keeps running.
     [Setup]    The Cluster Is Running
     Given Block Ray Worker Ports On    worker-1
@@ -155,11 +155,11 @@ A Firewall That Is Closed Later Ends No Work
     And Node Should Run Ray Processes    worker-1    raylet
     [Teardown]    Remove The Firewall From    worker-1
 
-What Ray Says When It Does Not Start Is Passed On
+Failed Start Shows Ray's Output
     [Documentation]    Here a script in place of `ray` prints the environment that it got. A file in the home directory
     ...    that is named like a module of Python does no harm, and no token is left where no Ray runs. The script is
     ...    found by the PATH that setup_commands set, and given up after cluster.start_timeout.
-    Given Ray Only Says What It Was Given On    head
+    Given Install A Fake Ray On    head
     And Configure    head.ray_command    says
     And Configure    head.setup_commands    ["load BY=setup_commands", "load LOADED=yes", "load PATH=$PATH:$HOME"]
     And Configure    head.env    {BY: env}
@@ -170,11 +170,11 @@ What Ray Says When It Does Not Start Is Passed On
     Then Operation Should End    within=40 s
     And The Operation Should Fail    gave up after    PATH=/home/sage:    BY=env LOADED=yes
     And Run On Node    head    ! find /tmp/ray -name '*token' | grep .
-    [Teardown]    Ray Is Itself Again On    head
+    [Teardown]    Remove The Fake Ray From    head
 
 Another User's Ray Is Left Alone
-    [Documentation]    That user cannot read the cluster's token, with which anybody could run anything on all nodes.
-    ...    The token outlives a crash, a start with another one is refused, and a stop removes it.
+    [Documentation]    The other user cannot read the cluster's token, with which anybody could run anything on all
+    ...    nodes. The token outlives a crash, a start with another one is refused, and a stop removes it.
     Given Another User Runs Ray On    worker-1
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     When Start The Cluster
@@ -192,7 +192,7 @@ Another User's Ray Is Left Alone
     Then The Operation Should Succeed
     And Run On Node    worker-1    pgrep -u neighbour raylet
     And Run On Node    worker-1    ! find /tmp/ray -name '*token' | grep .
-    [Teardown]    Another User Is Gone From    worker-1
+    [Teardown]    Remove The Other User From    worker-1
 
 Clients Without Access Are Refused
     [Documentation]    The GCS and the dashboard refuse a client without the token. By default the dashboard cannot be
@@ -214,15 +214,16 @@ Another Cluster In The Same Directory Is Left Alone
     And Configure    worker.temp_dir    /tmp/another
     Then Command Should Exit With    1    start --dry-run    runs here in /tmp/another for another cluster
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
-    [Teardown]    Another Cluster Is Gone From    worker-1
+    [Teardown]    Remove The Other Cluster From    worker-1
 
-Of Two People At Once The Later One Prevails
-    [Documentation]    Their configurations name the head differently, so they share no lease for the same worker. The
-    ...    first one's command is delayed there, and runs only during the second one's stop: it has to give up.
+Delayed Command Yields To Another Operator's Newer One
+    [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
+    ...    operator's command is delayed on that worker until the second operator's stop is running, and must then give
+    ...    up.
     [Setup]    The Cluster Is Running
     Given Make Stopping Slow On    worker-1
     And Configure    cluster.stop_timeout    8
-    And Another Person's Commands Are Held Up On    worker-1
+    And Delay Another Operator's Commands On    worker-1
     And Begin Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test -e /home/sage/held-up
     When Begin Operation    worker    stop    worker-1
@@ -233,8 +234,8 @@ Of Two People At Once The Later One Prevails
     [Teardown]    Clean Up After The Test
 
 Two Workers May Share A Machine
-    [Documentation]    Each has a name, a directory and ports of its own, and their logs do not mix in the shared home.
-    ...    The head has no dashboard, which is no error, and does not need its port, which only root may use here.
+    [Documentation]    Each worker has a name, a directory and ports of its own, and their logs do not mix in the shared
+    ...    home. The head has no dashboard, which is no error, and does not need its port, which only root may use here.
     Given Configure    worker.temp_dir    /tmp/ray/{name}
     And Configure    ssh.workers    [{host: worker-1}]
     And Configure    head.dashboard    false
@@ -261,8 +262,8 @@ Login Script Is
     [Arguments]    ${node}    ${script}
     Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
-Another Person's Commands Are Held Up On
-    [Documentation]    That person's configuration names a Python that waits until a file is removed.
+Delay Another Operator's Commands On
+    [Documentation]    Writes a second configuration whose Python waits until a file is removed.
     [Arguments]    ${node}
     VAR    ${python}=    /home/sage/slow-python
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    touch ~/held-up
@@ -277,8 +278,8 @@ Another Person's Commands Are Held Up On
     ...    workers_ssh_hosts=${node}
     Evaluate    pathlib.Path($output_dir, "another.yaml").write_text(json.dumps($all))
 
-No Login Script Is On
-    [Documentation]    The login scripts of these nodes are as they were, and so is the configuration.
+Restore The Login Script On
+    [Documentation]    Restores the login scripts of these nodes, and the configuration.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    mv ~/.bashrc.kept ~/.bashrc    user=sage
@@ -293,7 +294,7 @@ Login Shell Is
     Skip If    not $path    there is no ${shell} here
     Run On Node    ${node}    usermod --shell ${path.strip()} sage
 
-Login Shell Is Bash On
+Restore The Login Shell On
     [Documentation]    The cluster's user has the usual shell again.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
@@ -301,47 +302,48 @@ Login Shell Is Bash On
     END
 
 The User Has A Long Name On
-    [Documentation]    It goes before the usual one in the list of users. Sudo would not know it, nor let it be removed.
+    [Documentation]    Adds a long name for the cluster's user at the top of /etc/passwd. Skips the test if that user
+    ...    needs sudo, which would not know the new name and so could not remove it.
     [Arguments]    ${node}
     ${sudo}=    Run On Node    ${node}    printenv SUDO_USER || true
     Skip If    $sudo.strip() == 'sage'    the cluster's user is root by sudo here, which goes by the name
     Run On Node    ${node}    sed -i "1i $(getent passwd sage | sed 's/^sage/sage-of-the-third-floor/')" /etc/passwd
 
-The User Has A Short Name Again On
-    [Documentation]    The list of users is as it was, and so is the configuration.
+Restore The User Name On
+    [Documentation]    Restores /etc/passwd and the configuration.
     [Arguments]    ${node}
     Run On Node    ${node}    sed -i '/^sage-of-the-third-floor:/d' /etc/passwd
     Restore The Configuration
 
-The Head's Name Means The Node Itself On
+Map The Head's Name To Loopback On
     [Documentation]    The hosts files of these nodes give the head's name a loopback address only.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    sed -i.kept 's/^[^ ]* head$/127.0.1.1 head/' /etc/hosts
     END
 
-The Head's Name Means The Head On
-    [Documentation]    The hosts files of these nodes are as they were.
+Restore The Hosts File On
+    [Documentation]    Restores /etc/hosts on these nodes.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    mv /etc/hosts.kept /etc/hosts
     END
 
-A Tunnel Leads To The Head From
-    [Documentation]    Whoever connects to this port of this machine reaches the head's SSH server.
+Open A Tunnel To The Head From Port
+    [Documentation]    Forwards this local port to the head's SSH server.
     [Arguments]    ${port}
     ${key}=    Get Setting    ssh.key_path
     ${known}=    Get Setting    ssh.known_hosts
     Start Process    ssh    -i    ${key}    -o    UserKnownHostsFile\=${known}    -N
     ...    -L    ${port}:localhost:22    sage@head
 
-No Tunnel Leads To The Head
-    [Documentation]    The tunnel is closed, and the configuration is as it was.
+Close The Tunnel To The Head
+    [Documentation]    Closes the tunnel and restores the configuration.
     Terminate All Processes
     Restore The Configuration
 
-Ray Only Says What It Was Given On
-    [Documentation]    A script in its place prints its environment and hangs. `load` exists in login shells only.
+Install A Fake Ray On
+    [Documentation]    The fake `ray` prints its environment and hangs. `load` exists in login shells only.
     [Arguments]    ${node}
     ${ray}=    Get Setting    head.ray_command
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    [ "$1" = start ] || exec ${ray} "$@"
@@ -351,8 +353,8 @@ Ray Only Says What It Was Given On
     Run On Node    ${node}    ${write}    user=sage
     Configure    head.ray_command    /home/sage/says
 
-Ray Is Itself Again On
-    [Documentation]    Nothing is left of that program, and the configuration is as it was.
+Remove The Fake Ray From
+    [Documentation]    Removes the fake `ray` and its files, and restores the configuration.
     [Arguments]    ${node}
     Run On Node    ${node}    cd && rm -f says .bash_profile email.py    user=sage
     Clean Up After The Test
@@ -379,16 +381,16 @@ Another User Runs Ray On
     Run On Node    ${node}    useradd --create-home neighbour
     Another Cluster Runs On    ${node}    neighbour
 
-Another Cluster Is Gone From
-    [Documentation]    Its files are gone too, and the configuration is as it was.
+Remove The Other Cluster From
+    [Documentation]    Stops the second cluster, removes its files, and restores the configuration.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    ${ray} stop --force    user=sage
     Run On Node    ${node}    rm -rf /tmp/another    user=sage
     Restore The Configuration
 
-Another User Is Gone From
-    [Documentation]    That user's Ray and files are gone too, and the cluster has no token any more.
+Remove The Other User From
+    [Documentation]    Removes the other user with their Ray and files, and restores the configuration without a token.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    runuser -u neighbour -- ${ray} stop --force

@@ -30,7 +30,7 @@ Starting Twice Changes Nothing
     ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
-Status Tells The Truth
+Status Agrees With Ray And The Process Tables
     [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
     [Tags]    smoke
     Given The Cluster Is Running
@@ -72,7 +72,7 @@ Restart Changes The Session And Keeps The Members
     And The Active Workers Should Be    @{WORKERS}
     And Session Should Have Changed From    ${before}
 
-Cluster Starts After An Unclean Death
+Cluster Starts After All Its Processes Were Killed
     [Tags]    destructive
     Given The Cluster Is Running
     And Kill All Cluster Processes
@@ -112,7 +112,7 @@ The Head Starts And Stops Alone
     And No Process Should Have Been Killed
     And Every Node Should Be Clean
 
-Stopping Twice Is No Error
+Stopping A Stopped Cluster Succeeds
     [Tags]    idempotent
     Given The Cluster Is Stopped
     When Stop The Cluster

@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation     Stories of recovery: what a team wants to know before it trusts a cluster with its work.
-...               Every story begins with a cluster in which everything runs, unless its setup says otherwise.
+Documentation     Recovery scenarios: the cluster handles failures of nodes, controllers and the supervisor. Every test
+...               begins with all nodes running, unless its setup says otherwise.
 
 Resource          ../resources/cluster.resource
 
@@ -14,7 +14,7 @@ Test Tags         recovery    orchestration    destructive
 
 
 *** Test Cases ***
-A Failed Worker Is Back Without Help
+Failed Worker Is Repaired Automatically
     [Documentation]    Once the worker has run for a while, earlier repairs do not count any more.
     Given Configure    recovery.stable_after    0.1
     When Simulate Failure    worker-1
@@ -39,8 +39,8 @@ Repair Count Is Reset Once A Worker Is Stable
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
-A Worker That Fails Again Soon Is Left To A Person
-    [Documentation]    Repairs of one worker are minutes apart here. After an operator's start the next is due at once.
+Second Repair Waits For The Backoff Or An Operator
+    [Documentation]    The backoff between repairs is ten minutes here. An operator's start resets it.
     Given Configure    recovery.backoff    600
     And Configure    recovery.backoff_limit    600
     And Start Workers    worker-1
@@ -72,7 +72,7 @@ A Job Gives The Right Answer Though Two Of Three Workers Die At Once
     And Everything Should Run
     [Teardown]    Clean Up And Remove Worker    new-worker
 
-The Cluster Forms Anew When Its Head Dies
+Cluster Restarts When Its Head Dies
     [Tags]    smoke
     ${before}=    Get Ray Session
     When Inject Fault    gcs killed    the head
@@ -102,7 +102,7 @@ The Head Dies While A Worker Is Repaired
     When Heal Every Fault
     Then Everything Should Run
 
-Workers Outlive A Crash Of The Head Where It Is Asked For
+Workers Survive A Head Crash With The Keep-Workers Setting
     [Documentation]    Ray keeps its tables on the head's disk (alpha in Ray), and the workers wait for the new head. If
     ...    that one cannot read the tables, it starts without them.
     Given Configure    recovery.keep_workers    true
@@ -119,7 +119,7 @@ Workers Outlive A Crash Of The Head Where It Is Asked For
     Then Supervisor Should Record    head    storage given up    within=2 minutes
     And Everything Should Run    within=2 minutes
 
-A Cut Shorter Than Ray's Patience Restarts Nothing
+Partition Shorter Than Ray's Timeout Restarts Nothing
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
     Then Supervisor Should See Node As    worker-1    lost    within=6 s
@@ -128,7 +128,7 @@ A Cut Shorter Than Ray's Patience Restarts Nothing
     And Nothing Should Have Been Repaired
     And Raylet Should Be Unchanged    worker-1    ${before}
 
-A Cut Longer Than Ray's Patience Ends In A Restart
+Partition Longer Than Ray's Timeout Restarts The Worker
     [Documentation]    Ray calls the worker DEAD after about a minute; its raylet exits when it learns of that.
     [Tags]    slow
     ${before}=    Get Raylet Identity    worker-1
@@ -143,7 +143,7 @@ A Cut Longer Than Ray's Patience Ends In A Restart
     And Raylet Should Have Changed From    worker-1    ${before}
     And Repairs Should Have Been At Most    1
 
-A Worker That Ray Gave Up Does Not Run On
+Worker Is Stopped Once Ray Marks It Dead
     [Documentation]    Ray calls the worker DEAD and gives it no work, but its raylet does not know. A start reports the
     ...    worker, and the supervisor ends the raylet as soon as a supervisor runs.
     Given Stop The Supervisor
@@ -156,11 +156,11 @@ A Worker That Ray Gave Up Does Not Run On
     When Heal Every Fault
     Then Everything Should Run
 
-A Busy Node Is No Hung Node
+Briefly Unresponsive Node Is Not Restarted
     [Documentation]    Ray's agent on a worker does not answer for some seconds. A restart would end the worker's tasks.
     Fault Should Be Reported    agent stopped    worker-1    6 s    its raylet hangs
 
-A Flapping Worker Is Left To Its Work
+A Flapping Link Does Not Restart The Worker
     ${before}=    Get Raylet Identity    worker-2
     ${silence}=    Get Setting    recovery.suspect_after
     When Flap The Network Link    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
@@ -169,7 +169,7 @@ A Flapping Worker Is Left To Its Work
     And Nothing Should Have Been Repaired
     And Raylet Should Be Unchanged    worker-2    ${before}
 
-A Crash Loop Ends In Quarantine And A Person Lifts It
+Crash Loop Quarantines A Worker Until An Operator Starts It
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
     Given Limit Repair Attempts To    2
@@ -191,7 +191,7 @@ A Crash Loop Ends In Quarantine And A Person Lifts It
     And Configure    cluster.start_timeout    120
     Then Worker Should Recover Automatically    worker-2    within=30 s
 
-A Lost Login Is Reported And Nothing Is Restarted
+SSH Outage Is Reported And Nothing Is Restarted
     [Documentation]    The SSH server of a worker is down, Ray on it is healthy.
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    sshd down    worker-1
@@ -220,10 +220,10 @@ The Cluster Outlives Its Supervisor
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
-The Supervisor's Own Trouble Is No Node's
-    [Documentation]    It runs on a laptop that is closed for a while, and then it is killed: all nodes are healthy.
-    ...    Adding workers starts it again, even when some of them cannot join. When its lock file is removed, it exits:
-    ...    there could be two supervisors otherwise.
+Suspended Or Killed Supervisor Raises No False Alarm
+    [Documentation]    The supervisor is suspended, as on a sleeping laptop, and then killed; all nodes stay healthy.
+    ...    Adding workers starts it again, even if some cannot join. It exits when its lock file is removed, because a
+    ...    second supervisor could otherwise start.
     Supervisor Should Tolerate Being Suspended    5 s
     When Kill The Supervisor
     Then Command Should Exit With    0    status    no supervisor    was killed
@@ -236,8 +236,8 @@ The Supervisor's Own Trouble Is No Node's
     Then Wait Until Keyword Succeeds    20 s    0.5 s
     ...    Command Should Exit With    0    journal    its lock was removed
 
-A Supervisor Knows The Passphrase That Was Typed
-    [Documentation]    It is asked for once, at the start, and the supervisor logs in with that key by itself.
+Supervisor Reuses The Key Passphrase From The Start Command
+    [Documentation]    The passphrase is entered once, at the start. The supervisor then logs in without asking.
     Given Use A Key With A Passphrase
     And Stop The Supervisor
     When Start The Cluster
@@ -245,7 +245,7 @@ A Supervisor Knows The Passphrase That Was Typed
     And Everything Should Run    within=30 s
 
 A Second Supervisor Is Refused
-    [Documentation]    The first one starts with the cluster, or with its head alone.
+    [Documentation]    The first supervisor starts with the cluster, or with its head alone.
     Given Stop The Supervisor
     When Command Should Exit With    0    head start
     ${before}=    Get Supervisor Pid
@@ -253,9 +253,10 @@ A Second Supervisor Is Refused
     Then Operation Should End
     And The Operation Should Fail    process ${before} supervises this cluster already
     When Configure    recovery.enabled    false
-    Then Wait Until Keyword Succeeds    5 s    0.5 s    Run Keyword And Expect Error    *was gone*    Get Supervisor Pid
+    Then Wait Until Keyword Succeeds    5 s    0.5 s
+    ...    Run Keyword And Expect Error    *was gone*    Get Supervisor Pid
 
-What A Person Stopped Stays Stopped
+Worker Stopped By An Operator Stays Stopped
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Inject Fault    gcs killed    the head
@@ -263,10 +264,10 @@ What A Person Stopped Stays Stopped
     And Node Should Be    worker-2    running    within=2 minutes
     And Node Should Stay    worker-1    stopped    3 s
 
-A Person Goes Before A Repair
-    [Documentation]    The supervisor is repairing a worker that does not start; an operator can still stop that worker,
-    ...    however short --wait is. A restart of both workers then fails at that one, and leaves the other stopped. The
-    ...    only repair allowed from then on gives way to the operator once more, and does not count.
+Operator Command Preempts A Repair
+    [Documentation]    The supervisor is repairing a worker that does not start. An operator can still stop that worker,
+    ...    however short --wait is. A rolling restart then fails on that worker and leaves the other one stopped.
+    ...    Another command preempts the next repair, which must not use up the single allowed attempt.
     Given Stop Workers    worker-2
     And Limit Repair Attempts To    1
     And Inject Fault    raylet crash loop    worker-1
@@ -282,7 +283,7 @@ A Person Goes Before A Repair
     Then Worker Should Recover Automatically    worker-1    within=1 minute
     And Node Should Stay Without Ray    worker-2    3 s
 
-A Worker Joins And Leaves By A Person's Word Alone
+Workers Join And Leave Only On An Operator's Command
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
     Given Add Worker To The Configuration    new-worker
     Then Node Should Stay    new-worker    stopped    3 s
@@ -309,7 +310,7 @@ A Node That Dies While It Is Added Can Be Added Again
     Then The Operation Should Succeed
     [Teardown]    Clean Up And Remove Worker    new-worker
 
-A Worker Unplugged During The Stop Is Named
+Stop Reports A Worker That Is Unplugged Midway
     Given Make Stopping Slow On    worker-2
     And Begin Operation    stop
     And Operation Should Print    worker-2: stopping
@@ -321,7 +322,7 @@ A Worker Unplugged During The Stop Is Named
     And The Cluster Is Stopped
     Then Every Node Should Be Clean
 
-A Worker Without Power During The Start Is Named
+Start Reports A Worker That Loses Power Midway
     [Tags]    cgroup
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
@@ -333,7 +334,7 @@ A Worker Without Power During The Start Is Named
     When Heal Every Fault
     Then Everything Should Run    within=1 minute
 
-A New Controller Carries On With A Stop
+New Controller Completes An Interrupted Stop
     Given Begin Operation    stop
     And Operation Should Print    worker-1: stopping
     When Kill The Operation
@@ -344,7 +345,7 @@ A New Controller Carries On With A Stop
     And Every Node Should Be Clean
     And Command Should Exit With    0    journal --last 50    interrupted
 
-A Start That Was Killed Does Not Go On After A Stop
+Stop Ends The Commands Left By An Interrupted Start
     [Documentation]    A command that a controller started on a node outlives the controller. Here a command of
     ...    setup_commands runs there for as long as the start does.
     [Setup]    The Cluster Is Stopped
@@ -356,7 +357,7 @@ A Start That Was Killed Does Not Go On After A Stop
     Then The Operation Should Succeed
     And Wait Until Keyword Succeeds    5 s    0.2 s    Run On Node    head    ! pgrep -u sage -f 'kill -0'
 
-A New Controller Carries On With A Start
+New Controller Completes An Interrupted Start
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
     And Wait Until Ray Is Being Started On    worker-1
@@ -371,7 +372,7 @@ A New Controller Carries On With A Start
     And Everything Should Run
     And Every Node Should Run
 
-A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
+Hung Supervisor Does Not Block A Stop
     Given Simulate Failure    worker-1
     And Supervisor Should See Node As    worker-1    recovering    within=5 s
     ${supervisor}=    Get Supervisor Pid

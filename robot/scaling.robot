@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     Workers join and leave a running cluster: one, several, busy ones, dead ones, and those that cannot.
+Documentation     Workers join and leave a running cluster: alone or together, and busy, dead or unreachable.
 ...               On a lab of ten workers (make scaling) all ten go up, restart one after another, and go down.
 
 Resource          ../resources/cluster.resource
@@ -29,7 +29,7 @@ ${SPARE}          new-worker
 
 
 *** Test Cases ***
-One Joins And Leaves While A Job Runs
+Worker Joins And Leaves While A Job Runs
     [Tags]    smoke
     Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    add    ${SPARE}
@@ -42,8 +42,8 @@ One Joins And Leaves While A Job Runs
     And Node Should Be Clean    ${SPARE}
     And Driver Script Should Finish Correctly
 
-A Busy Worker Ends Its Work Before It Leaves
-    [Documentation]    It has cluster.drain_timeout seconds, whatever the other timeouts are. Ray gets this deadline.
+Busy Worker Finishes Its Work Before It Leaves
+    [Documentation]    Only cluster.drain_timeout limits the work, not the other timeouts. Ray gets this deadline.
     Given Scale The Cluster    add    ${SPARE}
     And Start Driver Script    work_on_node.py    ${SPARE}    24
     And Configure    cluster.stop_timeout    2
@@ -56,8 +56,8 @@ A Busy Worker Ends Its Work Before It Leaves
     And Run On Node    head
     ...    grep -E 'HandleDrainNode.*deadline: [0-9]{13}' '${directory}/session_latest/logs/gcs_server.out'
 
-Work Without An End Keeps No Worker
-    [Documentation]    It has cluster.drain_timeout seconds to end.
+Busy Worker Is Removed After The Drain Timeout
+    [Documentation]    The task takes much longer than cluster.drain_timeout.
     Given Scale The Cluster    add    ${SPARE}
     And Start Driver Script    work_on_node.py    ${SPARE}    100
     And Configure    cluster.drain_timeout    2
@@ -66,7 +66,7 @@ Work Without An End Keeps No Worker
     Then The Operation Should Succeed    within=25 s
     And Node Should Be Clean    ${SPARE}
 
-A Rolling Restart Lets A Busy Worker End Its Work
+Rolling Restart Lets A Busy Worker Finish Its Work
     [Documentation]    The task may not be retried: a retry would hide that its worker was stopped without a drain.
     ${before}=    Get Raylet Identity    worker-1
     Given Start Driver Script    work_on_node.py    worker-1    15
@@ -74,7 +74,7 @@ A Rolling Restart Lets A Busy Worker End Its Work
     Then Driver Script Should Answer    worker-1
     And Raylet Should Have Changed From    worker-1    ${before}
 
-A New Worker Offers Tasks What Is Configured
+New Worker Offers The Configured Resources
     [Documentation]    Only the new worker has the GPUs, the resource and the label that the task needs.
     Given Configure    worker.num_gpus    2
     And Configure    worker.resources    {fast_disk: 3}
@@ -86,7 +86,7 @@ A New Worker Offers Tasks What Is Configured
     Then Driver Script Should Answer    ${SPARE}, 2 GPUs, team blue
     [Teardown]    Clean Up And Remove Worker    ${SPARE}
 
-Three Join At Once
+Three Workers Join In One Operation
     Given Scale The Cluster    remove    @{WORKERS}
     And The Operation Should Succeed
     And The Configured Workers Should Be
@@ -97,7 +97,7 @@ Three Join At Once
     And The Configured Workers Should Be    @{WORKERS}    ${SPARE}
     And Live Ray Nodes Should Be    @{NODES}    ${SPARE}
 
-One That Cannot Join Holds Up No Other
+Unreachable Worker Does Not Block Others From Joining
     [Tags]    destructive
     Given Inject Fault    unplugged    worker-2
     When Scale The Cluster    add    worker-1    worker-2    no-such-node
@@ -108,7 +108,7 @@ One That Cannot Join Holds Up No Other
     Then The Operation Should Fail    worker-2
 
 A Worker Whose Ray Died Is Removed
-    [Documentation]    Its logs are kept, and those of the oldest of many earlier sessions are deleted for them.
+    [Documentation]    The worker's logs are kept. The oldest sessions' logs are deleted to make room.
     [Tags]    destructive
     ${session}=    Get Ray Session
     ${logs}=    Get Setting    worker.log_dir
@@ -121,8 +121,8 @@ A Worker Whose Ray Died Is Removed
     And Node Should Be Clean    worker-2
     And Logs Should Be Kept    ${session}    worker-2
 
-A Worker Without Power Is Removed When Ray Has Given It Up
-    [Documentation]    Before that its raylet may still run behind a network cut, and a removal could not stop it.
+Powered-Off Worker Can Be Removed Once Ray Marks It Dead
+    [Documentation]    Until then the raylet may still run behind a network cut, and a removal could not stop it.
     [Tags]    destructive    slow
     Given Inject Fault    power cut    worker-2
     When Scale The Cluster    remove    worker-2
@@ -134,7 +134,7 @@ A Worker Without Power Is Removed When Ray Has Given It Up
     And The Configured Workers Should Be    worker-1
     And The Active Workers Should Be    worker-1
 
-One That Is There Already Stays As It Is
+Adding An Existing Worker Changes Nothing
     ${before}=    Get Raylet Identity    worker-1
     When Scale The Cluster    add    worker-1
     Then The Operation Should Succeed
@@ -142,25 +142,25 @@ One That Is There Already Stays As It Is
     And Raylet Should Be Unchanged    worker-1    ${before}
     And The Configured Workers Should Be    @{WORKERS}
 
-One That Is Not There Cannot Leave
-    [Documentation]    The error names the workers that could.
-    [Template]    Removing Should Be Refused
-    # WORKER    WORDS OF THE ERROR
+Removing An Unknown Worker Is Refused
+    [Documentation]    The error lists the workers that can be removed.
+    [Template]    Removing The Worker Should Be Refused
+    # WORKER    EXPECTED ERROR
     ${SPARE}    neither in the configuration nor in the cluster    worker-1, worker-2
     no-such-node    no-such-node    does not resolve
 
-One That Cannot Join Stays Out
-    [Documentation]    What is wrong with the new worker, and what the error says. Nothing else changes.
+Worker Is Not Added If It Cannot Join
+    [Documentation]    Each row has a fault on the new worker and the expected error. Nothing else may change.
     [Tags]    destructive
-    [Template]    Adding Should Be Refused
-    # FAULT    WORDS OF THE ERROR
+    [Template]    Adding The Spare Should Be Refused
+    # FAULT    EXPECTED ERROR
     unplugged    does not answer
     sshd down    refused
     host key changed    host key
     key refused    key
     disk full    is full
 
-One That Nobody Sees Join Does Not Run On
+Worker Is Stopped If Its Join Is Not Confirmed
     [Documentation]    Ray starts on the new worker, but the head cannot say whether it joined: its `ray` is not found.
     Given Configure    head.dashboard    false
     And Configure    head.ray_command    /nowhere/ray
@@ -169,9 +169,9 @@ One That Nobody Sees Join Does Not Run On
     And The Configured Workers Should Be    @{WORKERS}
     And Node Should Run Ray Processes    ${SPARE}
 
-A Stale Session Keeps Nobody Out
-    [Documentation]    What a crashed Ray left on the new worker is removed, even when it fills the disk. So is what a
-    ...    failed first start leaves. Data to which a job made a link there stays readable for others.
+Stale Session Does Not Prevent A Join
+    [Documentation]    The leftovers of a crashed Ray are removed from the new worker, even if they fill the disk. So
+    ...    are those of a failed first start. Shared data that a job linked into the session stays readable for others.
     [Tags]    destructive
     Given Inject Fault    stale session directory    ${SPARE}
     And The Stale Session Has A Link To Shared Data On    ${SPARE}
@@ -184,22 +184,22 @@ A Stale Session Keeps Nobody Out
     And Run On Node    ${SPARE}    test $(stat -c %a ~/shared) = 755 && rmdir ~/shared    user=sage
     [Teardown]    Clean Up And Remove Worker    ${SPARE}
 
-Another Ray Is Refused Before Anything Starts
+Worker With A Wrong Or Missing Ray Is Refused
     [Documentation]    The error names the node and both versions; the head's Ray is not touched.
     [Tags]    destructive
-    [Template]    Adding By Conda Should Be Refused
-    # FAULT    WORDS OF THE ERROR
+    [Template]    Adding A Conda Worker Should Be Refused
+    # FAULT    EXPECTED ERROR
     wrong ray version    Ray 2.0.0    the head has Ray    nothing was started
     ray missing    bin/ray
     conda missing    conda
 
-Whether Another Ray May Join Can Be Left To Ray
-    [Documentation]    Ray then refuses it with an error of its own.
+Version Check Can Be Left To Ray
+    [Documentation]    With cluster.version_check off, Ray itself refuses a worker with another version.
     [Tags]    destructive
     Given Configure    cluster.version_check    false
-    Then Adding By Conda Should Be Refused    wrong ray version    Version mismatch
+    Then Adding A Conda Worker Should Be Refused    wrong ray version    Version mismatch
 
-Scaling Waits For Nobody Unless It Is Told To
+Scaling A Busy Cluster Fails Without The Wait Option
     Given Begin Operation    scale    add    ${SPARE}
     And Operation Should Print    ${SPARE}: starting
     Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2
@@ -210,7 +210,7 @@ Scaling Waits For Nobody Unless It Is Told To
     And The Active Workers Should Be    @{WORKERS}
     And Node Should Be Clean    ${SPARE}
 
-Two Workers Restart One After Another Under The Supervisor's Eyes
+Rolling Restart Triggers No Repair
     Given The Cluster Is Supervised
     And Start Driver Script    rounds_until_told.py
     When Begin Operation    restart    --rolling
@@ -220,11 +220,11 @@ Two Workers Restart One After Another Under The Supervisor's Eyes
     And The Operation Should Succeed
     And Driver Script Should Finish Correctly
     And Nothing Should Have Been Repaired
-    [Teardown]    End The Supervised Story
+    [Teardown]    Stop The Supervisor And Clean Up
 
 Ten Workers Come Up Together
     [Tags]    ten-workers    slow
-    [Setup]    Only These Run    worker-1
+    [Setup]    Only These Workers Run    worker-1
     Given The Lab Has Workers    10
     When Scale The Cluster    add    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
@@ -235,7 +235,7 @@ Ten Workers Come Up Together
 Ten Workers Restart One After Another And The Job Is Unharmed
     [Tags]    ten-workers    slow
     [Timeout]    10 minutes
-    [Setup]    Only These Run    @{TEN WORKERS}
+    [Setup]    Only These Workers Run    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     ${before}=    Get Ray Session
     When Begin Operation    restart    --rolling
@@ -250,7 +250,7 @@ Ten Workers Restart One After Another And The Job Is Unharmed
 
 Nine Of Ten Workers Leave At Once And The Last One Does The Work
     [Tags]    ten-workers    slow
-    [Setup]    Only These Run    @{TEN WORKERS}
+    [Setup]    Only These Workers Run    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    remove    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
@@ -268,11 +268,11 @@ Bring The Lab Up For Scaling
     Save The Configuration
 
 Only Two Workers Run
-    [Documentation]    Whatever happened before: the head and two workers run, and no other node does.
-    Only These Run    @{WORKERS}
+    [Documentation]    Ensures that the head and two workers run, and no other node does.
+    Only These Workers Run    @{WORKERS}
 
-Only These Run
-    [Documentation]    Whatever happened before: the head and these workers run, and no other node of the lab does.
+Only These Workers Run
+    [Documentation]    Ensures that the head and these workers run, and no other node of the lab does.
     [Arguments]    @{workers}
     ${count}=    Get Length    ${workers}
     The Lab Has Workers    ${count}
@@ -286,26 +286,26 @@ The Cluster Is Supervised
     Everything Should Run
     Start Counting Repairs
 
-End The Supervised Story
-    [Documentation]    For the story that needs a supervisor.
+Stop The Supervisor And Clean Up
+    [Documentation]    Teardown for the test that starts a supervisor.
     Stop The Supervisor
     Clean Up After The Test
 
-Adding Should Be Refused
-    [Documentation]    Something is wrong with the spare: it does not join, and nothing else changes.
-    [Arguments]    ${fault}    @{words}
+Adding The Spare Should Be Refused
+    [Documentation]    Injects the fault on the spare. Fails unless adding the spare fails and nothing else changes.
+    [Arguments]    ${fault}    @{texts}
     Inject Fault    ${fault}    ${SPARE}
     Scale The Cluster    add    ${SPARE}
-    The Operation Should Fail    ${SPARE}    @{words}
+    The Operation Should Fail    ${SPARE}    @{texts}
     The Configured Workers Should Be    @{WORKERS}
     Node Should Run Ray Processes    ${SPARE}
     [Teardown]    Heal Every Fault
 
-Adding By Conda Should Be Refused
-    [Documentation]    As above, on a cluster whose workers have their Ray in a conda environment.
-    [Arguments]    ${fault}    @{words}
+Adding A Conda Worker Should Be Refused
+    [Documentation]    Like `Adding The Spare Should Be Refused`, with the workers' Ray in a conda environment.
+    [Arguments]    ${fault}    @{texts}
     Workers Use Conda Environment    sage
-    Adding Should Be Refused    ${fault}    @{words}
+    Adding The Spare Should Be Refused    ${fault}    @{texts}
 
 The First Start Of Ray Fails On
     [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
@@ -325,16 +325,16 @@ The Stale Session Has A Link To Shared Data On
     Run On Node    ${node}    ${link}    user=sage
 
 The Stale Session Fills The Disk Of
-    [Documentation]    As a core dump or spilled objects do. A real disk reserves some of its free space.
+    [Documentation]    Simulates a core dump or spilled objects. A real disk reserves some of its free space.
     [Arguments]    ${node}
     ${directory}=    Get Setting    worker.temp_dir
     ${fill}=    Catenate    cd '${directory}/session_latest' &&
     ...    fallocate -l $(($(df --output=avail -B1 . | tail -n 1) - 16000000)) core
     Run On Node    ${node}    ${fill}    user=sage
 
-Removing Should Be Refused
+Removing The Worker Should Be Refused
     [Documentation]    A worker cannot be removed, and nothing else changes.
-    [Arguments]    ${worker}    @{words}
+    [Arguments]    ${worker}    @{texts}
     Scale The Cluster    remove    ${worker}
-    The Operation Should Fail    ${worker}    @{words}
+    The Operation Should Fail    ${worker}    @{texts}
     The Configured Workers Should Be    @{WORKERS}

@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     The state that the status shows for a node, for one failure after another.
+Documentation     Checks the node state that `status` shows for each kind of failure.
 
 Library           OperatingSystem
 Resource          ../resources/cluster.resource
@@ -30,8 +30,8 @@ Further Failures Are Distinguished
     gcs stopped    the head    head    hung
     power cut    the head    head    unreachable
 
-A Dead Dashboard Keeps No Worker Out
-    [Documentation]    A start reports it, and starts the workers all the same. Other problems are reported as well:
+Dead Dashboard Does Not Prevent Workers From Starting
+    [Documentation]    A start reports the dashboard, and still starts the workers. Other problems are reported as well:
     ...    here no other Python can start, so there is no supervisor. The error has the end of its log.
     [Setup]    The Cluster Is Running
     Given Stop Workers    worker-1
@@ -44,9 +44,9 @@ A Dead Dashboard Keeps No Worker Out
     And Start The Cluster
     Then The Operation Should Fail    the dashboard at    the supervisor did not start    /nowhere/lib
     And Node Should Be    worker-1    running
-    [Teardown]    Stop What Was Started
+    [Teardown]    Clean Up And Stop The Cluster
 
-What Hangs Is Started Anew Or Ends
+Hung Raylet Blocks Neither A Start Nor A Stop
     [Documentation]    A start does not take a hung raylet for running, and a stop does not wait for it.
     [Setup]    The Cluster Is Running
     Given Inject Fault    raylet stopped    worker-1
@@ -60,7 +60,7 @@ What Hangs Is Started Anew Or Ends
     Then The Operation Should Succeed    within=30 s
     [Teardown]    Clean Up After The Test
 
-A Slow Stop Ends At Its Own Timeout
+Slow Stop Ends At The Stop Timeout
     [Documentation]    The stop takes longer than cluster.answer_timeout, and ends soon after cluster.stop_timeout.
     ...    Only what ignores SIGTERM is killed: the raylet's own log shows that it shut down in order.
     [Setup]    The Cluster Is Running
@@ -74,8 +74,8 @@ A Slow Stop Ends At Its Own Timeout
 
 
 *** Keywords ***
-Stop What Was Started
-    [Documentation]    Python can start again, and nothing of the cluster runs.
+Clean Up And Stop The Cluster
+    [Documentation]    Unsets the broken PYTHONHOME, heals all faults and stops the cluster.
     Remove Environment Variable    PYTHONHOME
     Clean Up After The Test
     The Cluster Is Stopped

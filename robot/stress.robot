@@ -1,7 +1,7 @@
 *** Settings ***
 Documentation     Many workers, a hundred operations at random, eight callers at once, a quarter of an hour of faults.
 ...               LAB_WORKERS: how many workers the lab has; 0 means as many as the memory has room for.
-...               SEED: the number of an earlier run repeats what it did. OPERATIONS, ROUNDS, STEPS, SOAK: how much.
+...               SEED: the random seed of a run to repeat. OPERATIONS, ROUNDS, STEPS, SOAK: the length of each test.
 
 Resource          ../resources/stress.resource
 
@@ -22,7 +22,7 @@ ${SOAK}           15m
 
 
 *** Test Cases ***
-As Many Workers As Memory Has Room For
+Largest Cluster That Fits In Memory Starts And Stops
     ${workers}=    Get Configured Workers
     When Start The Cluster
     Then The Operation Should Succeed
@@ -36,11 +36,11 @@ Operations At Random
     [Setup]    The Cluster Has Ten Workers And Is Stopped
     Random Operations Should Agree With The Model    ${OPERATIONS}    ${SEED}
 
-Eight Callers At Once
+Eight Parallel Callers Keep The Cluster Consistent
     [Setup]    The Cluster Has Ten Workers And Runs
     Parallel Callers Should Agree With The Model    8    ${ROUNDS}    ${SEED}
 
-Two Controllers, Killed And Cut Off At Random
+Two Controllers Stay Consistent Under Random Faults
     [Documentation]    No stop and no change of the workers or jobs is undone, and no two heads stay up.
     [Setup]    The Cluster Has Ten Workers And Is Stopped
     Two Controllers Should Agree With The Model    ${STEPS}    ${SEED}

@@ -23,7 +23,7 @@ A Colleague's Stop Is Not Undone By Your Supervisor
     Then Your Supervisor Should End    stopped the cluster
     And Every Node Should Be Clean
 
-A Removal Binds Your Supervisor, Also After A Reboot
+Worker Removed By A Colleague Stays Out After A Reboot
     When The Colleague Runs    scale remove worker-2
     And Cut The Power    worker-2
     And Restore The Power    worker-2
@@ -92,7 +92,7 @@ Operations Of Two Operators Exclude Each Other
     And Operation Should End
     And The Operation Should Succeed
 
-A Start That Slept Through A Stop Is Refused
+Delayed Start Is Refused After A Colleague's Stop
     [Documentation]    Your controller loses its lease unnoticed, so only the mark on the node can refuse its start.
     Given Command Should End With    0    worker stop worker-2
     And Configure    cluster.lease_timeout    600
@@ -123,7 +123,7 @@ A Pause Holds Repairs Until Someone Resumes
     When The Colleague Runs    resume
     Then Worker Should Be Back Without Help    worker-1    within=60 s
 
-Declared Jobs Come Back With The Head, Once
+Declared Jobs Restart With The Head Without Duplicates
     [Documentation]    The endless job never runs twice at once; the finished one is not run again.
     Given The Jobs Are Declared
     And Command Should End With    0    reconcile    job endless
@@ -195,7 +195,7 @@ The Cluster Comes Back By Itself After A Power Failure
     Then Keys Of The Supervisor Should Be    0
     [Teardown]    Run Keywords    The Head Is As Before    AND    End The Team's Story
 
-One Command Closes The Cluster To Strangers
+Enabling Authentication Locks Out Clients Without A Token
     [Documentation]    Another user of the head and a machine outside the cluster are served before, and refused after.
     [Tags]    smoke
     Given Command Should End With    0    start    Ray requires no token    restart --auth
@@ -205,7 +205,7 @@ One Command Closes The Cluster To Strangers
     Then Stranger Should Be Refused On Every Port    head    nobody
     And Stranger Should Be Refused On Every Port    new-worker    sage
 
-The Team Gets In Without Handling The Token
+Team Members Have Access Without Copying The Token
     [Setup]    Remove File    ${TEAM}/token
     Given Configure    cluster.auth_token_path    ${TEAM}/token
     And Everything Runs
@@ -220,7 +220,7 @@ The Team Gets In Without Handling The Token
     Should Contain    ${output}    Node status
     And The Dashboard Link Should Log One Browser In
 
-Someone Is Told Of Incidents, Repairs And Quarantines
+Incidents, Repairs And Quarantines Trigger Notifications
     Given Create File    ${EVENT FILE}
     And Configure    recovery.on_event    cat >> '${EVENT FILE}'
     And Configure    recovery.metrics_port    9265

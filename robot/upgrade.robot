@@ -1,6 +1,6 @@
 *** Settings ***
-Documentation     From one release of Ray to another: what an upgrade of the nodes does to a cluster that runs.
-...               Ray joins only nodes of one release, so a cluster is upgraded by a restart of all of it.
+Documentation     Upgrades Ray on the nodes of a running cluster. All nodes need the same Ray release, so an upgrade
+...               needs a restart of the whole cluster.
 ...
 ...               'robot --variable BEFORE:2.49.2 --variable AFTER:2.61.0 robot/upgrade.robot' tries others.
 
@@ -21,7 +21,7 @@ ${AFTER}     ${{ importlib.metadata.version("ray") }}
 
 
 *** Test Cases ***
-All At Once And Back Again
+Full Restart Upgrades And Downgrades Ray
     Given Install Ray    ${AFTER}    @{NODES}
     When Restart The Cluster
     Then The Operation Should Succeed
@@ -32,8 +32,8 @@ All At Once And Back Again
     Then The Operation Should Succeed
     And Every Node Should Run Ray    ${BEFORE}
 
-One After Another Is Refused
-    [Documentation]    Both releases are named, no worker is stopped, and a job goes on.
+Rolling Upgrade Is Refused
+    [Documentation]    The error names both releases, no worker is stopped, and a running job continues.
     Given Start Driver Script    rounds_until_told.py
     And Install Ray    ${AFTER}    @{NODES}
     When Restart The Cluster    rolling=True
@@ -47,7 +47,7 @@ A Worker That Was Upgraded Too Early Is Not Stopped
     Then The Operation Should Fail Only On    worker-1
     And Every Node Should Run Ray    ${BEFORE}
 
-A Worker That Was Forgotten Holds Up No Other
+Worker With The Old Ray Does Not Block The Upgrade
     Given Install Ray    ${AFTER}    head    worker-1
     When Restart The Cluster
     Then The Operation Should Fail Only On    worker-2
@@ -57,7 +57,7 @@ A Worker That Was Forgotten Holds Up No Other
 
 *** Keywords ***
 The Cluster Runs On Ray
-    [Documentation]    Every node has this release, where the configuration looks for it.
+    [Documentation]    Installs this Ray release on every node, and starts the cluster with it.
     [Arguments]    ${release}
     The Cluster Is Stopped
     FOR    ${section}    IN    head    remote

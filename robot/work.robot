@@ -1,5 +1,5 @@
 *** Settings ***
-Documentation     Work runs while things break: does it get through, is it right, how long does anybody wait.
+Documentation     Runs workloads during faults, and checks for lost requests, wrong answers and stalls.
 ...
 ...               A row has what breaks, where, for how long, which work runs meanwhile, and its promises. The
 ...               work is one or several programs of 'resources/workloads'; each says there what Ray promises of it.
@@ -9,7 +9,7 @@ Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
 Suite Teardown    Leave The Lab With A Timeline
-Test Teardown     End Work And Faults
+Test Teardown     Heal Faults And Stop The Workload
 Test Timeout      5 minutes
 
 Test Tags         work    orchestration    destructive
@@ -26,23 +26,23 @@ Processes
     worker process killed    worker-1    0 s    tasks    lose nothing    fail as documented    stall at most 3 s
     dashboard killed    the head    0 s    jobs    be right    lose nothing    stall at most 20 s
 
-A Web Service
-    [Documentation]    Its users get errors while it is down, and answers again soon after.
+Web Service Recovers From Node Faults
+    [Documentation]    Clients get errors while the service is down, and answers again soon after.
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
     raylet killed    the node of actor Service    0 s    web service    answer at least 50 %    stall at most 15 s
     power cut    the node of actor Service    4 s    web service    answer at least 20 %    stall at most 25 s
     frozen    the node of actor Service    3 s    web service    answer at least 99 %    stall at most 8 s
 
-Nodes
-    [Documentation]    What ran on the node runs elsewhere, or there again.
+Work Survives Node Faults
+    [Documentation]    The node's work moves to another node, or resumes when the node is back.
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
     power cut    one worker    4 s    placement groups, named actor    fail as documented    stall at most 20 s
     reboot    worker-1    0 s    tasks, actors    lose nothing    fail as documented    stall at most 20 s
     frozen    one worker    4 s    tasks, named actor    lose nothing    stall at most 8 s
 
-Links
+Work Survives Network Faults
     [Documentation]    A cut shorter than Ray's own timeout costs time, and nothing else.
     [Tags]    slow
     [Template]    Work Should Survive
@@ -53,7 +53,7 @@ Links
     lossy    all workers    5 s    objects    lose nothing    stall at most 15 s
     limited bandwidth    all workers    5 s    objects    lose nothing    stall at most 30 s
 
-Disks And Memory
+Work Survives Disk Faults And Resource Exhaustion
     [Documentation]    Meanwhile, objects that do not fit into memory are read from the nodes' disks.
     [Tags]    slow
     [Template]    Work Should Survive
@@ -65,7 +65,7 @@ Disks And Memory
     memory hog    one worker    3 s    tasks    lose nothing    stall at most 10 s
     file descriptors exhausted    one worker    4 s    tasks    lose nothing    stall at most 15 s
 
-A Stream Of SAGE
+SAGE Stream Survives Worker Faults
     [Documentation]    SAGE does not notice that a part of the stream died: its user has to submit it again. Its last
     ...    releases for Ray run on Python 3.11 only; elsewhere this is skipped.
     [Tags]    slow
@@ -74,7 +74,7 @@ A Stream Of SAGE
     raylet killed    one worker    0 s    sage stream    lose nothing    stall at most 60 s
     frozen    one worker    3 s    sage stream    lose nothing    stall at most 60 s
 
-In The Midst Of Operations
+Work Survives Faults During A Rolling Restart
     [Documentation]    The fault hits during an operation, at a given moment.
     [Tags]    slow
     [Template]    Work Should Survive
@@ -94,17 +94,17 @@ A Worker Leaves And Its Work Goes On
     When Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
     And The Work Should    lose nothing    stall at most 20 s
-    [Teardown]    End Work And Bring Back    worker-2
+    [Teardown]    Clean Up And Add The Worker Again    worker-2
 
 
 *** Keywords ***
-End Work And Faults
-    [Documentation]    Whatever happened: no work runs on, and no fault is left.
+Heal Faults And Stop The Workload
+    [Documentation]    Test teardown: heals all faults and stops the workload.
     Heal Every Fault
     Stop Workload
 
-End Work And Bring Back
-    [Documentation]    The same, and the worker is in the cluster again.
+Clean Up And Add The Worker Again
+    [Documentation]    Like `Heal Faults And Stop The Workload`, and adds the removed worker to the cluster again.
     [Arguments]    ${worker}
-    End Work And Faults
+    Heal Faults And Stop The Workload
     Scale The Cluster    add    ${worker}

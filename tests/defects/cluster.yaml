@@ -22,13 +22,13 @@
   find: '"remove": self.workers.remove_worker'
   put: '"remove": self.workers.add_worker'
   harm: Workers never leave.
-  caught_by: scaling / One Joins And Leaves While A Job Runs
+  caught_by: scaling / Worker Joins And Leaves While A Job Runs
 - name: the address of the GCS has the port of SSH
   file: cluster_manager.py
   find: "or config.head.host, config.head.head_port)"
   put: "or config.head.host, config.head.ssh_port)"
   harm: Who copies the address from the information of the cluster connects to sshd.
-  caught_by: command-line / The Information Has The Head's Own Port
+  caught_by: command-line / Info Shows The Configured Head Port
   subtle: true
 - name: a stopped head stays wanted
   file: head_manager.py
@@ -42,26 +42,26 @@
   find: "if result.success:\n                        self._configure("
   put: "if result:\n                        self._configure("
   harm: Every later start fails for a worker that never was there.
-  caught_by: scaling / One That Cannot Join Stays Out
+  caught_by: scaling / Worker Is Not Added If It Cannot Join
 - name: a worker whose removal failed is given up
   file: worker_manager.py
   find: "                elif node.name in wanted:"
   put: "                elif not wanted:"
   harm: The worker runs on, and is not repaired any more.
-  caught_by: scaling / A Worker Without Power Is Removed When Ray Has Given It Up
+  caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
 - name: a stopped worker stays wanted
   file: worker_manager.py
   find: "        self._membership.unwant(node.name for node in nodes)\n        return self._steps.stop(nodes, force)"
   put: "        return self._steps.stop(nodes, force)"
   harm: The supervisor starts what a person has just stopped.
-  caught_by: recovery / What A Person Stopped Stays Stopped
+  caught_by: recovery / Worker Stopped By An Operator Stays Stopped
 - name: every remote command works
   file: worker_manager.py
   find: "        return done.returncode == 0"
   put: "        return done.returncode is not None"
   harm: Scripts go on after a command that failed.
-  caught_by: connection / Remote Command Answers Yes Or No
+  caught_by: connection / Remote Command Reports Success Or Failure
 - name: one node that succeeds is enough
   file: model.py
   find: "return not self.error and all(node.success for node in self.nodes)"
@@ -80,7 +80,7 @@
   find: "return not self.error and all(node.success for node in self.nodes)"
   put: "return all(node.success for node in self.nodes)"
   harm: A restart that stopped nothing, as the head does not answer, or a start without supervisor, ends with 'done' and exit status 0.
-  caught_by: command-line / A Cluster That Does Not Run Says So
+  caught_by: command-line / Commands Report That The Cluster Is Stopped
 - name: a text is taken for True where an option is a switch
   file: options.py
   find: "if not isinstance(value, bool):"
@@ -93,7 +93,7 @@
   find: "[\"sh\", \"-c\", command], timeout=timeout)"
   put: "[\"sh\", \"-c\", command], timeout=60.0)"
   harm: A long command that the user gave an hour is killed half-way, and a hung one is not ended after the five seconds asked for.
-  caught_by: connection / Remote Command Answers Yes Or No
+  caught_by: connection / Remote Command Reports Success Or Failure
 - name: a token that the group can read is accepted
   file: state/auth_token.py
   find: "OTHERS_READ = stat.S_IRWXG | stat.S_IRWXO"
@@ -106,7 +106,7 @@
   find: self.head.check_restart(nodes=check)
   put: pass
   harm: The head cannot be restarted, and every job has lost its workers.
-  caught_by: command-line / Nothing Is Taken Away While The Head Does Not Answer
+  caught_by: command-line / No Worker Is Removed While The Head Is Unreachable
 - name: a restart of workers starts those too that it did not stop
   file: worker_manager.py
   find: "self._start(ready(), False)"
@@ -119,28 +119,28 @@
   find: "        self._membership.want(node.name for node in nodes)\n        return results"
   put: "        self._membership.want(result.name for result in results if result.success)\n        return results"
   harm: A worker that was without power during the start stays out of the cluster when it is back.
-  caught_by: recovery / A Worker Without Power During The Start Is Named
+  caught_by: recovery / Start Reports A Worker That Loses Power Midway
   subtle: true
 - name: a worker that was out of reach when it was stopped is started again
   file: worker_manager.py
   find: "        self._membership.unwant(node.name for node in nodes)\n        return self._steps.stop(nodes, force)"
   put: "        results = self._steps.stop(nodes, force)\n        self._membership.unwant(result.name for result in results if result.success)\n        return results"
   harm: A machine that an operator took out of service runs Ray again as soon as its cable is back.
-  caught_by: scaling / One That Cannot Join Holds Up No Other
+  caught_by: scaling / Unreachable Worker Does Not Block Others From Joining
   subtle: true
 - name: the address of the GCS is the head as the controller calls it
   file: cluster_manager.py
   find: "status.head.address or config.head.host, config.head.head_port"
   put: "config.head.host, config.head.head_port"
   harm: "With `head.host: localhost` the information of the cluster gives other machines the address localhost:6379."
-  caught_by: command-line / The Information Has The Head's Own Port
+  caught_by: command-line / Info Shows The Configured Head Port
   subtle: true
 - name: no name means every worker
   file: worker_manager.py
   find: "        if names is None:\n"
   put: "        if not names:\n"
   harm: "A program that picks the idle workers, finds none and calls stop_workers(names=[]) stops all."
-  caught_by: configuration / A Selection Of No Worker Is Not All Of Them
+  caught_by: configuration / Empty Worker List Selects No Worker
   subtle: true
 - name: an added worker is not watched
   file: worker_manager.py
@@ -149,21 +149,21 @@
 
     '
   harm: When it dies it stays dead, unlike all workers that were there before.
-  caught_by: scaling / One Joins And Leaves While A Job Runs
+  caught_by: scaling / Worker Joins And Leaves While A Job Runs
   subtle: true
 - name: a worker whose removal failed is watched from then on
   file: worker_manager.py
   find: "                elif node.name in wanted:"
   put: "                else:"
   harm: The supervisor starts a worker that an operator had stopped, and failed to remove.
-  caught_by: scaling / One That Is Not There Cannot Leave
+  caught_by: scaling / Removing An Unknown Worker Is Refused
   subtle: true
 - name: a remote command does not log in as the node's own user
   file: worker_manager.py
   find: "next((one for one in targets if (one.host, one.port) == (host, port)), Target(host, port))"
   put: "Target(host, port)"
   harm: Where a node has a user or a key of its own, every remote command there answers no.
-  caught_by: connection / A Person Logs In As The Managers Do
+  caught_by: connection / SSH Command Uses The Configured User, Key And Timeout
   subtle: true
 - name: a head that is localhost does not look for the address that leads to its workers
   file: steps/head.py
@@ -177,14 +177,14 @@
   find: _tried("end the supervisor", self.supervision.end)
   put: pass
   harm: Whoever wants to stop the cluster is told that it is busy, until that process is killed by hand.
-  caught_by: recovery / A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
+  caught_by: recovery / Hung Supervisor Does Not Block A Stop
   subtle: true
 - name: whichever worker is named, the log of the first is followed
   file: worker_manager.py
   find: "self._nodes.follow_log(self._chosen([worker])[0], name"
   put: "self._nodes.follow_log(self._chosen(None)[0], name"
   harm: The end of the log is that of the right worker, and what follows that of another one.
-  caught_by: command-line / The Log Of A Worker Is Its Own
+  caught_by: command-line / Logs Are Read From The Named Worker
   subtle: true
 - name: the head has twenty seconds to stop, whatever is configured
   file: steps/worker_steps.py
@@ -198,37 +198,37 @@
   find: "            \"head_running\": self.head_running,\n"
   put: ""
   harm: A script that waits for the head fails at its first look.
-  caught_by: command-line / Programs Read The Answers
+  caught_by: command-line / JSON Output Has The Expected Values
 - name: a supervisor that hangs is only asked to end
   file: supervision/process.py
   find: "for number in (signal.SIGTERM, signal.SIGKILL):"
   put: "for number in (signal.SIGTERM,):"
   harm: A stop fails, and the supervisor begins again what was stopped when it wakes up.
-  caught_by: recovery / A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
+  caught_by: recovery / Hung Supervisor Does Not Block A Stop
 - name: the status has one warning at a time
   file: cluster_report.py
   find: yield from self._about_supervisor()
   put: yield from () if operations.interrupted() else self._about_supervisor()
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
-  caught_by: recovery / A New Controller Carries On With A Start
+  caught_by: recovery / New Controller Completes An Interrupted Start
   subtle: true
 - name: a dead dashboard keeps the workers out
   file: steps/head.py
   find: result.success, is_new)
   put: result.success and not problem, is_new)
   harm: The head runs, and the work of the whole cluster waits for a page that nobody looks at.
-  caught_by: status / A Dead Dashboard Keeps No Worker Out
+  caught_by: status / Dead Dashboard Does Not Prevent Workers From Starting
 - name: an added worker that does not join runs on
   file: worker_manager.py
   find: "if result.details.get(\"already_running\") is False}"
   put: "if result.success}"
   harm: Ray runs on a machine that is in no configuration, and no stop reaches it.
-  caught_by: scaling / One That Nobody Sees Join Does Not Run On
+  caught_by: scaling / Worker Is Stopped If Its Join Is Not Confirmed
   subtle: true
 - name: a worker that Ray calls alive is active
   file: model.py
   find: "if worker.state is NodeState.RUNNING]"
   put: "if worker.ray_state == \"ALIVE\"]"
   harm: A worker that is cut off or hangs is listed in active_workers, and a script gives it work.
-  caught_by: status / What Hangs Is Started Anew Or Ends
+  caught_by: status / Hung Raylet Blocks Neither A Start Nor A Stop
   subtle: true

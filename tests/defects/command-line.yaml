@@ -4,13 +4,13 @@
   find: "    sys.exit(0 if result.success else 1)"
   put: "    sys.exit(0 if result else 1)"
   harm: Scripts go on with a cluster that is not there.
-  caught_by: command-line / A Cluster That Does Not Run Says So
+  caught_by: command-line / Commands Report That The Cluster Is Stopped
 - name: a misspelt key is written
   file: cli/config.py
   find: "    if not force and not is_known(key) and is_near_miss(key):"
   put: "    if force and not is_known(key) and is_near_miss(key):"
   harm: The setting has no effect, without a warning.
-  caught_by: command-line / What Cannot Be Done Says Why
+  caught_by: command-line / Failing Commands Explain The Error
   subtle: true
 - name: the status of an ill cluster is 0
   file: cli/status.py
@@ -24,14 +24,14 @@
   find: "        if not math.isfinite(seconds) or seconds < 0:"
   put: "        if seconds < 0:"
   harm: A misspelt waiting time waits for ever.
-  caught_by: command-line / Wrong Use Is Refused
+  caught_by: command-line / Invalid Arguments Cause A Usage Error
   subtle: true
 - name: a dry run of a stop stops the cluster
   file: cli/main.py
   find: "manager.stop_cluster(force=force, wait=call.wait, dry_run=dry_run)"
   put: "manager.stop_cluster(force=force, wait=call.wait)"
   harm: Who only wants to see what would be stopped loses the cluster and its jobs, without being asked.
-  caught_by: command-line / Operations Touch What They Name
+  caught_by: command-line / Operations Affect Only The Named Nodes
 - name: a line of a log that arrives in two pieces is torn
   file: cli/logs.py
   find: "(self._rest + text).split(\"\\n\")"
@@ -44,34 +44,34 @@
   find: "            self._phases[node] = (phase, at)\n            if self._live:\n"
   put: "            if self._live:\n                self._phases[node] = (phase, at)\n"
   harm: "A start from a script is interrupted by Ctrl-C or CI: 'no node was touched', while Ray starts on them and runs on."
-  caught_by: command-line / An Interrupted Operation Says How Far It Came
+  caught_by: command-line / Interrupted Operation Reports Its Progress
   subtle: true
 - name: reconcile --dry-run drains
   file: cli/main.py
   find: dry_run=dry_run, from_file
   put: from_file
   harm: Who only wants to see which workers would leave loses them, without being asked.
-  caught_by: command-line / A Foreign Worker Is Named And Drained
+  caught_by: command-line / Unconfigured Worker Is Reported And Drained
 - name: status --watch shows its first answer again and again
   file: cli/status.py
   find: "    while True:\n        answer = look()\n"
   put: "    answer = look()\n    while True:\n"
   harm: An operator watches a healthy cluster that died an hour ago.
-  caught_by: command-line / Workers That Could Not Start Again Are Not Restarted
+  caught_by: command-line / Worker Restart Is Refused While The Head Is Stopped
   subtle: true
 - name: scale asks before it adds, and not before it removes
   file: cli/main.py
   find: "yes or action == \"add\" or dry_run"
   put: "yes or action == \"remove\" or dry_run"
   harm: A worker and its jobs are gone by one wrong line of the shell's history.
-  caught_by: configuration / A Person At A Terminal Is Asked First
+  caught_by: configuration / Disruptive Commands Ask For Confirmation
   subtle: true
 - name: sage-cluster ssh ignores a node's own key
   file: cli/login.py
   find: target.key_path or settings.key_path
   put: settings.key_path
   harm: '`sage-cluster ssh gpu1` is refused though `start` reaches the node.'
-  caught_by: connection / A Person Logs In As The Managers Do
+  caught_by: connection / SSH Command Uses The Configured User, Key And Timeout
 - name: an interrupted command ends with status 0
   file: cli/call.py
   find: '        sys.exit(INTERRUPTED)
@@ -81,32 +81,32 @@
 
     '
   harm: A script whose start was interrupted goes on to use the cluster.
-  caught_by: command-line / An Interrupted Operation Says How Far It Came
+  caught_by: command-line / Interrupted Operation Reports Its Progress
   subtle: true
 - name: a plan shows only the first step of a node
   file: cli/console.py
   find: '", then ".join(node.details["steps"]) or "nothing"'
   put: next(iter(node.details["steps"]), "nothing")
   harm: '`restart --dry-run` says that processes end, and not that Ray starts again.'
-  caught_by: command-line / A Plan Names Every Step
+  caught_by: command-line / Dry Run Lists Every Step
   subtle: true
 - name: worker stop --force asks politely first
   file: cli/nodes.py
   find: "manager.workers.stop_workers(force, names=names or None, wait=call.wait)"
   put: "manager.workers.stop_workers(names=names or None, wait=call.wait)"
   harm: A worker whose processes hang takes 20 seconds, though force was asked for.
-  caught_by: command-line / Workers That Could Not Start Again Are Not Restarted
+  caught_by: command-line / Worker Restart Is Refused While The Head Is Stopped
   subtle: true
 - name: "--wait before the command is forgotten"
   file: cli/call.py
   find: "    if seconds is not None:\n        context.obj = replace(context.obj, wait=seconds)"
   put: "    context.obj = replace(context.obj, wait=seconds or 0.0)"
   harm: A script that waits for another operation is refused at once.
-  caught_by: scaling / Scaling Waits For Nobody Unless It Is Told To
+  caught_by: scaling / Scaling A Busy Cluster Fails Without The Wait Option
   subtle: true
 - name: sage-cluster ssh goes to port 22
   file: cli/login.py
   find: "\"Port\": \"\" if target.port == SSH_PORT else str(target.port)"
   put: "\"Port\": \"\""
   harm: A person ends up on another machine than the managers, or on none.
-  caught_by: connection / A New Key Goes To The Port Where The Node Listens
+  caught_by: connection / Key Setup And Logins Use The Node's SSH Port

@@ -4,7 +4,7 @@
   find: "if _place(entry) != worker.place] if value else value"
   put: "if _place(entry)[0] != worker.host] if value else value"
   harm: Of two workers behind one address, the removal of one loses both.
-  caught_by: configuration / A Worker Keeps Its Name When Another One Of Its Host Leaves
+  caught_by: configuration / Removing A Worker Does Not Rename Others On Its Host
   subtle: true
 - name: port 0 is a port
   file: config/values.py
@@ -25,13 +25,13 @@
   find: "            holding.enter_context(lock.held(f\"write {target.name}\", timeout))"
   put: ""
   harm: Of two workers that are added at once, one is lost.
-  caught_by: configuration / Writers At Once Lose Nothing
+  caught_by: configuration / Parallel Writes Lose No Change
 - name: the first file replaces the one that is there
   file: config_manager.py
   find: "            if os.path.lexists(target):\n                raise ConfigError(\"is there already\""
   put: "            if not target.parent:\n                raise ConfigError(\"is there already\""
   harm: A configuration that took a day is gone.
-  caught_by: command-line / What Cannot Be Done Says Why
+  caught_by: command-line / Failing Commands Explain The Error
 - name: a wrong value is written all the same
   file: config_manager.py
   find: "                check(self._path, new)\n                try:"
@@ -43,20 +43,20 @@
   find: "config_path or os.environ.get(\"SAGE_CONFIG\") or _default_path()"
   put: "os.environ.get(\"SAGE_CONFIG\") or config_path or _default_path()"
   harm: "`sage-cluster --config other.yaml stop` stops the cluster that the environment names, not the one asked for."
-  caught_by: configuration / Commands Do Right By Any File
+  caught_by: configuration / Commands Handle Unusual Configuration Files
 - name: what an editor saved during an update is overwritten
   file: config_manager.py
   find: "replace_text(target, new.text, made_from=read)"
   put: "replace_text(target, new.text)"
   harm: "A worker joins while somebody saves the file in an editor: what was saved is gone, without a word."
-  caught_by: configuration / An Editor Meanwhile Loses Nothing
+  caught_by: configuration / Concurrent Edit In A Text Editor Is Not Lost
   subtle: true
 - name: a worker is named otherwise when its namesake has been removed
   file: config_manager.py
   find: "        self._keep_names_without(worker)\n"
   put: ""
   harm: "After `scale remove box` the worker box:2222 is called box: the status calls it stopped or unknown, though it runs."
-  caught_by: configuration / A Worker Keeps Its Name When Another One Of Its Host Leaves
+  caught_by: configuration / Removing A Worker Does Not Rename Others On Its Host
   subtle: true
 - name: an empty ssh.workers hides the workers of workers_ssh_hosts
   file: config/schema.py
@@ -77,14 +77,14 @@
   find: "            if unread and \"workers\" in [key for holder, key in lists if not holder.get(key)]:"
   put: "            if unread and \"workers\" in [key for holder, key in lists if holder.get(key)]:"
   harm: "Where both lists have workers, those that did not count so far are all in the cluster at the next start."
-  caught_by: configuration / A Worker Is Removed And Nothing Else
+  caught_by: configuration / Removing A Worker Changes Nothing Else
   subtle: true
 - name: config import forgets who logs in, and with which key
   file: config/importers/ray_launcher.py
   find: 'draft.set("ssh", ours, auth.get(theirs),'
   put: 'draft.set("ssh", ours, None,'
   harm: The configuration made of a file of `ray up` reaches no node.
-  caught_by: configuration / A Cluster File Of Ray Becomes A Configuration
+  caught_by: configuration / Ray Cluster File Is Imported
 - name: a new worker loses its login name in a list of texts
   file: config/workers.py
   find: return [*entries, worker.login]
@@ -97,41 +97,41 @@
   find: return copy.deepcopy(value)
   put: return value
   harm: A program that sorts what get() gave it changes what all managers of the process read.
-  caught_by: configuration / An Editor Meanwhile Loses Nothing
+  caught_by: configuration / Concurrent Edit In A Text Editor Is Not Lost
   subtle: true
 - name: cluster.yaml of the newer SAGE counts before config.yaml
   file: config_manager.py
   find: ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
   put: ("~/.sage/cluster.yaml", "~/.sage/config.yaml")
   harm: Without --config, stop ends the cluster of another file than the day before.
-  caught_by: configuration / The File Is Found Where Users Have It
+  caught_by: configuration / Configuration File Is Found In The Usual Locations
   subtle: true
 - name: config import forgets how the workers start
   file: config/importers/ray_launcher.py
   find: ', "worker_start_ray_commands": "worker"}'
   put: "}"
   harm: The GPUs of the workers are not offered, and their conda environment is not used.
-  caught_by: configuration / A Cluster File Of Ray Becomes A Configuration
+  caught_by: configuration / Ray Cluster File Is Imported
 - name: a saved configuration keeps what was taken out of it
   file: config_manager.py
   find: "            data.clear()\n"
   put: ""
   harm: "A program removes a section and saves: the section is still there."
-  caught_by: configuration / A Value Is Set And Nothing Else
+  caught_by: configuration / Setting A Value Changes Nothing Else
   subtle: true
 - name: a value behind an alias is changed everywhere
   file: config_manager.py
   find: "            if same(new.data, wanted):\n                return new\n"
   put: "            return new\n"
   harm: "`config set worker.num_cpus 2` changes the head too, where both have one text."
-  caught_by: configuration / What Counts In A File Is Shown
+  caught_by: configuration / Commands Show The Effective Settings
   subtle: true
 - name: a change within the same second is not noticed
   file: state/writing.py
   find: "(found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)"
   put: "(found.st_dev, found.st_size, int(found.st_mtime))"
   harm: Right after a port was changed the old one is used.
-  caught_by: configuration / A Value Is Set And Nothing Else
+  caught_by: configuration / Setting A Value Changes Nothing Else
   subtle: true
 - name: a port of the head may be one of those that Ray gives to its workers
   file: config/schema.py
@@ -145,7 +145,7 @@
   find: "        if len(found) > 1:"
   put: "        if len(found) > 2:"
   harm: Somebody removes a worker, and another one is gone.
-  caught_by: configuration / No Worker Is Taken For Another
+  caught_by: configuration / Workers With Similar Names Are Not Confused
   subtle: true
 - name: an error in a later worker names the first one's line
   file: config/document.py
@@ -159,26 +159,26 @@
   find: "        on_heads_host = worker.host == self.head.host or (is_loopback(worker.host) and is_loopback(self.head.host))"
   put: "        on_heads_host = worker.host == self.head.host"
   harm: With the head at localhost, a worker at 127.0.0.1 and a temp_dir without {name}, both write into one directory.
-  caught_by: configuration / What Counts In A File Is Shown
+  caught_by: configuration / Commands Show The Effective Settings
   subtle: true
 - name: long names are cut to one
   file: config/workers.py
   find: "else f\"{zlib.crc32(name.encode()):08x}\""
   put: "else plain[:SHORT]"
   harm: Two workers on one machine whose long names begin alike share Ray's directory, and a stop of one hits both.
-  caught_by: configuration / No Worker Is Taken For Another
+  caught_by: configuration / Workers With Similar Names Are Not Confused
   subtle: true
 - name: only 0.0.0.0 counts as open
   file: config/check.py
   find: "not is_loopback(head.dashboard_host)"
   put: "head.dashboard_host == \"0.0.0.0\""
   harm: A dashboard without login on the machine's own address is open to the network, and "config check" is silent.
-  caught_by: configuration / Commands Do Right By Any File
+  caught_by: configuration / Commands Handle Unusual Configuration Files
   subtle: true
 - name: unknown host keys are accepted by default
   file: config/schema.py
   find: "accept-new\")] = \"strict\""
   put: "accept-new\")] = \"accept-new\""
   harm: Whoever answers first at a node's address is trusted from then on.
-  caught_by: connection / First Contact Is Refused By Default
+  caught_by: connection / Unknown Host Key Is Refused By Default
   subtle: true

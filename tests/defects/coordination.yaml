@@ -37,7 +37,7 @@
   find: any(stop > version for stop in versions(spec))
   put: 'False'
   harm: a controller that slept through a stop starts the node again
-  caught_by: team / A Start That Slept Through A Stop Is Refused
+  caught_by: team / Delayed Start Is Refused After A Colleague's Stop
   subtle: true
 - name: a pause is not shared
   file: coordination/lease.py
@@ -58,7 +58,7 @@
   find: 'self._context.coordinator.define({(MEMBER, node.name): None})'
   put: pass
   harm: a start from an outdated file brings a removed worker back
-  caught_by: team / A Removal Binds Your Supervisor, Also After A Reboot
+  caught_by: team / Worker Removed By A Colleague Stays Out After A Reboot
   subtle: true
 - name: an outdated file counts as edited
   file: coordination/three_way.py

@@ -4,33 +4,33 @@
   find: "        install.try_out(directory, manifest, environment, spec[\"timeout\"])\n        install.finish"
   put: "        install.finish"
   harm: A node switches to a project that cannot be imported there.
-  caught_by: deployment / One Node On Which It Does Not Work Keeps Its Release
+  caught_by: deployment / Node Keeps Its Release If The New One Fails There
 - name: a full disk is noticed half-way
   file: on_node/deploy/store.py
   find: "        if free < wanted + RESERVE_BYTES:"
   put: "        if free < 0:"
   harm: A deployment fills the disk of a node that works.
-  caught_by: deployment / One Full Disk Holds Up No Other Node
+  caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true
 - name: secrets are packaged
   file: deployment/source_tree.py
   find: "if is_unwanted_data or self._is_denied(name):"
   put: "if is_unwanted_data:"
   harm: Passwords of a developer's machine lie on every node.
-  caught_by: deployment / A Changed File Is Sent And Nothing Else
+  caught_by: deployment / Only Changed Files Are Sent
   subtle: true
 - name: deploy does not wait for another operation
   file: deployment_manager.py
   find: 'project, dry_run), wait=wait, '
   put: 'project, dry_run), '
   harm: '`sage-cluster deploy --wait 60` refuses at once while another operation runs.'
-  caught_by: configuration / Every Operation Waits When It Is Told To
+  caught_by: configuration / Every Operation Supports The Wait Option
 - name: secrets whose names have capitals are packaged
   file: deployment/never_packaged.py
   find: ".match_file(path.lower())"
   put: ".match_file(path)"
   harm: Credentials.json and Passwords.txt are sent to all nodes.
-  caught_by: deployment / A Changed File Is Sent And Nothing Else
+  caught_by: deployment / Only Changed Files Are Sent
   subtle: true
 - name: the release that Ray runs with is removed
   file: on_node/deploy/store.py
@@ -44,7 +44,7 @@
   find: ' and target.relative_to(root.resolve()).as_posix() in files'
   put: ''
   harm: A link to .env carries the secrets to every node.
-  caught_by: deployment / What Has To Stay Here Is Not Sent
+  caught_by: deployment / Secrets And Excluded Files Are Not Sent
   subtle: true
 - name: the keys of single workers stay in the nodes' configuration
   file: deployment/package.py
@@ -65,21 +65,21 @@
   find: 'done = run(argv, {**environment.environ, "PYTHONPATH": path}, timeout)'
   put: 'done = run(argv, {**environment.environ, "PYTHONPATH": path}, 1e6)'
   harm: The deployment is given up, but all later ones find another one running on that node.
-  caught_by: deployment / A Project That Hangs Is Given Up
+  caught_by: deployment / Deployment Times Out If The Project Hangs On Import
   subtle: true
 - name: a rollback brings a release that was rolled back itself
   file: on_node/deploy/store.py
   find: "            if replaced in complete:\n"
   put: "            if replaced not in complete:\n"
   harm: The release with the bug is back, which was left for good reason.
-  caught_by: deployment / Rollback Brings The Release Before
+  caught_by: deployment / Rollback Restores The Previous Release
   subtle: true
 - name: a node with another Ray gets the project too
   file: deployment_manager.py
   find: "                if not isinstance(heads, SageError):\n                    check_versions(node.name, here, head.name, heads[1])\n"
   put: ""
   harm: The deployment succeeds on a node that can never join.
-  caught_by: deployment / Each Node Is Served As It Is Configured
+  caught_by: deployment / Deployment Follows Each Node's Own Settings
 - name: a running Ray changes its release with each deployment
   file: on_node/deploy/environ.py
   find: "(Path(sage_home).expanduser() / DEPLOY / CURRENT).resolve()"
@@ -92,14 +92,14 @@
   find: "        if lines:\n            self._silence = Deadline(SILENCE_SECONDS)\n        elif self._silence.passed():"
   put: "        if not lines and self._silence.passed():"
   harm: A project that takes longer than 12 s to import cannot be deployed.
-  caught_by: deployment / A Project That Hangs Is Given Up
+  caught_by: deployment / Deployment Times Out If The Project Hangs On Import
   subtle: true
 - name: a deployment replaces the user's own configuration on a node
   file: on_node/deploy/install.py
   find: "    if place.exists() or place.is_symlink():\n"
   put: "    place.unlink(missing_ok=True)\n    if place.exists():\n"
   harm: What a person had written on that machine is lost.
-  caught_by: deployment / What Has To Stay Here Is Not Sent
+  caught_by: deployment / Secrets And Excluded Files Are Not Sent
   subtle: true
 - name: the commands of a project are not tried
   file: on_node/deploy/install.py
@@ -112,7 +112,7 @@
   find: package = packages[here]
   put: package = packages[here if isinstance(heads, SageError) else heads[1]]
   harm: A node that lacks what is installed on the head does not get it.
-  caught_by: deployment / Each Node Gets What It Lacks
+  caught_by: deployment / Each Node Gets Its Missing Dependencies
   subtle: true
 - name: a newer wheel in deploy.wheels is not noticed
   file: deployment/wheel_cache.py
@@ -126,28 +126,28 @@
   find: content = hashlib.file_digest(file, "sha256").hexdigest()
   put: "content = path.stat().st_size"
   harm: Who changes a 1 to a 2 and deploys again is told that all went well, and the old code runs.
-  caught_by: deployment / Rollback Brings The Release Before
+  caught_by: deployment / Rollback Restores The Previous Release
   subtle: true
 - name: after a partial rollback the nodes that did go back are named to try again
   file: deployment_manager.py
   find: "failed = [node.name for node in results if not node.success]"
   put: "failed = [node.name for node in results if node.success]"
   harm: Who follows the advice takes the sound nodes back by one release more, and leaves the failed one.
-  caught_by: deployment / One Node On Which It Does Not Work Keeps Its Release
+  caught_by: deployment / Node Keeps Its Release If The New One Fails There
   subtle: true
 - name: a deployment to one named worker goes to the head as well
   file: deployment_manager.py
   find: "return on_all(self._context, nodes, work, doing=\"deploying\""
   put: "return on_all(self._context, list(targets.values()), work, doing=\"deploying\""
   harm: Who tries a release on one worker first has it on the head too, where the next restart takes it.
-  caught_by: deployment / One Full Disk Holds Up No Other Node
+  caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true
 - name: a file that became executable is not sent again
   file: deployment/source_tree.py
   find: "whole.update(f\"{name}\\0{os.access(path, os.X_OK)}\\0{content}\\n\".encode())"
   put: "whole.update(f\"{name}\\0{content}\\n\".encode())"
   harm: After chmod +x the next deployment says unchanged, and the project's program still cannot be run on the nodes.
-  caught_by: deployment / A Project's Programs Work There As Here
+  caught_by: deployment / Deployed Programs Keep Their Name, Mode And Exit Status
   subtle: true
 - name: a wheel that was rebuilt under its old name is not taken anew
   file: deployment/wheel_cache.py
@@ -161,7 +161,7 @@
   find: "            self._final_output()\n            raise"
   put: "            raise"
   harm: A full disk on a node is reported as a lost connection, and the user looks for a fault of the network.
-  caught_by: deployment / Of Two Deployments At Once One Is Refused
+  caught_by: deployment / Concurrent Deployment Is Refused
   subtle: true
 - name: a wheel's RECORD is not checked
   file: deployment/wheel.py

@@ -10,20 +10,20 @@
   find: head_versions=view.get("versions"),
   put: head_versions=None,
   harm: A worker with another Ray fails late, and with a message that is no help.
-  caught_by: scaling / Another Ray Is Refused Before Anything Starts
+  caught_by: scaling / Worker With A Wrong Or Missing Ray Is Refused
 - name: a worker without power can be removed while Ray counts on it
   file: steps/worker_steps.py
   find: "isinstance(probe, SageError) and status.ray_state == \"ALIVE\":"
   put: "isinstance(probe, SageError) and not configured:"
   harm: A worker that is only cut off runs on, unknown to everybody.
-  caught_by: scaling / A Worker Without Power Is Removed When Ray Has Given It Up
+  caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
 - name: who was never there can leave
   file: steps/worker_steps.py
   find: "        if not configured and not status.processes:"
   put: "        if not configured and status.processes is None:"
   harm: A misspelt name in a removal seems to have worked.
-  caught_by: scaling / One That Is Not There Cannot Leave
+  caught_by: scaling / Removing An Unknown Worker Is Refused
 - name: a hung node runs
   file: nodes/status.py
   find: "    if probe[\"health\"] == \"hung\":"
@@ -48,28 +48,28 @@
   find: "place, config.worker_settings(worker), directory)"
   put: "place, config.head, directory)"
   harm: Large workers give Ray only what the small head has.
-  caught_by: lifecycle / Status Tells The Truth
+  caught_by: lifecycle / Status Agrees With Ray And The Process Tables
   subtle: true
 - name: a rolling restart begins with the workers that run, not with those that are away
   file: steps/rolling_restart.py
   find: "key=lambda one: one.name in alive"
   put: "key=lambda one: one.name not in alive"
   harm: With one worker down, the rolling restart refuses all others and does not bring back the one that is away.
-  caught_by: command-line / Operations Touch What They Name
+  caught_by: command-line / Operations Affect Only The Named Nodes
   subtle: true
 - name: a drained worker gets the time of a stop for its work, not that of a drain
   file: steps/worker_steps.py
   find: "drained = self._nodes.await_raylet_end(node, timeout)"
   put: "drained = self._nodes.await_raylet_end(node, config.cluster.stop_timeout)"
   harm: Tasks that had been promised minutes to end are killed after seconds.
-  caught_by: scaling / A Busy Worker Ends Its Work Before It Leaves
+  caught_by: scaling / Busy Worker Finishes Its Work Before It Leaves
   subtle: true
 - name: the deadline of a stop leaves out the time that Ray is given to end
   file: nodes/agent.py
   find: "spec, grace + 2 * node.spec[\"answer_timeout\"])"
   put: "spec, 2 * node.spec[\"answer_timeout\"])"
   harm: A node with much to write ends well, but the stop is reported as failed, and its rest is not cleared away.
-  caught_by: status / A Slow Stop Ends At Its Own Timeout
+  caught_by: status / Slow Stop Ends At The Stop Timeout
   subtle: true
 - name: a file in the user's home can replace a module of Python in every command on a node
   file: nodes/program.py
@@ -83,27 +83,27 @@
   find: "limit or context.config.load().ssh.max_connections"
   put: "context.config.load().ssh.max_connections"
   harm: On a busy machine or a slow file server all workers start at once, and some give up, as before the key was set.
-  caught_by: scaling / Three Join At Once
+  caught_by: scaling / Three Workers Join In One Operation
   subtle: true
 - name: a worker's bind_host is not passed on to its node
   file: nodes/spec.py
   find: "        \"bind_host\": settings.bind_host or \"\","
   put: "        \"bind_host\": \"\","
   harm: On machines with two networks Ray's traffic takes the slow one, whatever the configuration says.
-  caught_by: command-line / What Is Configured Reaches Ray
+  caught_by: command-line / Configured Resources Are Passed To Ray
 - name: a rolling restart takes a worker down while another one is away
   file: steps/rolling_restart.py
   find: "if name != node.name and name not in by_name]"
   put: "if name == node.name and name not in by_name]"
   harm: With one of two workers dead, the restart takes the other one too, and all jobs stand still.
-  caught_by: command-line / A Foreign Worker Is Named And Drained
+  caught_by: command-line / Unconfigured Worker Is Reported And Drained
   subtle: true
 - name: a start that Ray gave up is not tried again
   file: steps/parallel.py
   find: "        if deadline.passed():\n"
   put: "        if not deadline.passed():\n"
   harm: On a busy machine a start fails now and then, and each time somebody has to type it again.
-  caught_by: scaling / A Stale Session Keeps Nobody Out
+  caught_by: scaling / Stale Session Does Not Prevent A Join
   subtle: true
 - name: a configured worker whose raylet was killed is called a stranger
   file: nodes/status.py
@@ -117,27 +117,27 @@
   find: blocked.get(answer["node_id"])
   put: next(iter(blocked.values()), "")
   harm: One worker behind a firewall, and the start calls all of them failed.
-  caught_by: field / A Firewall That Is Closed Later Ends No Work
+  caught_by: field / New Firewall Rule Is Reported Without Stopping The Worker
 - name: a worker that runs is ended when the head does not reach it for a moment
   file: steps/worker_steps.py
   find: '[node for node in cut_off if not started[node.name]["already_running"]]'
   put: cut_off
   harm: Somebody types `start` during a disturbance of the network, and the jobs of workers that ran for days are gone.
-  caught_by: field / A Firewall That Is Closed Later Ends No Work
+  caught_by: field / New Firewall Rule Is Reported Without Stopping The Worker
   subtle: true
 - name: a worker is removed although Ray does not say whether it counts on it
   file: steps/worker_steps.py
   find: view.get("ray_problem")
   put: '""'
   harm: While the head is too busy to answer, a worker that is cut off leaves the configuration, and works on unseen.
-  caught_by: command-line / Nothing Is Taken Away While The Head Does Not Answer
+  caught_by: command-line / No Worker Is Removed While The Head Is Unreachable
   subtle: true
 - name: the dry run of a restart spares the workers
   file: steps/plan.py
   find: fence=restart, session=session
   put: fence=False, session=session
   harm: The plan says that nothing would be done to the workers; the restart then ends all jobs there.
-  caught_by: command-line / A Plan Names Every Step
+  caught_by: command-line / Dry Run Lists Every Step
   subtle: true
 - name: before a restart the versions of the workers are not compared
   file: steps/plan.py
@@ -151,48 +151,48 @@
   find: "        timeout = config.cluster.drain_timeout\n        self._nodes.drain(head_node(config)"
   put: "        timeout = 30.0\n        self._nodes.drain(head_node(config)"
   harm: Work that was given an hour to end is killed, and an idle daemon on a worker holds up every removal.
-  caught_by: scaling / Work Without An End Keeps No Worker
+  caught_by: scaling / Busy Worker Is Removed After The Drain Timeout
   subtle: true
 - name: workers are told the head's name, not its address
   file: nodes/agent.py
   find: request.head_address or node.spec["head_host"]
   put: node.spec["head_host"]
   harm: 'With `head.host: localhost` every worker looks for the head on its own machine.'
-  caught_by: field / The Head's Own Name May Lead To Itself
+  caught_by: field / Cluster Starts If The Head's Name Resolves To Loopback
   subtle: true
 - name: cluster.version_check cannot be turned off
   file: steps/worker_steps.py
   find: versions=head.spec["version_check"]
   put: versions=True
   harm: Who knows that two builds of Ray work together cannot use them.
-  caught_by: scaling / Whether Another Ray May Join Can Be Left To Ray
+  caught_by: scaling / Version Check Can Be Left To Ray
   subtle: true
 - name: env is not given to Ray
   file: nodes/spec.py
   find: "\"env\": dict(settings.env)"
   put: "\"env\": {}"
   harm: Ray runs without the proxies, paths and limits that the configuration gives it.
-  caught_by: field / What Ray Says When It Does Not Start Is Passed On
+  caught_by: field / Failed Start Shows Ray's Output
 - name: a worker that Ray gave up is running
   file: nodes/status.py
   find: 'NodeState.RUNNING if ray_state == "ALIVE" else'
   put: 'NodeState.RUNNING if ray_state else'
   harm: Half of the cluster gets no work, and everything looks well.
-  caught_by: recovery / A Worker That Ray Gave Up Does Not Run On
+  caught_by: recovery / Worker Is Stopped Once Ray Marks It Dead
   subtle: true
 - name: a followed log begins with lines that were not asked for
   file: nodes/agent.py
   find: "last = self.read_log(node, log, lines, containing)"
   put: "last = self.read_log(node, log, lines)"
   harm: Who follows a log with a text to search for gets the last lines instead of those with it.
-  caught_by: command-line / The Log Of A Worker Is Its Own
+  caught_by: command-line / Logs Are Read From The Named Worker
   subtle: true
 - name: a rolling restart blames the wrong worker
   file: steps/rolling_restart.py
   find: "left_alone(node.name, f\"{held_up} is away\")"
   put: "left_alone(node.name, f\"{node.name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
-  caught_by: recovery / A Person Goes Before A Repair
+  caught_by: recovery / Operator Command Preempts A Repair
   subtle: true
 - name: the dry run of a first start compares no versions
   file: nodes/agent.py
@@ -206,5 +206,5 @@
   find: "stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row[\"node_id\"])"
   put: "stop = partial(self._steps._nodes.stop, grace=self._context.config.load().cluster.stop_timeout)"
   harm: Running tasks are lost in a rolling restart, unless they may be retried.
-  caught_by: scaling / A Rolling Restart Lets A Busy Worker End Its Work
+  caught_by: scaling / Rolling Restart Lets A Busy Worker Finish Its Work
   subtle: true

@@ -4,7 +4,7 @@
   find: "    cleared += remove_sessions(temp_dir, spec[\"log_dir\"], spec[\"keep_logs\"], spec.get(\"log_limits\"))"
   put: ""
   harm: The disk fills with the sessions of every crash.
-  caught_by: lifecycle / Cluster Starts After An Unclean Death
+  caught_by: lifecycle / Cluster Starts After All Its Processes Were Killed
   subtle: true
 - name: a taken port is not seen
   file: on_node/start.py
@@ -30,7 +30,7 @@
   find: "    return {\"ended\": await_end(raylets, deadline)}"
   put: "    return {\"ended\": await_end([], deadline)}"
   harm: Work on a worker that is removed is lost.
-  caught_by: scaling / A Busy Worker Ends Its Work Before It Leaves
+  caught_by: scaling / Busy Worker Finishes Its Work Before It Leaves
 - name: a path of conda is not looked for
   file: on_node/conda.py
   find: "*(\"/opt/conda\", "
@@ -42,7 +42,7 @@
   find: "    if here == wanted:"
   put: "    if here.keys() == wanted.keys():"
   harm: A worker with another Ray fails late, and with a message that is no help.
-  caught_by: scaling / Another Ray Is Refused Before Anything Starts
+  caught_by: scaling / Worker With A Wrong Or Missing Ray Is Refused
 - name: of the saved logs the newest are deleted
   file: on_node/session_files.py
   find: "saved[: max(0, len(saved) - keep)]"
@@ -55,7 +55,7 @@
   find: "for option, amount in amounts.items() if amount is not None]"
   put: "for option, amount in amounts.items() if amount]"
   harm: A head with num_cpus 0, which is to have no work, gets tasks on all its CPUs.
-  caught_by: command-line / What Is Configured Reaches Ray
+  caught_by: command-line / Configured Resources Are Passed To Ray
   subtle: true
 - name: a process with a bracket in its name breaks every command on its node
   file: on_node/processes.py
@@ -76,7 +76,7 @@
   find: "        if spec[\"dashboard\"]:\n            wanted[\"head.dashboard_port\"] = spec[\"dashboard_port\"]\n"
   put: ""
   harm: The start fails late, with Ray's own words, which do not say who holds the port.
-  caught_by: command-line / A Dry Run Names A Taken Port
+  caught_by: command-line / Dry Run Reports A Port In Use
   subtle: true
 - name: what setup_commands set is lost, except for the PATH
   file: on_node/environment.py
@@ -90,20 +90,20 @@
   find: "    roles = {p.role for p in running if p.state != \"T\"}"
   put: "    roles = {p.role for p in running}"
   harm: The status calls a node hung, `start` says 'already running', and nothing gets better.
-  caught_by: status / What Hangs Is Started Anew Or Ends
+  caught_by: status / Hung Raylet Blocks Neither A Start Nor A Stop
 - name: without a dashboard Ray calls no node ALIVE
   file: on_node/gcs_nodes.py
   find: '"DEAD" if node.integer(STATE) else "ALIVE"'
   put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
-  caught_by: command-line / A Head That Does Not Start Again Is Not Given Up
+  caught_by: command-line / Head Stays Eligible For Repair After A Failed Restart
   subtle: true
 - name: a full disk is not noticed before the start
   file: on_node/preflight.py
   find: "    if free < FREE_BYTES:"
   put: "    if free < 0:"
   harm: Ray fails late, in words that do not say which disk is full.
-  caught_by: scaling / One That Cannot Join Stays Out
+  caught_by: scaling / Worker Is Not Added If It Cannot Join
   subtle: true
 - name: a stop ends the Ray of another cluster of the same user
   file: on_node/stop.py
@@ -130,14 +130,14 @@
   find: "wanted |= {\"gcs\", \"dashboard\"} if self._spec[\"dashboard\"] else {\"gcs\"}"
   put: "wanted |= {\"gcs\"}"
   harm: "After one crash of the dashboard the head is suspect for ever, though all is well."
-  caught_by: failure / More Processes
+  caught_by: failure / Terminated Raylets And A Killed Dashboard Are Repaired
   subtle: true
 - name: a head that is named in another way is another cluster
   file: on_node/stop.py
   find: started_for in ("", spec["cluster"]) or _is_same(started_for, spec["cluster"])
   put: started_for in ("", spec["cluster"])
   harm: Once the head's address stands in the file for its name, the cluster that runs cannot be stopped.
-  caught_by: command-line / The Head May Be Written In Another Way
+  caught_by: command-line / Head Is Recognised By Its Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
   find: '    problem = ports.blocked(spec["head_raylet"], _towards_head(spec)) if spec["head_raylet"] else ""
@@ -147,7 +147,7 @@
 
     '
   harm: Behind a firewall on the head the worker joins, and its first task that needs an object of the head hangs.
-  caught_by: field / A Firewall That Lets Only Ssh In Is Named
+  caught_by: field / Start Reports A Firewall That Allows Only SSH
 - name: a directory of another user is taken for Ray's files
   file: on_node/preflight.py
   find: '    if foreign is not None:
@@ -157,20 +157,20 @@
 
     '
   harm: Its owner can put a session of his own into the place of this one, and run code as this user.
-  caught_by: command-line / What Would Not Start Is Said Before
+  caught_by: command-line / Dry Run Reports Settings That Would Break A Start
 - name: the token stays on a node where Ray did not start
   file: on_node/start.py
   find: "    remove_token(temp_dir)\n    if REFUSAL"
   put: "    if REFUSAL"
   harm: The cluster's secret lies on machines that never were in it.
-  caught_by: field / What Ray Says When It Does Not Start Is Passed On
+  caught_by: field / Failed Start Shows Ray's Output
   subtle: true
 - name: a port counts as taken only when it is on the loopback
   file: on_node/ports.py
   find: probe.bind(("0.0.0.0", port))
   put: probe.bind(("127.0.0.1", port))
   harm: A program that listens on the node's own address has Ray's port, and the start fails late with Ray's words.
-  caught_by: command-line / A Dry Run Names A Taken Port
+  caught_by: command-line / Dry Run Reports A Port In Use
   subtle: true
 - name: a port that was just given back counts as taken
   file: on_node/ports.py
@@ -179,14 +179,14 @@
     '
   put: ''
   harm: For a minute after its end a head with workers does not start again, as old connections still have its port.
-  caught_by: command-line / A Head That Does Not Start Again Is Not Given Up
+  caught_by: command-line / Head Stays Eligible For Repair After A Failed Restart
   subtle: true
 - name: only the last of the setup_commands has to work
   file: on_node/login_shell.py
   find: ">&2 || { echo \"$command\" >&2; exit 1; }; done;"
   put: '>&2; done;'
   harm: '`module load` fails, the next command works, and Ray runs with whatever is there.'
-  caught_by: command-line / What Would Not Start Is Said Before
+  caught_by: command-line / Dry Run Reports Settings That Would Break A Start
   subtle: true
 - name: a raylet with another token counts as running
   file: on_node/authentication.py
@@ -207,7 +207,7 @@
   find: "for line in file if wanted in line), maxlen=spec[\"lines\"])"
   put: "for line in deque(file, maxlen=spec[\"lines\"]) if wanted in line))"
   harm: "`logs --grep ERROR` finds nothing, so all seems well."
-  caught_by: command-line / Questions Are Answered
+  caught_by: command-line / Read-Only Commands Print The Expected Output
   subtle: true
 - name: the log of a session that has ended is shown while another one runs
   file: on_node/logs.py
@@ -221,61 +221,61 @@
   find: "_resolved(spec[\"bind_host\"] or spec[\"head_host\"])"
   put: "_resolved(spec[\"head_host\"])"
   harm: A head with a fast and a slow network uses the slow one.
-  caught_by: command-line / Ray Gets The Address And The Directory Of A Node
+  caught_by: command-line / Head Address And Temp Dir Are Passed To Ray
   subtle: true
 - name: "{user} is a number for every user"
   file: on_node/main.py
   find: "return name if re.fullmatch(r\"[A-Za-z0-9_.-]{1,12}\", name) else str(uid)"
   put: "return str(uid)"
   harm: After an upgrade of the managers the Ray that runs is looked for in another directory, and a second one starts.
-  caught_by: command-line / Ray Gets The Address And The Directory Of A Node
+  caught_by: command-line / Head Address And Temp Dir Are Passed To Ray
   subtle: true
 - name: a stop does not end a start whose controller has died
   file: on_node/stop.py
   find: "@alone\ndef stop(spec"
   put: "def stop(spec"
   harm: Ray comes up after it was stopped, and nobody knows of it.
-  caught_by: recovery / A Start That Was Killed Does Not Go On After A Stop
+  caught_by: recovery / Stop Ends The Commands Left By An Interrupted Start
   subtle: true
 - name: a new head always begins with empty tables
   file: on_node/start.py
   find: "if spec[\"role\"] == \"head\" and not spec[\"recover\"]:"
   put: "if spec[\"role\"] == \"head\":"
   harm: "recovery.keep_workers does nothing: all workers restart with the head."
-  caught_by: recovery / Workers Outlive A Crash Of The Head Where It Is Asked For
+  caught_by: recovery / Workers Survive A Head Crash With The Keep-Workers Setting
   subtle: true
 - name: the versions of a running head are those of the files there
   file: on_node/probe.py
   find: "versions_in(raylet.environ if raylet else ()) or ray_versions(environment_of(spec))"
   put: "ray_versions(environment_of(spec))"
   harm: Ray was upgraded on all nodes; a rolling restart begins, and the first worker cannot join again.
-  caught_by: upgrade / One After Another Is Refused
+  caught_by: upgrade / Rolling Upgrade Is Refused
   subtle: true
 - name: two workers of one machine are taken for one
   file: on_node/preflight.py
   find: "if names and not any(is_node(name, spec) for name in names):"
   put: "if len(names) > 1:"
   harm: A machine that is configured twice counts as two workers that run, and the stop of one ends the other.
-  caught_by: command-line / One Machine Is Not Taken For Two
+  caught_by: command-line / Two Workers In One Directory Of A Machine Are Refused
 - name: "~ does not mean the home directory in ray_command and python_path"
   file: on_node/environment.py
   find: "shutil.which(str(Path(program).expanduser()), path=path)"
   put: "shutil.which(program, path=path)"
   harm: A Ray in the home directory is not found where the configuration says that it is.
-  caught_by: deployment / Each Node Is Served As It Is Configured
+  caught_by: deployment / Deployment Follows Each Node's Own Settings
 - name: a start whose controller has died begins all the same
   file: on_node/node_lock.py
   find: "event & (select.POLLHUP | select.POLLERR)"
   put: "event & select.POLLIN"
   harm: Ray comes up on a node long after the command that wanted it was killed.
-  caught_by: field / A Command That Comes Too Late Does Nothing
+  caught_by: field / Delayed Command Does Nothing Once Its Controller Is Gone
   subtle: true
 - name: an older program on a node ends a newer one
   file: on_node/node_lock.py
   find: "if _age(newest) > _age(read_process(os.getpid())) or time.monotonic() >= deadline:"
   put: "if time.monotonic() >= deadline:"
   harm: A start that was given up an hour ago, and hung in the network, breaks off the one that works.
-  caught_by: field / Of Two People At Once The Later One Prevails
+  caught_by: field / Delayed Command Yields To Another Operator's Newer One
   subtle: true
 - name: a port for a dashboard that is off has to be free
   file: on_node/preflight.py
@@ -295,7 +295,7 @@
   find: "if is_own(path) and not path.is_symlink():"
   put: "if is_own(path):"
   harm: Shared data that a job had linked into its session is closed to all other users after a stop.
-  caught_by: scaling / A Stale Session Keeps Nobody Out
+  caught_by: scaling / Stale Session Does Not Prevent A Join
   subtle: true
 - name: the free space is that of the system's disk
   file: on_node/conditions.py
@@ -309,7 +309,7 @@
   find: "if problem and not (port == unused and problem == os.strerror(errno.ECONNREFUSED)):"
   put: "if problem and problem != os.strerror(errno.ECONNREFUSED):"
   harm: A worker starts behind a firewall that rejects Ray's packets, and its tasks hang.
-  caught_by: field / A Firewall That Lets Only Ssh In Is Named
+  caught_by: field / Start Reports A Firewall That Allows Only SSH
   subtle: true
 - name: a long user name is not shortened
   file: on_node/main.py
@@ -330,14 +330,14 @@
   find: "sys.exit(target())"
   put: "target()"
   harm: A command that returns 1 for an error ends with status 0, so scripts on the node go on.
-  caught_by: deployment / A Project's Programs Work There As Here
+  caught_by: deployment / Deployed Programs Keep Their Name, Mode And Exit Status
   subtle: true
 - name: keep_workers is silently ignored by an older Ray
   file: on_node/gcs_storage.py
   find: "        raise StorageNotSupportedError(\n"
   put: "        return {}\n        raise StorageNotSupportedError(\n"
   harm: recovery.keep_workers is set, nothing says that this Ray cannot do it, and a dead head ends all work.
-  caught_by: field / A Ray That Cannot Keep Workers Is Refused
+  caught_by: field / Keep-Workers Setting Is Refused On An Old Ray
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py
@@ -358,7 +358,7 @@
   find: "*launcher_prefix(environment, environ), *command]"
   put: "*launcher_prefix(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
   harm: Tasks that select a label wait forever, though a dry run shows it.
-  caught_by: scaling / A New Worker Offers Tasks What Is Configured
+  caught_by: scaling / New Worker Offers The Configured Resources
   subtle: true
 - name: the end of a raylet is only said to be reported
   file: on_node/ray_view.py
@@ -372,7 +372,7 @@
   find: "p.role == \"raylet\" and _gcs_is_gone(p)"
   put: "p.role == \"raylet\" and not _gcs_is_gone(p)"
   harm: A stopped worker does not unregister, and Ray sends it work until its own timeout.
-  caught_by: status / A Slow Stop Ends At Its Own Timeout
+  caught_by: status / Slow Stop Ends At The Stop Timeout
   subtle: true
 - name: a worker of an earlier session counts as running
   file: on_node/preflight.py

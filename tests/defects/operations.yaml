@@ -4,20 +4,20 @@
   find: "                interrupted = holding.enter_context(self._lock.held(operation, wait))"
   put: "                interrupted = None"
   harm: Two people start and stop one cluster at once.
-  caught_by: scaling / Scaling Waits For Nobody Unless It Is Told To
+  caught_by: scaling / Scaling A Busy Cluster Fails Without The Wait Option
 - name: the journal has no results
   file: operations/operations.py
   find: "            if is_whole:\n                self.journal.record(\"result\", **result.to_dict())"
   put: "            if not is_whole:\n                self.journal.record(\"result\", **result.to_dict())"
   harm: Afterwards it is unknown what an operation did.
-  caught_by: lifecycle / Stopping Twice Is No Error
+  caught_by: lifecycle / Stopping A Stopped Cluster Succeeds
   subtle: true
 - name: the journal ends an operation before its result
   file: operations/operations.py
   find: record("begin",
   put: record("end",
   harm: Reports show operations that end before they begin.
-  caught_by: lifecycle / Stopping Twice Is No Error
+  caught_by: lifecycle / Stopping A Stopped Cluster Succeeds
   subtle: true
 - name: every operation took no time
   file: operations/operations.py
@@ -31,41 +31,41 @@
   find: "    return lines[max(0, len(lines) - count) :]"
   put: "    return lines[:count]"
   harm: Who looks for what happened just now sees last year.
-  caught_by: command-line / Programs Read The Answers
+  caught_by: command-line / JSON Output Has The Expected Values
   subtle: true
 - name: a configuration behind a link is another cluster
   file: state/paths.py
   find: "os.path.realpath(config_path)"
   put: "os.path.abspath(config_path)"
   harm: Two operators, one of whom uses a link to the file, work on the cluster at once; for one no supervisor runs.
-  caught_by: command-line / Questions Are Answered
+  caught_by: command-line / Read-Only Commands Print The Expected Output
   subtle: true
 - name: an operation raises where the head cannot be reached
   file: operations/operations.py
   find: "except (NodeError, SshError, DeploymentError) as error:"
   put: "except (NodeError, DeploymentError) as error:"
   harm: "`start_workers()` in a program of the user's ends it with a traceback, and the journal has no result."
-  caught_by: command-line / A Cluster Whose Head Does Not Answer Is Left Alone
+  caught_by: command-line / Restart Stops Nothing If The Head Is Unreachable
 - name: errors that belong to no node are lost
   file: operations/operations.py
   find: errors.append(str(error))
   put: pass
   harm: A restart that did nothing, as the head did not answer, and a start without its supervisor are called done.
-  caught_by: command-line / A Cluster Whose Head Does Not Answer Is Left Alone
+  caught_by: command-line / Restart Stops Nothing If The Head Is Unreachable
   subtle: true
 - name: what a killed writer left keeps the configuration from ever being changed
   file: state/writing.py
   find: "    try:\n        fresh.unlink(missing_ok=True)\n        flags"
   put: "    try:\n        flags"
   harm: "After a power cut in the wrong moment every `config set`, start and stop fails with 'File exists'."
-  caught_by: configuration / A Worker Is Removed And Nothing Else
+  caught_by: configuration / Removing A Worker Changes Nothing Else
   subtle: true
 - name: an operation of another machine does not count
   file: operations/operations.py
   find: "operation_lock, believes_other_hosts=True)"
   put: "operation_lock)"
   harm: Two login nodes with one home directory start and stop the same cluster at once.
-  caught_by: configuration / Every Operation Waits When It Is Told To
+  caught_by: configuration / Every Operation Supports The Wait Option
   subtle: true
 - name: a token that a person wrote is refused for its end of line
   file: state/auth_token.py
@@ -86,34 +86,34 @@
   find: "            line = line if whole else b\"\\n\" + line\n"
   put: ""
   harm: After a crash the journal does not say what was done next.
-  caught_by: recovery / A New Controller Carries On With A Stop
+  caught_by: recovery / New Controller Completes An Interrupted Stop
   subtle: true
 - name: an operation that was killed goes on for ever when its pid is used again
   file: state/holder.py
   find: "is_here(holder) and holder[\"start\"] == start_of(holder[\"pid\"])"
   put: "is_here(holder) and start_of(holder[\"pid\"]) > 0"
   harm: The supervisor repairs nothing, since it takes another program for the operation of a person.
-  caught_by: recovery / A New Controller Carries On With A Stop
+  caught_by: recovery / New Controller Completes An Interrupted Stop
   subtle: true
 - name: a state file that was cut off blocks every command
   file: state/json_file.py
   find: "except (OSError, ValueError, RecursionError) as error:"
   put: "except OSError as error:"
   harm: After a full disk the cluster can be neither started nor stopped.
-  caught_by: configuration / A Person At A Terminal Is Asked First
+  caught_by: configuration / Disruptive Commands Ask For Confirmation
 - name: SSH settings are read once
   file: coordination/coordinator.py
   find: 'lambda: config.load().ssh'
   put: 'lambda ssh=config.load().ssh: ssh'
   harm: Who corrects ssh.user or ssh.key_path while a supervisor or a manager runs sees it fail on with the old value.
-  caught_by: connection / A Node Is Known By One Of Its Keys
+  caught_by: connection / One Known Host Key Is Enough To Log In
   subtle: true
 - name: a supervisor does not notice that its lock was removed
   file: state/lock.py
   find: "return _is_at(descriptor, self.path)"
   put: "return True"
   harm: After someone tidied up the hidden files beside the configuration, two supervisors repair the same nodes.
-  caught_by: recovery / The Supervisor's Own Trouble Is No Node's
+  caught_by: recovery / Suspended Or Killed Supervisor Raises No False Alarm
   subtle: true
 - name: a saved configuration loses its mode and owner
   file: state/writing.py

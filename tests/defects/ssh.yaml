@@ -10,21 +10,21 @@
   find: "accept_new=settings.host_keys == \"accept-new\")"
   put: "accept_new=True)"
   harm: An unknown machine is trusted, against the configuration.
-  caught_by: connection / Each Problem Has Its Own Error
+  caught_by: connection / Each SSH Problem Has Its Own Error
   subtle: true
 - name: a first contact is not recorded
   file: ssh/host_keys.py
   find: "        self._record(name, key)"
   put: ""
   harm: With accept-new every contact is a first one, and any key will do.
-  caught_by: connection / First Contact Is Kept Where It Is Allowed
+  caught_by: connection / Unknown Host Key Is Saved In Accept-New Mode
   subtle: true
 - name: a command that is late runs on
   file: ssh/connection.py
   find: "        bounded = (\"timeout\", \"--kill-after=2\", f\"{timeout:g}\", *argv)"
   put: "        bounded = tuple(argv)"
   harm: Each deadline leaves a process on the node.
-  caught_by: connection / A Command Ends At Its Deadline
+  caught_by: connection / Slow Command Is Killed At Its Timeout
 - name: words are torn apart by the shell
   file: ssh/connection.py
   find: "channel.exec_command(shlex.join(bounded).encode())"
@@ -36,33 +36,33 @@
   find: "        except StaleConnectionError:"
   put: "        except ConnectionLostError:"
   harm: What must be done once, a start or a payment, is done twice.
-  caught_by: connection / A Command Whose Connection Broke Ran Once
+  caught_by: connection / Command Is Not Rerun After A Lost Connection
   subtle: true
 - name: one command at a time
   file: ssh/connection.py
   find: "SESSIONS_PER_CONNECTION = 8 "
   put: "SESSIONS_PER_CONNECTION = 1 "
   harm: The supervisor's watch keeps every other command from its node.
-  caught_by: connection / Many Commands Run At Once
+  caught_by: connection / Many Commands Run In Parallel
 - name: who is refused a session breaks the connection of all
   file: ssh/connection.py
   find: "                if was_alone and alone:\n"
   put: "                if not was_alone:\n"
   harm: On a busy day commands fail for no reason that anybody sees.
-  caught_by: connection / Many Commands Run At Once
+  caught_by: connection / Many Commands Run In Parallel
   subtle: true
 - name: a dead connection is kept
   file: ssh/pool.py
   find: "            if known and known.is_open:"
   put: "            if known:"
   harm: A node that was away for a moment is unreachable until the controller is started anew.
-  caught_by: field / Any Login Shell Will Do
+  caught_by: field / Cluster Starts With Any Login Shell
 - name: the end of a long output is lost
   file: ssh/connection.py
   find: "                while self._take() and time.monotonic() < self._deadline:\n                    pass\n"
   put: ""
   harm: "`sage-cluster logs -n 5000` fails with 'no answer', as does now and then any command."
-  caught_by: connection / Output Arrives Whole
+  caught_by: connection / Large Output Arrives Intact
   subtle: true
 - name: a key is not tried without its certificate
   file: ssh/identities.py
@@ -83,20 +83,20 @@
   find: "CONTROL = {\"Cc\", \"Cf\", \"Cs\", \"Zl\", \"Zp\"}"
   put: "CONTROL = {\"Cf\", \"Cs\", \"Zl\", \"Zp\"}"
   harm: What a hostile or broken node writes recolours, clears or retitles the terminal, and hides the error.
-  caught_by: connection / A Command Ends At Its Deadline
+  caught_by: connection / Slow Command Is Killed At Its Timeout
 - name: a full packet of SSH is too long
   file: ssh/transport.py
   find: "PACKET_BYTES = 256 * 1024"
   put: "PACKET_BYTES = 32 * 1024"
   harm: Long logs and the answers of large clusters break the connection; short ones never do.
-  caught_by: connection / Output Arrives Whole
+  caught_by: connection / Large Output Arrives Intact
   subtle: true
 - name: a new host key is written behind the last one, in its line
   file: ssh/host_keys.py
   find: "                if file.tell() and not self.own.read_bytes().endswith(b\"\\n\"):\n                    file.write(\"\\n\")\n"
   put: ""
   harm: "Where an editor saved the file without a last line end, two hosts are unknown afterwards."
-  caught_by: connection / First Contact Is Kept Where It Is Allowed
+  caught_by: connection / Unknown Host Key Is Saved In Accept-New Mode
   subtle: true
 - name: a connection on which nothing is said is not looked after
   file: ssh/handshake.py
@@ -110,35 +110,35 @@
   find: "retry=retry_if_exception_type(ConnectionLostError),"
   put: "retry=retry_if_exception_type(StaleConnectionError),"
   harm: "Where several people log in at once (MaxStartups) nodes fail to start now and then."
-  caught_by: connection / A Server That Is Busy For A Moment Is Tried Again
+  caught_by: connection / Login To A Busy SSH Server Is Retried
   subtle: true
 - name: a node's own key is ignored
   file: ssh/target.py
   find: "own = {\"user\": target.user, \"key_path\": target.key_path}"
   put: "own = {\"user\": target.user}"
   harm: "A worker that has another key than the rest cannot be reached, though the configuration names it."
-  caught_by: connection / Each Problem Has Its Own Error
+  caught_by: connection / Each SSH Problem Has Its Own Error
   subtle: true
 - name: a node that failed once is never tried again
   file: ssh/pool.py
   find: "if shared := contact.error_since(called_at):"
   put: "if shared := contact.error:"
   harm: "After a power cut a node stays lost until the supervisor, or the user's program, is started anew."
-  caught_by: recovery / A Worker Without Power During The Start Is Named
+  caught_by: recovery / Start Reports A Worker That Loses Power Midway
   subtle: true
 - name: the keys of the SSH agent are tried in the agent's order
   file: ssh/identities.py
   find: "sorted(self._agent.keys(self._where), key=lambda key: key.blob not in wanted)"
   put: "self._agent.keys(self._where)"
   harm: Who has many keys in the agent is refused by each node, while `ssh` gets in.
-  caught_by: connection / What Works With Ssh Works Here
+  caught_by: connection / Login Uses The User's SSH Config And Agent
   subtle: true
 - name: hashed names in known_hosts are not read
   file: ssh/host_keys.py
   find: "(line.names.startswith(\"|\") or set(line.names) & set(\"*?!\"))"
   put: "set(line.names) & set(\"*?!\")"
   harm: On Debian and Ubuntu, which hash them, every node is an unknown host.
-  caught_by: connection / What Works With Ssh Works Here
+  caught_by: connection / Login Uses The User's SSH Config And Agent
   subtle: true
 - name: a revoked host key is accepted
   file: ssh/host_keys.py
@@ -159,35 +159,35 @@
   find: "[(node, answers[number]) for number, node in enumerate(waiting)]"
   put: "list(zip(waiting, answers.values()))"
   harm: Whichever node answers first is taken for the first in the file.
-  caught_by: lifecycle / Status Tells The Truth
+  caught_by: lifecycle / Status Agrees With Ray And The Process Tables
   subtle: true
 - name: the known hosts file of ~/.ssh/config beats the configured one
   file: ssh/client_config.py
   find: "    if \"known_hosts\" not in explicit and \"userknownhostsfile\" in options:"
   put: "    if \"userknownhostsfile\" in options:"
   harm: With any HostName or User in ~/.ssh/config, ssh.known_hosts is ignored, and every node is "not known".
-  caught_by: configuration / The File Goes Before The User's Settings For Ssh
+  caught_by: configuration / Configuration File Overrides The User's SSH Config
   subtle: true
 - name: the first kind of host key is asked for, though another is known
   file: ssh/host_keys.py
   find: "        if _plain(offered[0]) in known:"
   put: "        if known:"
   harm: A node of which only the RSA or ECDSA key is recorded is refused as a changed host, perhaps an attack.
-  caught_by: connection / A Node Is Known By One Of Its Keys
+  caught_by: connection / One Known Host Key Is Enough To Log In
   subtle: true
 - name: a jump host is reached at the node's port
   file: ssh/client_config.py
   find: "argv += [\"-p\", found[\"port\"]] if found[\"port\"] else []"
   put: "argv += [\"-p\", tokens[\"p\"]] if found[\"port\"] else []"
   harm: Nodes behind a jump host with a port of its own cannot be reached, though ssh reaches them.
-  caught_by: configuration / The File Goes Before The User's Settings For Ssh
+  caught_by: configuration / Configuration File Overrides The User's SSH Config
   subtle: true
 - name: a new host key is recorded without its port
   file: ssh/host_keys.py
   find: "self._record(name, key)"
   put: "self._record(host, key)"
   harm: The next node on the same machine, at port 22, is refused as an attack.
-  caught_by: connection / A New Key Goes To The Port Where The Node Listens
+  caught_by: connection / Key Setup And Logins Use The Node's SSH Port
   subtle: true
 - name: a private key that the group can read is used
   file: ssh/identities.py

@@ -4,32 +4,32 @@
   find: "                results = self._start({name: how for name, how in due.items() if name in wanted}, before)"
   put: "                results = dict.fromkeys(set(due) & wanted, \"started\")"
   harm: A dead worker is reported as repaired, and stays dead.
-  caught_by: recovery / A Failed Worker Is Back Without Help
+  caught_by: recovery / Failed Worker Is Repaired Automatically
 - name: a short cut ends in a restart
   file: supervision/health.py
   find: "    return Verdict(Health.LOST, f\"silent{error}\")"
   put: "    return Verdict(Health.LOST, f\"silent{error}\", Repair.FENCE)"
   harm: Each hiccup of the network costs the work of its nodes.
-  caught_by: recovery / A Cut Shorter Than Ray's Patience Restarts Nothing
+  caught_by: recovery / Partition Shorter Than Ray's Timeout Restarts Nothing
   subtle: true
 - name: a lost login restarts Ray
   file: supervision/health.py
   find: "\"its sshd does not listen; Ray is well, so nothing is repaired\")"
   put: "\"its sshd does not listen\", Repair.FENCE)"
   harm: Work is ended for a login that it does not need.
-  caught_by: recovery / A Lost Login Is Reported And Nothing Is Restarted
+  caught_by: recovery / SSH Outage Is Reported And Nothing Is Restarted
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
   find: ClusterStart(self.context, self._membership.wanted(),
   put: ClusterStart(self.context, set(),
   harm: After a crash of the head the cluster is one node.
-  caught_by: recovery / The Cluster Forms Anew When Its Head Dies
+  caught_by: recovery / Cluster Restarts When Its Head Dies
 - name: the new head forgets its workers
   file: supervision/repair.py
   find: recover=True
   put: recover=False
   harm: Actors do not outlive the head, though they are configured to.
-  caught_by: recovery / Workers Outlive A Crash Of The Head Where It Is Asked For
+  caught_by: recovery / Workers Survive A Head Crash With The Keep-Workers Setting
   subtle: true
 - name: no supervisor is started after a killed one
   file: supervision/process.py
@@ -50,7 +50,7 @@
   find: ClusterStart(self.context, self._membership.wanted(),
   put: ClusterStart(self.context, self._workers.list_workers(),
   harm: A worker that an operator took out of service runs again after the head has been repaired.
-  caught_by: recovery / What A Person Stopped Stays Stopped
+  caught_by: recovery / Worker Stopped By An Operator Stays Stopped
   subtle: true
 - name: a supervisor goes on after recovery.enabled was set to false
   file: supervision/supervisor.py
@@ -63,7 +63,7 @@
   find: "refused = isinstance(error, ConnectionRefusedByHostError)"
   put: "refused = isinstance(error, SageError)"
   harm: "A dead or cut-off machine is called 'suspect: its sshd does not listen', and not lost, until Ray notices."
-  caught_by: recovery / A Cut Longer Than Ray's Patience Ends In A Restart
+  caught_by: recovery / Partition Longer Than Ray's Timeout Restarts The Worker
   subtle: true
 - name: the supervisor does not notice a head whose GCS hangs
   file: supervision/health.py
@@ -76,14 +76,14 @@
   find: "            if now - record.running_since >= settings.stable_after:\n"
   put: "            if now >= record.running_since:\n"
   harm: "A worker that dies a minute after each start is restarted for ever, and takes work with it each time."
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
+  caught_by: recovery / Crash Loop Quarantines A Worker Until An Operator Starts It
   subtle: true
 - name: a person's start does not forgive earlier repairs
   file: supervision/health.py
   find: "self.attempts, self.respawns, self.next_attempt, self.tried = 0, 0, 0.0, []"
   put: "self.respawns, self.next_attempt, self.tried = 0, 0.0, []"
   harm: "A node that was mended and started again is quarantined at its first hiccup, without a repair."
-  caught_by: recovery / A Crash Loop Ends In Quarantine And A Person Lifts It
+  caught_by: recovery / Crash Loop Quarantines A Worker Until An Operator Starts It
   subtle: true
 - name: hung nodes are left out of a repair
   file: supervision/repair.py
@@ -97,35 +97,35 @@
   find: "            record.forget_signals(time.monotonic() + RESUME_SECONDS)"
   put: "            record.known_since = time.monotonic() + RESUME_SECONDS"
   harm: "Each time the laptop that runs it wakes up all nodes are reported as lost."
-  caught_by: recovery / The Supervisor's Own Trouble Is No Node's
+  caught_by: recovery / Suspended Or Killed Supervisor Raises No False Alarm
   subtle: true
 - name: a person's start leaves the time until the next repair as it was
   file: supervision/health.py
   find: "self.attempts, self.respawns, self.next_attempt, self.tried = 0, 0, 0.0, []"
   put: "self.attempts, self.respawns, self.tried = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
-  caught_by: recovery / A Worker That Fails Again Soon Is Left To A Person
+  caught_by: recovery / Second Repair Waits For The Backoff Or An Operator
   subtle: true
 - name: repairs follow each other without a pause
   file: supervision/supervisor.py
   find: " and now >= record.next_attempt:"
   put: ":"
   harm: A worker that needs a minute until it can start uses up all its repairs within seconds, and is given up.
-  caught_by: recovery / A Worker That Fails Again Soon Is Left To A Person
+  caught_by: recovery / Second Repair Waits For The Backoff Or An Operator
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
   find: "BUSY_FACTOR * settings.hung_after"
   put: "settings.hung_after"
   harm: The busier a worker is, the sooner its tasks are ended.
-  caught_by: recovery / A Busy Node Is No Hung Node
+  caught_by: recovery / Briefly Unresponsive Node Is Not Restarted
   subtle: true
 - name: the supervisor is not told the passphrase that was typed
   file: supervision/process.py
   find: "[*argv, KEYS_OPTION] if key_file.opened else argv"
   put: "argv"
   harm: Where keys have passphrases the start works, and then every node is lost and none is repaired.
-  caught_by: recovery / A Supervisor Knows The Passphrase That Was Typed
+  caught_by: recovery / Supervisor Reuses The Key Passphrase From The Start Command
   subtle: true
 - name: a dead head waits until the repair of a worker has ended
   file: supervision/supervisor.py
@@ -139,35 +139,35 @@
   find: "for {GONE_SECONDS:g} s\" if self._gone.passed() else \"\""
   put: "for {GONE_SECONDS:g} s\""
   harm: After the next change of the file nothing is repaired any more.
-  caught_by: recovery / A Worker Joins And Leaves By A Person's Word Alone
+  caught_by: recovery / Workers Join And Leave Only On An Operator's Command
   subtle: true
 - name: workers are repaired while there is no head
   file: supervision/supervisor.py
   find: "        elif due and not self._head_is_away():"
   put: "        elif due:"
   harm: The repairs of the workers cannot help, get in the way of the head, and end in quarantine.
-  caught_by: recovery / The Cluster Forms Anew When Its Head Dies
+  caught_by: recovery / Cluster Restarts When Its Head Dies
   subtle: true
 - name: the supervisor does not mind a worker that Ray has given up
   file: supervision/health.py
   find: '    if ray_state != "ALIVE":'
   put: '    if ray_state == "unknown":'
   harm: Ray gives the worker no work until somebody restarts it by hand.
-  caught_by: recovery / A Worker That Ray Gave Up Does Not Run On
+  caught_by: recovery / Worker Is Stopped Once Ray Marks It Dead
   subtle: true
 - name: a repair that gave way to a person counts as one that failed
   file: supervision/supervisor.py
   find: "max(0, record.attempts - 1)"
   put: "record.attempts"
   harm: Five commands of an operator during the repairs of a worker, and it is given up without a try.
-  caught_by: recovery / A Person Goes Before A Repair
+  caught_by: recovery / Operator Command Preempts A Repair
   subtle: true
 - name: a supervisor keeps the nodes of the first configuration it read
   file: supervision/supervisor.py
   find: "if config is not self._config:"
   put: "if self._config is None:"
   harm: A worker that is added to a running cluster is never watched, and stays dead when it dies.
-  caught_by: recovery / A Worker Joins And Leaves By A Person's Word Alone
+  caught_by: recovery / Workers Join And Leave Only On An Operator's Command
   subtle: true
 - name: another setting decides when repairs are forgotten
   file: supervision/supervisor.py
@@ -188,21 +188,21 @@
   find: "{log_text[-1000:].strip()}"
   put: "{log_text[:1000].strip()}"
   harm: When a supervisor does not start, the error shows a problem from weeks ago, as the log is appended to.
-  caught_by: status / A Dead Dashboard Keeps No Worker Out
+  caught_by: status / Dead Dashboard Does Not Prevent Workers From Starting
   subtle: true
 - name: repairs do not check host keys
   file: context.py
   find: self.config.file.load().ssh
   put: 'self.config.file.load().ssh.model_copy(update={"known_hosts": "/dev/null", "host_keys": "accept-new"})'
   harm: A repair sends the cluster's token to any machine that answers at the node's address.
-  caught_by: failure / Repairs While SSH Is Broken
+  caught_by: failure / Repair Is Retried Until SSH Works Again
   subtle: true
 - name: a repair's success is not journalled
   file: supervision/repair.py
   find: "                event = \"repaired\" if node.success else failure\n"
   put: "                if node.success:\n                    continue\n                event = failure\n"
   harm: Neither the journal nor the status shows that a repair has ended.
-  caught_by: recovery / A Failed Worker Is Back Without Help
+  caught_by: recovery / Failed Worker Is Repaired Automatically
   subtle: true
 - name: repairs are never forgotten
   file: supervision/supervisor.py
