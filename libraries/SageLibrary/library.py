@@ -33,7 +33,7 @@ from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.keywords.cluster import ClusterKeywords
 from SageLibrary.keywords.command_line import CommandLineKeywords
-from SageLibrary.keywords.configuration import ConfigurationKeywords
+from SageLibrary.keywords.configuration import ConfigFileKeywords, ConfigurationKeywords
 from SageLibrary.keywords.connection import ConnectionKeywords, SshLoginKeywords, SshProblem
 from SageLibrary.keywords.deployment import DeploymentKeywords
 from SageLibrary.keywords.expectations import ExpectationKeywords
@@ -134,6 +134,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 SupervisorKeywords(context),
                 BackgroundKeywords(context),
                 CommandLineKeywords(context),
+                ConfigFileKeywords(context),
                 ConnectionKeywords(context),
                 SshLoginKeywords(context),
                 DeploymentKeywords(context),

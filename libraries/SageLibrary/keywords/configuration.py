@@ -53,8 +53,7 @@ AWAY_SECONDS = 0.5
 class ConfigurationKeywords(Component):
     """Configuration.
 
-    Keywords with the argument ``text`` or ``before`` work on a new file and need no lab; ``\\n`` in the text starts a
-    new line. The keys are listed in ``docs/configuration.md``.
+    The keys are listed in ``docs/configuration.md``.
     """
 
     @keyword
@@ -159,6 +158,13 @@ class ConfigurationKeywords(Component):
         """
         for name in self.get_configured_workers()[most:]:
             self.context.cluster.config.remove_worker_ssh_host(name)
+
+
+class ConfigFileKeywords(Component):
+    """Configuration files.
+
+    These keywords work on a new file and need no lab. In the file's text, ``\\n`` starts a new line.
+    """
 
     @keyword
     def workers_should_load_as(self, text: str, expected: str) -> None:

@@ -16,9 +16,9 @@ from sage_cli import json_option, print_json, wants_json
 if TYPE_CHECKING:
     from sage_test.reference.values import Value
 
-WIDE = 240
-ALIKE = 0.75
-NAME, TEXT = 1.0, 0.4  # what it counts to be met in a name, or only in the text
+PIPE_WIDTH = 240
+MIN_SIMILARITY = 0.75
+NAME_WEIGHT, TEXT_WEIGHT = 1.0, 0.4  # the weight of a match in the name, and of one only in the text
 
 
 @click.command("vocabulary")
@@ -59,42 +59,45 @@ def _entries() -> list[Value]:
     from sage_test.reference.keywords import keywords, keywords_of_ssh_library
     from sage_test.reference.values import Value, values
 
-    found = [
-        Value(kind, one.name, re.sub("`+", "'", one.meaning), one.chinese, one.arguments)
+    entries = [
+        Value(kind, keyword.name, re.sub("`+", "'", keyword.meaning), keyword.chinese, keyword.arguments)
         for kind, of_kind in (("keyword", keywords()), ("SSHLibrary", keywords_of_ssh_library()))
-        for one in of_kind
+        for keyword in of_kind
     ]
-    return found + values()
+    return entries + values()
 
 
 def search(query: str, entries: Iterable[Value]) -> list[Value]:
-    """The entries that fit, although misspelt, the best first: every word of the search has to be met somewhere."""
+    """The entries that match every word of the query, allowing for typos, best match first."""
     parts = query.lower().split()
     rated = []
     for entry in entries:
         name = f"{entry.word} {entry.kind} {entry.chinese}"
-        rated.append((_fit(parts, name, f"{' '.join(entry.arguments)} {entry.meaning}"), -len(name), entry))
-    rated.sort(key=lambda one: one[:2], reverse=True)  # of those that fit alike, the shorter name first
-    return [entry for fit, _, entry in rated if fit > 0]
+        rated.append((_score(parts, name, f"{' '.join(entry.arguments)} {entry.meaning}"), -len(name), entry))
+    rated.sort(key=lambda one: one[:2], reverse=True)  # on equal scores, the shorter name first
+    return [entry for score, _, entry in rated if score > 0]
 
 
-def _fit(parts: list[str], name: str, text: str) -> float:
-    fits = [max(NAME * _met(part, name.lower()), TEXT * _met(part, text.lower())) for part in parts]
-    return sum(fits) if all(fits) else 0.0
+def _score(parts: list[str], name: str, text: str) -> float:
+    scores = [
+        max(NAME_WEIGHT * _match_score(part, name.lower()), TEXT_WEIGHT * _match_score(part, text.lower()))
+        for part in parts
+    ]
+    return sum(scores) if all(scores) else 0.0
 
 
-def _met(part: str, text: str) -> float:
-    """From 0 to 1: a whole word counts most, then the beginning of one, a part of one, and one that is nearly so."""
+def _match_score(part: str, text: str) -> float:
+    """Score a match from 0 to 1: a whole word is best, then a prefix, a substring, and a near miss."""
     import difflib
 
-    found = re.findall(r"[\w-]+", text)
-    if part in found:
+    tokens = re.findall(r"[\w-]+", text)
+    if part in tokens:
         return 1.0
-    if any(word.startswith(part) for word in found):
+    if any(word.startswith(part) for word in tokens):
         return 0.9
     if part in text:
         return 0.7
-    return 0.35 if difflib.get_close_matches(part, found, n=1, cutoff=ALIKE) else 0.0
+    return 0.35 if difflib.get_close_matches(part, tokens, n=1, cutoff=MIN_SIMILARITY) else 0.0
 
 
 def _print(entries: list[Value], *, chinese: bool) -> None:
@@ -111,4 +114,4 @@ def _print(entries: list[Value], *, chinese: bool) -> None:
     for entry in entries:
         written = "    ".join([entry.word, *entry.arguments])  # as in a table
         table.add_row(entry.kind, written, *([entry.chinese] if chinese else []), entry.meaning)
-    Console(file=sys.stdout, width=None if sys.stdout.isatty() else WIDE, markup=False).print(table)
+    Console(file=sys.stdout, width=None if sys.stdout.isatty() else PIPE_WIDTH, markup=False).print(table)

@@ -40,11 +40,20 @@ FIRST = (
     "Work Should Survive",
 )
 """The keywords that a newcomer needs first: setups, operations, checks, then faults."""
+SELF_TEST_GROUPS = (
+    "Command line",
+    "Configuration files",
+    "SSH connections",
+    "Stress",
+    "Soak",
+    "resources/stress.resource",
+)
+"""The groups that test only `sage_cluster` itself. They come last, because few suites need them."""
 
 
 @dataclass(frozen=True)
 class Keyword:
-    """One keyword. ``arguments``: as they are written, optional ones with their default; ``doc``: in Robot's markup."""
+    """A keyword's entry. Optional ``arguments`` include their default; ``doc`` is in Robot's markup."""
 
     name: str
     arguments: tuple[str, ...]
@@ -64,22 +73,22 @@ class Keyword:
 
 
 def keywords() -> list[Keyword]:
-    """Those of the library, group by group, without deprecated ones, and those of each resource in ``resources/``."""
+    """The current keywords of the library and the resources, by group, with `SELF_TEST_GROUPS` last."""
     group_of, chinese = groups(), {english: name for english, (name, _) in words().keywords.items()}
     current = _current("SageLibrary")
-    found = [_keyword(one, group_of[one.name], chinese) for one in current]
+    entries = [_keyword(doc, group_of[doc.name], chinese) for doc in current]
     order = list(dict.fromkeys(group_of.values()))
-    found.sort(key=lambda keyword: (order.index(keyword.group), keyword.name))
+    entries.sort(key=lambda keyword: (order.index(keyword.group), keyword.name))
     for path in resources():
         group, chinese = str(path.relative_to(ROOT)), words_of_resource(path.name)
-        more = [_keyword(one, group, chinese) for one in _current(path)]
-        found += sorted(more, key=lambda keyword: keyword.name)
-    return found
+        of_resource = [_keyword(doc, group, chinese) for doc in _current(path)]
+        entries += sorted(of_resource, key=lambda keyword: keyword.name)
+    return sorted(entries, key=lambda keyword: keyword.group in SELF_TEST_GROUPS)
 
 
 def keywords_of_ssh_library() -> list[Keyword]:
-    """Those of SSHLibrary, which ``resources/ssh.resource`` brings."""
-    return [_keyword(one, "SSHLibrary", {}) for one in LibraryDocumentation("SSHLibrary").keywords]
+    """The keywords of SSHLibrary, which ``resources/ssh.resource`` imports."""
+    return [_keyword(doc, "SSHLibrary", {}) for doc in LibraryDocumentation("SSHLibrary").keywords]
 
 
 def resources() -> list[Path]:
@@ -99,11 +108,11 @@ def introductions() -> dict[str, str]:
 
 def _group_docs() -> dict[str, tuple[str, str]]:
     """Title and introduction of each library keyword's group: the first line of its class's docstring, and the rest."""
-    found = {}
+    docs = {}
     for name, method in SageLibrary().keywords.items():  # touches no machine
         title, _, introduction = (inspect.getdoc(type(method.__self__)) or "").partition("\n\n")
-        found[name.replace("_", " ").title()] = title.removesuffix("."), introduction
-    return found
+        docs[name.replace("_", " ").title()] = title.removesuffix("."), introduction
+    return docs
 
 
 def write_page(path: Path) -> None:
@@ -112,15 +121,15 @@ def write_page(path: Path) -> None:
     group_of = groups()
     for keyword in page.keywords:
         keyword.tags.add([group_of[keyword.name]])
-    found = [keyword for keyword in page.keywords if not keyword.deprecated]
+    entries = [keyword for keyword in page.keywords if not keyword.deprecated]
     for resource in resources():
-        more = _current(resource)
-        for keyword in more:
+        of_resource = _current(resource)
+        for keyword in of_resource:
             keyword.tags.add([f"resources/{resource.name}"])
-        found += more
-    for keyword in found:
+        entries += of_resource
+    for keyword in entries:
         keyword.source = None
-    page.keywords = sorted(found, key=lambda keyword: str(keyword.name))
+    page.keywords = sorted(entries, key=lambda keyword: str(keyword.name))
     page.source = None
     path.parent.mkdir(parents=True, exist_ok=True)
     page.save(str(path), "HTML")
@@ -131,9 +140,9 @@ def _current(source: str | Path) -> list[Any]:
     return [keyword for keyword in LibraryDocumentation(str(source)).keywords if not keyword.deprecated]
 
 
-def _keyword(one: Any, group: str, chinese: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
-    arguments = tuple(_argument(argument) for argument in one.args if argument.name)
-    return Keyword(one.name, arguments, one.doc, group, chinese.get(one.name, ""))
+def _keyword(doc: Any, group: str, chinese: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
+    arguments = tuple(_argument(argument) for argument in doc.args if argument.name)
+    return Keyword(doc.name, arguments, doc.doc, group, chinese.get(doc.name, ""))
 
 
 def _argument(argument: Any) -> str:  # noqa: ANN401 - libdoc has no type hints
@@ -141,10 +150,10 @@ def _argument(argument: Any) -> str:  # noqa: ANN401 - libdoc has no type hints
         return f"*{argument.name}"
     if argument.required:
         return str(argument.name)
-    return f"{argument.name}={_written(argument.default)}"
+    return f"{argument.name}={_format_default(argument.default)}"
 
 
-def _written(default: Any) -> str:  # noqa: ANN401 - any default
+def _format_default(default: Any) -> str:  # noqa: ANN401 - any default
     if isinstance(default, timedelta):
         return str(secs_to_timestr(default.total_seconds()))
     return "" if default is None else str(default)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from itertools import groupby
 
-from sage_test.reference.keywords import FIRST, Keyword, introductions, keywords
+from sage_test.reference.keywords import FIRST, SELF_TEST_GROUPS, Keyword, introductions, keywords
 from sage_test.reference.values import Value, values
 
 HEAD = """# Keyword reference
@@ -28,6 +28,10 @@ Each entry gives the keyword's arguments and Chinese name, what it does, when it
 - A keyword that needs a lab fails if none is up. [running-tests.md](running-tests.md) explains *inconclusive* and the
   other verdicts.
 """
+SELF_TESTS = """## Testing sage-cluster itself
+
+The remaining groups test only `sage-cluster`. Tests of Ray or of your application do not need them.
+"""
 FAULTS = "Faults"
 TITLES = {
     "target": "Targets",
@@ -44,17 +48,26 @@ TITLES = {
 
 
 def page() -> str:
-    by_name = {one.name: one for one in keywords()}
-    groups = {group: list(found) for group, found in groupby(by_name.values(), key=lambda one: one.group)}
-    kinds = {title: list(found) for title, found in groupby(values(), key=_title)}
+    by_name = {entry.name: entry for entry in keywords()}
+    groups = {group: list(entries) for group, entries in groupby(by_name.values(), key=lambda entry: entry.group)}
+    kinds = {title: list(entries) for title, entries in groupby(values(), key=_title)}
     first = [[_link(name, by_name), _text(by_name[name].meaning, by_name)] for name in FIRST]
     parts = [HEAD, "## Start with these", _table(["keyword", "what it does"], first), CONVENTIONS, "## Contents"]
-    for label, titles in (("Keywords", groups), ("Values", kinds)):
+    general = [group for group in groups if group not in SELF_TEST_GROUPS]
+    for label, titles in (("Keywords", general), ("Values", kinds), ("Testing sage-cluster itself", SELF_TEST_GROUPS)):
         parts.append(f"{label}: {' · '.join(_link(title, titles) for title in titles)}")
     introduction = introductions()
-    for group, found in groups.items():
-        parts += [f"## {group}", _text(introduction[group], by_name), *(_entry(one, by_name) for one in found)]
-    parts += [_values(title, found) for title, found in kinds.items()]
+
+    def section(group: str) -> list[str]:
+        return [
+            f"## {group}",
+            _text(introduction[group], by_name),
+            *(_entry(entry, by_name) for entry in groups[group]),
+        ]
+
+    parts += [part for group in general for part in section(group)]
+    parts += [_values(title, entries) for title, entries in kinds.items()]
+    parts += [SELF_TESTS, *(part for group in SELF_TEST_GROUPS for part in section(group))]
     return "\n\n".join(part.strip("\n") for part in parts if part) + "\n"
 
 
@@ -70,12 +83,12 @@ def _title(value: Value) -> str:
     return TITLES.get(value.kind, FAULTS)
 
 
-def _values(title: str, found: list[Value]) -> str:
+def _values(title: str, entries: list[Value]) -> str:
     columns = {
-        "name": [one.word for one in found],
-        "Chinese": [one.chinese for one in found],
-        "kind": [one.kind if title == FAULTS else "" for one in found],
-        "meaning": [one.meaning for one in found],
+        "name": [entry.word for entry in entries],
+        "Chinese": [entry.chinese for entry in entries],
+        "kind": [entry.kind if title == FAULTS else "" for entry in entries],
+        "meaning": [entry.meaning for entry in entries],
     }
     filled = {head: cells for head, cells in columns.items() if any(cells)}
     return f"## {title}\n\n{_table(list(filled), list(zip(*filled.values(), strict=True)))}"
@@ -90,7 +103,7 @@ def _text(doc: str, names: Collection[str]) -> str:
     """Robot's markup as Markdown, with one line per paragraph or list item and links to keywords."""
     parts = re.sub(r"(?<!\n)\n(?!\n|- ) *", " ", doc).split("``")  # every second one is code
     for number in range(0, len(parts), 2):
-        parts[number] = re.sub(r"`([^`]+)`", lambda found: _link(found[1], names), parts[number])
+        parts[number] = re.sub(r"`([^`]+)`", lambda match: _link(match[1], names), parts[number])
     return "`".join(parts)
 
 

@@ -99,31 +99,33 @@ class Value:
 
 def values() -> list[Value]:
     chinese = words()
-    found = []
+    entries = []
     for kind in catalogue():
         options = "".join(_option(kind, option) for option in kind.options)
         word = chinese.faults.get(plain(kind.name), "")
-        found.append(Value(f"{kind.family.value} fault", kind.name, kind.does + options, word))
+        entries.append(Value(f"{kind.family.value} fault", kind.name, kind.does + options, word))
     restart = "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
-    found.append(Value("operation as a fault", ROLLING_RESTART, restart, chinese.operations[ROLLING_RESTART]))
-    found += [Value("target", word, meaning, chinese.targets.get(word, "")) for word, meaning in TARGETS.items()]
-    found += [Value("node", word, meaning) for word, meaning in NODES.items()]
+    entries.append(Value("operation as a fault", ROLLING_RESTART, restart, chinese.operations[ROLLING_RESTART]))
+    entries += [Value("target", word, meaning, chinese.targets.get(word, "")) for word, meaning in TARGETS.items()]
+    entries += [Value("node", word, meaning) for word, meaning in NODES.items()]
     for path in Workload.parse(", ".join(names())).programs:
         program = ast.get_docstring(ast.parse(path.read_text(encoding="utf-8"))) or ""
         word = path.stem.replace("_", " ")
-        found.append(Value("workload", word, program.partition("\n")[0], chinese.workloads.get(word, "")))
-    found += [Value("promise", word, meaning, chinese.promises.get(word, "")) for word, meaning in PROMISES.items()]
-    found += [Value("moment", word, meaning, chinese.moments.get(word, "")) for word, meaning in MOMENTS.items()]
+        entries.append(Value("workload", word, program.partition("\n")[0], chinese.workloads.get(word, "")))
+    entries += [Value("promise", word, meaning, chinese.promises.get(word, "")) for word, meaning in PROMISES.items()]
+    entries += [Value("moment", word, meaning, chinese.moments.get(word, "")) for word, meaning in MOMENTS.items()]
     for name, members, translated in (
         ("state", STATES, chinese.states),
         ("supervised state", SUPERVISED, chinese.supervised_states),
         ("problem of SSH", PROBLEMS, chinese.problems),
     ):
         for member, meaning in members.items():
-            found.append(Value(name, word_of(member), meaning, translated.get(word_of(member), "")))
-    found += [Value("argument", name, said, chinese.arguments.get(name, "")) for name, said in ARGUMENTS.items()]
-    found += [Value("time", example, "A duration; a bare number is seconds.") for example in times.EXAMPLES]
-    return found
+            entries.append(Value(name, word_of(member), meaning, translated.get(word_of(member), "")))
+    entries += [
+        Value("argument", name, description, chinese.arguments.get(name, "")) for name, description in ARGUMENTS.items()
+    ]
+    entries += [Value("time", example, "A duration; a bare number is seconds.") for example in times.EXAMPLES]
+    return entries
 
 
 def _option(kind: Kind, option: Option) -> str:

@@ -15,7 +15,7 @@ from sage_lab.cli.main import main
 from sage_lab.faults import FaultKind
 from sage_test.reference.arguments import ARGUMENTS
 from sage_test.reference.cli import search
-from sage_test.reference.keywords import FIRST, Keyword, introductions, keywords, write_page
+from sage_test.reference.keywords import FIRST, SELF_TEST_GROUPS, Keyword, introductions, keywords, write_page
 from sage_test.reference.markdown import page
 from sage_test.reference.values import Value, values
 from SageLibrary.arguments.target import WORDS as TARGETS
@@ -54,6 +54,15 @@ def test_the_page_begins_with_twenty_keywords() -> None:
     first_section = PAGE.split("\n## ")[1]
     assert re.findall(r"^\| \[(.+?)\]", first_section, re.MULTILINE) == list(FIRST)
     assert len(set(FIRST) & {one.name for one in keywords()}) == len(FIRST) == 20
+
+
+def test_the_page_ends_with_the_keywords_that_test_only_sage_cluster() -> None:
+    last_section = PAGE.partition("\n## Testing sage-cluster itself\n")[2]
+    assert tuple(re.findall(r"^## (.+)", last_section, re.MULTILINE)) == SELF_TEST_GROUPS
+
+
+def test_the_page_hides_aliases() -> None:
+    assert "DEPRECATED" not in PAGE
 
 
 def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
