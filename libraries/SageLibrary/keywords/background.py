@@ -114,7 +114,7 @@ class BackgroundKeywords(Component):
         self._operations.kill_all()
 
     def _add_leftovers(self, pid: int) -> None:
-        """What a killed operation may leave: half a line in the journal, and a pid that another process has by now."""
+        """Simulate a crash's leftovers: half a journal line, and a lock whose pid another process has reused."""
         state = StatePaths.beside(self.context.lab.config_path)
         with state.journal.open("a", encoding="utf-8") as journal:
             journal.write('{"time": ')

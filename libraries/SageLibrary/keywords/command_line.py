@@ -38,11 +38,11 @@ class CommandLineKeywords(Component):
         | Json Output Should Have | status | workers.0.state | running |
         """
         done = call(self.context, f"--json {command}")
-        found = json.loads(done.stdout)
+        actual = json.loads(done.stdout)
         for part in filter(None, key.split(".")):
-            found = found[int(part)] if isinstance(found, list) else found[part]
-        if found != (should := yaml.safe_load(value)):
-            raise AssertionError(f"{key} in the answer of '{command}' was '{found}', should be '{should}'")
+            actual = actual[int(part)] if isinstance(actual, list) else actual[part]
+        if actual != (expected := yaml.safe_load(value)):
+            raise AssertionError(f"{key} in the answer of '{command}' was '{actual}', should be '{expected}'")
 
     @keyword(tags=[OPERATION])
     def command_should_affect_only(self, command: str, touched: str, *running: NodeName) -> None:

@@ -1,4 +1,4 @@
-"""What every group of keywords has: the context, and the few things that more than one of them does with it."""
+"""The base class of keyword groups, with the context and shared helpers."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ from SageLibrary.context import Context
 from SageLibrary.managers.choice import last_events
 from SageLibrary.steps.operations import keep_result
 
-EVENTS = 2000
-"""How far back the journal is looked through."""
+MAX_EVENTS = 2000
+"""The number of recent journal events to search."""
 SHORT = 2000
-"""How much of a command's output is shown in the log itself."""
+"""The maximum number of characters of a command's output in the log itself."""
 SHELL_SECONDS = 60.0
 
 
 class Component:
-    """A part of the library."""
+    """A group of keywords."""
 
     def __init__(self, context: Context) -> None:
         self.context = context
 
     def need(self, capability: Capability) -> None:
-        """Skip the test, with the reason, when the machines of this lab cannot do it."""
+        """Skip the test, giving the reason, if the lab's machines lack this capability."""
         if reason := self.context.lab.unsupported_reason(capability):
             raise SkipExecution(f"this lab's machines have no '{capability.value}': {reason}")
 
     def keep(self, result: OperationResult) -> OperationResult:
-        """Log the result of an operation, and let the expectations that follow judge it."""
+        """Log the result of an operation, and store it for later checks."""
         return keep_result(self.context, result)
 
     def add_to_message(self, line: str) -> None:
@@ -46,7 +46,7 @@ class Component:
             logger.info(line)
 
     def last_result(self) -> OperationResult:
-        """The result that this test kept last. AssertionError when there is none."""
+        """The result of this test's last operation. Raises AssertionError if there is none."""
         if self.context.last_result is None:
             raise AssertionError("no operation of this test has ended yet")
         return self.context.last_result
@@ -60,18 +60,18 @@ class Component:
         return "head" if self.context.lab.node(node).role == "head" else "worker"
 
     def events(self, *kinds: str, since: float = 0.0) -> list[JournalEvent]:
-        """The journal's newest events of these kinds, oldest first, from a moment on (seconds, monotonic)."""
-        journal = last_events(self.context.operations, EVENTS)
+        """Recent journal events of these kinds after the monotonic time ``since``, oldest first."""
+        journal = last_events(self.context.operations, MAX_EVENTS)
         return [event for event in journal if event["event"] in kinds and event["monotonic"] >= since]
 
     def raylets(self) -> dict[str, tuple[str, ...]]:
-        """The raylets on each node of the lab, by Ray's id of the node; none on one that is off or frozen."""
+        """The Ray node IDs of the raylets on each node; empty for a node that is off or frozen."""
         return {name: node.raylets if node else () for name, node in self.context.look().items()}
 
     def run_on(
         self, node: str, argv: Sequence[str], user: str = "root", timeout: float = 30.0, stdin: str | None = None
     ) -> Completed:
-        """Run a command on a node over the lab's own path; what it writes is logged.
+        """Run a command on a node over the lab's control link, and log its output.
 
         ``timeout`` in seconds. Long output goes to a file that the log links.
         """
@@ -80,7 +80,7 @@ class Component:
         return done
 
     def shell_on(self, node: str, command: str, user: str = "root", timeout: float = SHELL_SECONDS) -> str:
-        """The same for a line of shell, which has to end with status 0. Returns what it wrote."""
+        """Run a shell command on a node and return its output. Raises AssertionError unless it exits with 0."""
         done = self.run_on(node, ["sh", "-c", command], user, timeout)
         if done.returncode:
             raise AssertionError(

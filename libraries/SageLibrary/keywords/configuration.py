@@ -42,12 +42,12 @@ from SageLibrary.steps.members import configure_workers, configured_workers
 from SageLibrary.waiting import as_text, scaled
 
 FILE_OWNER = 65534 if is_root() else -1
-"""Not root, where root runs the suite: a file that root rewrites has to keep its owner. Nobody else can change it."""
+"""A non-root owner, to check that root preserves ownership. -1 for other users, who cannot change it."""
 FILE_MODE = 0o640
 """Not a default mode, so that a rewritten file shows whether its mode was kept."""
 NEW_FILE_MODE = 0o600
-ASK_SECONDS = 20.0
-AWAY_SECONDS = 0.5
+PROMPT_SECONDS = 20.0
+FILE_MISSING_SECONDS = 0.5
 
 
 class ConfigurationKeywords(Component):
@@ -70,8 +70,8 @@ class ConfigurationKeywords(Component):
         if not is_known(key):
             raise unknown_key(key)
         content = parse_value(key, value)
-        # As the lab did with the usual ones: suites say what is right for nodes with slowdown 1.
-        if key in WAITS and isinstance(content, int | float):  # the configuration refuses any other
+        # Suites give timeouts for slowdown 1, so scale them as the lab scaled the defaults.
+        if key in WAITS and isinstance(content, int | float):  # the configuration rejects other types
             content = round(scaled(content), 1)
         self.context.cluster.config.set(key, content)
 
@@ -116,9 +116,9 @@ class ConfigurationKeywords(Component):
         config = self.context.cluster.config
         if not config.add_worker_ssh_host(str(worker), 22):
             raise AssertionError(f"{worker} was in the configuration already, should be new")
-        away = config.path.rename(f"{config.path}~")
-        time.sleep(AWAY_SECONDS)
-        away.rename(config.path)
+        backup = config.path.rename(f"{config.path}~")
+        time.sleep(FILE_MISSING_SECONDS)
+        backup.rename(config.path)
 
     @keyword
     def set_configured_workers(self, *workers: str) -> None:
@@ -136,9 +136,9 @@ class ConfigurationKeywords(Component):
 
         | The Configured Workers Should Be | worker-1 | worker-2 |
         """
-        found = self.get_configured_workers()
-        if found != list(workers):
-            raise AssertionError(f"the configured workers were {as_text(found)}, should be {as_text(workers)}")
+        actual = self.get_configured_workers()
+        if actual != list(workers):
+            raise AssertionError(f"the configured workers were {as_text(actual)}, should be {as_text(workers)}")
 
     @keyword
     def get_configured_workers(self) -> list[str]:
@@ -186,7 +186,7 @@ class ConfigFileKeywords(Component):
         | File Should Be Refused | head: {head_port: 70000} | head.head_port | 1 to 65535 |
         """
         manager = self._file(text)
-        with _refused("the file was loaded", str(manager.path), *parts):
+        with _expect_config_error("the file was loaded", str(manager.path), *parts):
             manager.load()
 
     @keyword
@@ -229,7 +229,7 @@ class ConfigFileKeywords(Component):
         """
         manager = self._file("head:\n  host: head # keep me\n")
         before = manager.path.read_bytes()
-        with _refused(f"{key}: {value} was accepted", key, *parts):
+        with _expect_config_error(f"{key}: {value} was accepted", key, *parts):
             manager.set(key, int(value) if value.lstrip("-").isdigit() else value)
         if manager.path.read_bytes() != before:
             raise AssertionError(f"the file changed to '{manager.path.read_text()}', should stay as it was")
@@ -246,10 +246,10 @@ class ConfigFileKeywords(Component):
         manager = self._file(before)
         content = parse_value(key, value)
         if key:
-            manager.get(key)  # who knows the former value has to notice the change
+            manager.get(key)  # fills the cache, which the change must invalidate
             manager.set(key, content)
-            if (found := manager.get(key)) != content:
-                raise AssertionError(f"{key} was '{found}', should be '{content}'")
+            if (actual := manager.get(key)) != content:
+                raise AssertionError(f"{key} was '{actual}', should be '{content}'")
         else:
             manager.save_config(content)
         self._compare(manager.path, after)
@@ -269,9 +269,9 @@ class ConfigFileKeywords(Component):
             thread.start()
         for thread in threads:
             thread.join()
-        found = {host for host, _ in manager.get_workers_ssh_hosts()}
-        if found != {f"w{number}" for number in range(writers)}:
-            raise AssertionError(f"the workers were {as_text(sorted(found))}, should be {writers}")
+        actual = {host for host, _ in manager.get_workers_ssh_hosts()}
+        if actual != {f"w{number}" for number in range(writers)}:
+            raise AssertionError(f"the workers were {as_text(sorted(actual))}, should be {writers}")
 
     @keyword
     def command_with_config_should_exit_with(self, text: str, status: int, command: str, *parts: str) -> None:
@@ -305,12 +305,12 @@ class ConfigFileKeywords(Component):
         operations = Operations(path)
         with operations.exclusive("another operation", dry_run=True):
             should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts)
-            there = {**(operations.current() or {}), "host": "another-machine"}
+            remote_holder = {**(operations.current() or {}), "host": "another-machine"}
             with ThreadPoolExecutor() as threads:  # another thread of this program is another caller
                 refused = type(threads.submit(operations.run, command, tuple).exception())
         if refused is not ClusterBusyError:
             raise AssertionError(f"another thread's answer was {refused.__name__}, should be that the cluster is busy")
-        StatePaths.beside(path).operation_lock.write_text(json.dumps(there))
+        StatePaths.beside(path).operation_lock.write_text(json.dumps(remote_holder))
         should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts, "on another-machine")
 
     @keyword
@@ -322,15 +322,15 @@ class ConfigFileKeywords(Component):
         | Command Should Prompt | head: {host: a} | stop | Stop the cluster |
         """
         path = self._file(text).path
-        StatePaths.beside(path).wanted.write_text("{")  # it was cut off: that must not block any command
+        StatePaths.beside(path).wanted.write_text("{")  # a truncated file must not block any command
         argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(path), *shlex.split(command)]
-        terminal, own = pty.openpty()
-        process = subprocess.Popen(argv, stdin=own, stdout=own, stderr=own, start_new_session=True)
-        os.close(own)
-        end = threading.Timer(ASK_SECONDS, process.kill)
+        terminal, child_end = pty.openpty()
+        process = subprocess.Popen(argv, stdin=child_end, stdout=child_end, stderr=child_end, start_new_session=True)
+        os.close(child_end)
+        end = threading.Timer(PROMPT_SECONDS, process.kill)
         end.start()
         shown = ""
-        with suppress(OSError):  # it ended
+        with suppress(OSError):  # the command has exited
             while any(part not in shown for part in parts):
                 shown += os.read(terminal, 4096).decode(errors="replace")
         end.cancel()
@@ -349,7 +349,7 @@ class ConfigFileKeywords(Component):
         manager = self._file("head: {host: a}\n")
 
         class SavedMeanwhile(dict[str, str]):
-            """A value that is looked at after the file was read and before it is written."""
+            """A value that simulates the editor's save between the manager's read and write of the file."""
 
             def items(self) -> Any:  # noqa: ANN401 - as dict has it
                 if "editor" not in manager.path.read_text():
@@ -357,10 +357,10 @@ class ConfigFileKeywords(Component):
                 return super().items()
 
         manager.set("head.env", SavedMeanwhile(NAME="value"))
-        manager.get("head.env").clear()  # an answer is the caller's own
-        found = manager.get("head.env"), manager.get("ssh.user")
-        if found != (should := ({"NAME": "value"}, "editor")):
-            raise AssertionError(f"the two values were {found}, should be {should}")
+        manager.get("head.env").clear()  # changing a returned value must not change the configuration
+        actual = manager.get("head.env"), manager.get("ssh.user")
+        if actual != (should := ({"NAME": "value"}, "editor")):
+            raise AssertionError(f"the two values were {actual}, should be {should}")
 
     @keyword
     def imported_file_should_give(self, text: str, expected: str) -> None:
@@ -369,12 +369,12 @@ class ConfigFileKeywords(Component):
         | Imported File Should Give | pool: {hosts: [a, b]} | {head: {host: a}, workers_ssh_hosts: [{host: b}]} |
         """
         source = self._file(text).path
-        made = config_manager(source.with_name(f"new-{source.name}")).import_config(source)
-        found, should = yaml.safe_load(made.read_text()), yaml.safe_load(expected)
-        # A table need not name what every new file has.
+        imported = config_manager(source.with_name(f"new-{source.name}")).import_config(source)
+        actual, should = yaml.safe_load(imported.read_text()), yaml.safe_load(expected)
+        # Rows may omit the keys that every new file has.
         complete = {**STAMP, **should, "cluster": LOG_LIMITS | should.get("cluster", {})}
-        if found not in (should, {**STAMP, **should}, complete):
-            raise AssertionError(f"the configuration was {found}, should be {should}")
+        if actual not in (should, {**STAMP, **should}, complete):
+            raise AssertionError(f"the configuration was {actual}, should be {should}")
 
     @keyword
     def first_config_file_should_be_used(self, *paths: str) -> None:
@@ -390,9 +390,9 @@ class ConfigFileKeywords(Component):
             (home / path).write_text("head: {host: a}\n")
         should = str(home / paths[0])
         environ = {"HOME": str(home), "SAGE_CONFIG": None if paths[0].startswith(".sage/") else should}
-        found = CliRunner(env=environ).invoke(main, ["config", "path"]).stdout.strip()
-        if found != should:
-            raise AssertionError(f"the configuration was '{found}', should be '{should}'")
+        actual = CliRunner(env=environ).invoke(main, ["config", "path"]).stdout.strip()
+        if actual != should:
+            raise AssertionError(f"the configuration was '{actual}', should be '{should}'")
 
     @keyword
     def call_should_be_refused(self, command: str, value: str, *parts: str) -> None:
@@ -435,7 +435,7 @@ class ConfigFileKeywords(Component):
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
         state = StatePaths.beside(path)
         Journal(path).record("earlier")
-        state.journal.replace(state.older_journal)  # as when it has become large
+        state.journal.replace(state.older_journal)  # simulates a rotation
         Journal(path.with_suffix(".yml")).record("on another cluster")  # whose file has nearly the same name
         Journal(path).record("later", time="then")
         logger.info(f"{path}:\n{text}")
@@ -452,8 +452,8 @@ class ConfigFileKeywords(Component):
 
 
 @contextmanager
-def _refused(otherwise: str, *parts: str) -> Iterator[None]:
-    """What is done here is refused with an error that contains each of the parts."""
+def _expect_config_error(otherwise: str, *parts: str) -> Iterator[None]:
+    """Expect the block to raise a ConfigError that contains all ``parts``."""
     try:
         yield
     except ConfigError as error:

@@ -37,7 +37,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import becomes, scaled
 
-SHORT_WHILE = timedelta(seconds=10)
+DEFAULT_TIMEOUT = timedelta(seconds=10)
 LOGIN_SECONDS = 10.0
 BREAK_THE_CONNECTION = """
 echo ran >> "$0"
@@ -48,10 +48,10 @@ done
 kill -9 "$up"
 sleep 2
 """
-"""A command that ends the sshd of its own connection, and nothing else, after it has left a line in a file."""
-LOCKED_WITH = "correct horse"
+"""A script that appends a line to a file, then kills only the sshd process of its own connection."""
+PASSPHRASE = "correct horse"  # noqa: S105 - protects only a temporary copy of a key
 MANY_KEYS = 7
-"""More than an SSH server lets anyone try: MaxAuthTries in sshd_config(5)."""
+"""More keys than an SSH server lets a client try: see MaxAuthTries in sshd_config(5)."""
 USERS_CONFIG = """\
 Host *
   User {user}
@@ -105,12 +105,12 @@ class ConnectionKeywords(Component):
         target = Target(host, port, user=user, key_path=key)  # these take precedence over the settings of all nodes
         changes = {"known_hosts": known_hosts, "connect_timeout": scaled(3), "host_keys": host_keys}
         given = {name: value for name, value in changes.items() if value is not None}
-        with self._pool(given) as pool, _failing(f"logging in to {host}:{port}", problem, host):
+        with self._pool(given) as pool, _expect_ssh_error(f"logging in to {host}:{port}", problem, host):
             pool.run(target, ["true"], timeout=scaled(10))
 
     @keyword
     def remote_command_should_give(
-        self, node: NodeName, command: str, status: int = 0, output: str = "", timeout: timedelta = SHORT_WHILE
+        self, node: NodeName, command: str, status: int = 0, output: str = "", timeout: timedelta = DEFAULT_TIMEOUT
     ) -> None:
         """Runs a shell command over SSH. Fails unless it exits with ``status`` and prints exactly ``output``.
 
@@ -138,7 +138,7 @@ class ConnectionKeywords(Component):
         marker = f"3600.{time.monotonic_ns() % 1_000_000}"
         seconds = deadline.total_seconds()
         began = time.monotonic()
-        with self._pool({}) as pool, _failing("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node):
+        with self._pool({}) as pool, _expect_ssh_error("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node):
             pool.run(Target(node), ["sh", "-c", f"{command} sleep {marker}"], timeout=seconds)
         elapsed = time.monotonic() - began
         if elapsed > seconds + scaled(3):
@@ -154,7 +154,7 @@ class ConnectionKeywords(Component):
         | Disconnected Command Should Run Only Once | worker-1 |
         """
         counter = f"/var/tmp/ran-{time.monotonic_ns()}"
-        with self._pool({}) as pool, _failing("a command that breaks its connection", SshProblem.BROKEN, node):
+        with self._pool({}) as pool, _expect_ssh_error("a command that breaks its connection", SshProblem.BROKEN, node):
             pool.run(Target(node), ["sh", "-c", BREAK_THE_CONNECTION, counter], timeout=scaled(10))
         ran = self.shell_on(node, f"cat {counter}; rm {counter}").split()
         if ran != ["ran"]:
@@ -173,7 +173,7 @@ class ConnectionKeywords(Component):
         python = self.context.cluster.config.get("head.python_path")
         with self._pool({}) as pool:
             argv = [python, "-c", program, str(megabytes)]
-            # Read more slowly than it comes, so that much is still unread when the command has ended.
+            # Read slowly, so that much output is still unread when the command exits.
             done = pool.run(Target(node), argv, timeout=scaled(60), on_output=lambda _: time.sleep(0.01))
         expected = (bytes(range(65, 91)) * 40330)[:1048576] * megabytes
         for name, text in (("standard output", done.stdout), ("standard error", done.stderr)):
@@ -196,9 +196,9 @@ class ConnectionKeywords(Component):
             answers = fan_out(targets, lambda target: pool.run(target, ["sleep", "1"], timeout=scaled(30)), count)
             elapsed = time.monotonic() - began
         failed = [f"{target}: {answer}" for target, answer in answers if isinstance(answer, SageError)]
-        most = scaled(within)
-        if failed or elapsed > most:
-            raise AssertionError(f"{count} commands took {elapsed:.1f} s, should be {most:g} s; failed: {failed}")
+        limit = scaled(within)
+        if failed or elapsed > limit:
+            raise AssertionError(f"{count} commands took {elapsed:.1f} s, should be {limit:g} s; failed: {failed}")
         logger.info(f"{count} one-second commands took {elapsed:.1f} s")
 
     @keyword
@@ -209,18 +209,18 @@ class ConnectionKeywords(Component):
 
         | Busy Server Should Be Reached | worker-1 | 2222 |
         """
-        place = self.context.lab.node(node).cluster_address, port
+        address = self.context.lab.node(node).cluster_address, port
         refused = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
             self._pool({}) as pool,
-            socket.create_connection(place, scaled(5)) as other,
+            socket.create_connection(address, scaled(5)) as other,
             ThreadPoolExecutor() as threads,
         ):
             other.recv(1)  # from now on the server turns others away
-            gone = threads.submit(self.shell_on, node, refused)
-            gone.add_done_callback(lambda _: other.close())
+            rejection = threads.submit(self.shell_on, node, refused)
+            rejection.add_done_callback(lambda _: other.close())
             pool.run(Target(node, port), ["true"], timeout=scaled(10))
-            gone.result()
+            rejection.result()
 
     @keyword(tags=breaks("power cut"))
     def connection_should_survive_a_power_cycle(self, node: NodeName) -> None:
@@ -255,7 +255,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def remote_command_result_should_be(
-        self, node: Host, command: str, answer: Literal["yes", "no"], within: timedelta = SHORT_WHILE, port: int = 22
+        self,
+        node: Host,
+        command: str,
+        answer: Literal["yes", "no"],
+        within: timedelta = DEFAULT_TIMEOUT,
+        port: int = 22,
     ) -> None:
         """Fails unless the worker manager's ``execute_remote_command`` gives this ``answer``.
 
@@ -335,9 +340,9 @@ class ConnectionKeywords(Component):
             environ = {**os.environ, "HOME": home, "SSH_AUTH_SOCK": str(agent)}
             process = subprocess.Popen(["ssh-agent", "-D", "-a", agent], stdout=subprocess.DEVNULL)
             try:
-                becomes("the socket of the SSH agent", agent.exists, True, SHORT_WHILE)
+                becomes("the socket of the SSH agent", agent.exists, True, DEFAULT_TIMEOUT)
                 subprocess.run(["ssh-add", "-q", *keys], env=environ, check=True)
-                for change in (["-p", "-N", LOCKED_WITH, "-f", str(keys[-1])], ["-H", "-f", str(known_hosts)]):
+                for change in (["-p", "-N", PASSPHRASE, "-f", str(keys[-1])], ["-H", "-f", str(known_hosts)]):
                     subprocess.run(["ssh-keygen", *change], capture_output=True, check=True)
                 argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(config), "setup-ssh"]
                 done = subprocess.run(
@@ -359,8 +364,8 @@ class ConnectionKeywords(Component):
         """
         path = self.context.results().absolute() / "locked_key"
         shutil.copy2(self.context.cluster.config.get("ssh.key_path"), path)
-        subprocess.run(["ssh-keygen", "-p", "-N", LOCKED_WITH, "-f", path], capture_output=True, check=True)
-        open_with(path, LOCKED_WITH)
+        subprocess.run(["ssh-keygen", "-p", "-N", PASSPHRASE, "-f", path], capture_output=True, check=True)
+        open_with(path, PASSPHRASE)
         self.context.cluster.config.set("ssh.key_path", str(path))
 
     @contextmanager
@@ -410,8 +415,8 @@ class SshLoginKeywords(Component):
 
 
 @contextmanager
-def _failing(what: str, problem: SshProblem, host: str) -> Iterator[None]:
-    """What is done here fails with this very problem, and the error names the host and a fix."""
+def _expect_ssh_error(what: str, problem: SshProblem, host: str) -> Iterator[None]:
+    """Expect the block to fail with exactly this problem, and with an error that names the host and a fix."""
     try:
         yield
     except SshError as error:

@@ -25,7 +25,7 @@ CURRENT = f"{DEPLOY}/current"
 RELEASES = f"{DEPLOY}/releases"
 CONFIGURATION = "/home/sage/.sage/config.yaml"  # a link into the release
 MEGABYTE = 1_000_000
-MANY = 30
+CACHED_PACKAGES = 30
 """More packages than the cache keeps."""
 
 
@@ -52,7 +52,7 @@ class DeploymentKeywords(Component):
         directory = self.context.results().absolute() / "wheels"
         logger.info(f"wheels: {', '.join(wheel.name for wheel in fetch(directory, *requirements))}")
         cache = directory.parent / "deploy-cache"
-        for number in range(MANY):  # as after many deployments
+        for number in range(CACHED_PACKAGES):  # as after many deployments
             (cache / f"built/{number}").mkdir(parents=True, exist_ok=True)
         self.context.cluster.config.set("deploy.wheels", str(directory))
         self.context.cluster.config.set("deploy.cache", str(cache))
@@ -101,7 +101,9 @@ class DeploymentKeywords(Component):
         above = copy.resolve().parents  # the results, which may lie in the project
 
         def skipped(directory: str, names: list[str]) -> list[str]:
-            return [one for one in names if one in {"__pycache__", ".git", ".venv"} or Path(directory, one) in above]
+            return [
+                entry for entry in names if entry in {"__pycache__", ".git", ".venv"} or Path(directory, entry) in above
+            ]
 
         shutil.copytree(project, copy, ignore=skipped)
         self._use(copy)
@@ -186,7 +188,7 @@ class DeploymentKeywords(Component):
 
         | Deployment Should Have Sent Fewer Files | worker-1 | than=121 |
         """
-        sent = next(one.details["files_sent"] for one in self.last_result().nodes if one.name == node)
+        sent = next(result.details["files_sent"] for result in self.last_result().nodes if result.name == node)
         if not 0 < sent < than:
             raise AssertionError(f"the files sent to {node} were {as_text(sent)}, should be fewer than {than} and some")
 
@@ -200,9 +202,11 @@ class DeploymentKeywords(Component):
         """
         workers = self.context.cluster.workers.list_workers()
         reached = [worker for worker in workers if self.context.deployment.deploy_to_worker(worker)]
-        found = reached, self.context.deployment.deploy_to_all_workers()
-        if found != (should := ([*names], (len(names), len(workers)))):
-            raise AssertionError(f"the workers that were reached, and their number, were {found}, should be {should}")
+        actual = reached, self.context.deployment.deploy_to_all_workers()
+        if actual != (expected := ([*names], (len(names), len(workers)))):
+            raise AssertionError(
+                f"the workers that were reached, and their number, were {actual}, should be {expected}"
+            )
 
     @keyword
     def remove_every_release(self) -> None:
@@ -211,7 +215,7 @@ class DeploymentKeywords(Component):
         | Remove Every Release |
         """
         for node in self.context.lab.nodes:
-            self._on(node.name, f"rm -rf {DEPLOY}; test -e {CONFIGURATION} || rm -f {CONFIGURATION}")
+            self._run_as_user(node.name, f"rm -rf {DEPLOY}; test -e {CONFIGURATION} || rm -f {CONFIGURATION}")
 
     @keyword
     def get_current_release(self, node: NodeName) -> str:
@@ -219,7 +223,7 @@ class DeploymentKeywords(Component):
 
         | ${release}= | Get Current Release | worker-1 |
         """
-        return Path(self._on(node, f"readlink {CURRENT} || true").strip()).name
+        return Path(self._run_as_user(node, f"readlink {CURRENT} || true").strip()).name
 
     @keyword
     def release_of_node_should_be(self, node: NodeName, release: str) -> None:
@@ -228,10 +232,12 @@ class DeploymentKeywords(Component):
         | ${before}= | Get Current Release | worker-1 |
         | Release Of Node Should Be | worker-1 | ${before} |
         """
-        found = self.get_current_release(node)
-        if found != release:
-            raise AssertionError(f"the release of {node} was '{found}', should be '{release}'")
-        partial = self._on(node, f"for d in {RELEASES}/*/; do test -e $d/manifest.json || echo $d; done").split()
+        actual = self.get_current_release(node)
+        if actual != release:
+            raise AssertionError(f"the release of {node} was '{actual}', should be '{release}'")
+        partial = self._run_as_user(
+            node, f"for d in {RELEASES}/*/; do test -e $d/manifest.json || echo $d; done"
+        ).split()
         if partial:
             raise AssertionError(f"the partial releases on {node} were {as_text(partial)}, should be none")
 
@@ -245,7 +251,7 @@ class DeploymentKeywords(Component):
         """
         require_nodes(nodes)
         for node in nodes:
-            output = self._on(node, f"{CURRENT}/bin/{shlex.quote(command)}").strip()
+            output = self._run_as_user(node, f"{CURRENT}/bin/{shlex.quote(command)}").strip()
             if output != text:
                 raise AssertionError(f"the output of '{command}' on {node} was '{output}', should be '{text}'")
 
@@ -258,19 +264,19 @@ class DeploymentKeywords(Component):
         require_nodes(nodes)
         python = shlex.quote(str(self.context.cluster.config.get("remote.python_path")))
         for node in nodes:
-            self._on(node, f"PYTHONPATH={CURRENT}/site {python} -c 'import {module}'")
+            self._run_as_user(node, f"PYTHONPATH={CURRENT}/site {python} -c 'import {module}'")
 
     def _use(self, project: Path) -> None:
         self._project = project
         self.context.cluster.config.set("deploy.project", str(project))
 
     def _wheel(self, name: str) -> Path:
-        found = sorted((self.context.results().absolute() / "wheels").glob(f"{name}-*.whl"))
-        if len(found) != 1:
+        wheels = sorted((self.context.results().absolute() / "wheels").glob(f"{name}-*.whl"))
+        if len(wheels) != 1:
             raise AssertionError(
-                f"the fetched wheels of {name} were {as_text(found)}, should be one; call 'Fetch Wheels' first"
+                f"the fetched wheels of {name} were {as_text(wheels)}, should be one; call 'Fetch Wheels' first"
             )
-        return found[0]
+        return wheels[0]
 
     def _new_directory(self) -> Path:
         projects = self.context.results().absolute() / "projects"
@@ -279,5 +285,5 @@ class DeploymentKeywords(Component):
         directory.mkdir()
         return directory
 
-    def _on(self, node: str, command: str) -> str:
+    def _run_as_user(self, node: str, command: str) -> str:
         return self.shell_on(node, command, "sage")

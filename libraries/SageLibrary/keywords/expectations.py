@@ -35,8 +35,8 @@ class ExpectationKeywords(Component):
         result = self.last_result()
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
-        if within is not None and result.elapsed > (most := scaled(within)):
-            raise AssertionError(f"'{result.operation}' took {result.elapsed:.1f} s, should be {most:g} s or less")
+        if within is not None and result.elapsed > (limit := scaled(within)):
+            raise AssertionError(f"'{result.operation}' took {result.elapsed:.1f} s, should be {limit:g} s or less")
 
     @keyword
     def the_operation_should_fail(self, *parts: str) -> None:
@@ -83,7 +83,11 @@ class ExpectationKeywords(Component):
             return
         workers = {node.name for node in self.last_result().nodes} - {"head"}
         seen = self._seen_in_last_operation()
-        phases = [one.state for one in seen if one.node in workers and one.state in {"starting", "running"}]
+        phases = [
+            observation.state
+            for observation in seen
+            if observation.node in workers and observation.state in {"starting", "running"}
+        ]
         if len(workers) > 1 and phases[:2] != ["starting", "starting"]:
             raise AssertionError(f"the workers were {phases}, should be two that start before the first one runs")
 
@@ -98,12 +102,16 @@ class ExpectationKeywords(Component):
         if self.context.managers_by_command:
             return
         starting: set[str] = set()
-        most = 0
-        for one in self._seen_in_last_operation():
-            starting = starting | {one.node} if one.state.startswith("starting") else starting - {one.node}
-            most = max(most, len(starting))
-        if most != count:
-            raise AssertionError(f"the nodes that started at once were {most}, should be {count}")
+        peak = 0
+        for observation in self._seen_in_last_operation():
+            starting = (
+                starting | {observation.node}
+                if observation.state.startswith("starting")
+                else starting - {observation.node}
+            )
+            peak = max(peak, len(starting))
+        if peak != count:
+            raise AssertionError(f"the nodes that started at once were {peak}, should be {count}")
 
     @keyword
     def no_process_should_have_been_killed(self) -> None:
@@ -115,9 +123,9 @@ class ExpectationKeywords(Component):
         """
         for node in self.last_result().nodes:
             killed = len(node.details.get("forced", []))
-            most = 1 if node.name == "head" else 0
-            if killed > most:
-                raise AssertionError(f"the processes killed on {node.name} were {killed}, should be {most} at most")
+            limit = 1 if node.name == "head" else 0
+            if killed > limit:
+                raise AssertionError(f"the processes killed on {node.name} were {killed}, should be {limit} at most")
 
     @keyword
     def node_should_be(self, node: NodeName, state: NodeState, within: timedelta = NOW) -> None:

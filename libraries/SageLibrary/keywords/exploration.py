@@ -22,10 +22,10 @@ from SageLibrary.tags import breaks
 from SageLibrary.work.promise import Promise
 
 TRIES = 3
-"""So often a schedule is run before it counts as one that does no harm."""
-ALONE_SECONDS = 5.0
-"""So long work runs on without any fault."""
-KEPT = "explored.jsonl"
+"""The number of runs that a schedule must pass to count as harmless."""
+BASELINE_SECONDS = 5.0
+"""The duration of a control run without faults."""
+HISTORY_FILE = "explored.jsonl"
 
 
 class ExplorationKeywords(Component):
@@ -41,33 +41,33 @@ class ExplorationKeywords(Component):
 
         | Work Should Survive Random Faults | 30 minutes | 4711 | lose nothing | fail as documented |
         """
-        drawn_from = the_seed(seed)
-        chance = random.Random(drawn_from)  # noqa: S311 - to be repeated, not to be secret
+        seed_value = the_seed(seed)
+        rng = random.Random(seed_value)  # noqa: S311 - must be reproducible, not secret
         workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
-        kept = self.context.results() / KEPT
-        done = self._done(drawn_from)
+        history_file = self.context.results() / HISTORY_FILE
+        done = self._done(seed_value)
         deadline = time.monotonic() + lasting.total_seconds()
         number = 0
         while time.monotonic() < deadline:
-            schedule = draw(chance, workers)
+            schedule = draw(rng, workers)
             number += 1
             if number <= done:
                 continue
             harm = self._harm_of(schedule, should)
-            alone = harm and self._harm_without_faults(schedule, should)
-            line = {"seed": drawn_from, "number": number, "harm": harm, "alone": alone, **asdict(schedule)}
-            with kept.open("a", encoding="utf-8") as file:
+            baseline_harm = harm and self._harm_without_faults(schedule, should)
+            line = {"seed": seed_value, "number": number, "harm": harm, "alone": baseline_harm, **asdict(schedule)}
+            with history_file.open("a", encoding="utf-8") as file:
                 file.write(json.dumps(line) + "\n")
             logger.info(
                 f"{number}: {schedule.as_steps(list(map(str, should)))}: {harm or 'no harm'}", also_console=True
             )
-            if alone:
+            if baseline_harm:
                 logger.info("the work alone did not keep it either: this machine is too busy", also_console=True)
             elif harm:
                 self._report(schedule, should, harm)
 
     def _report(self, schedule: Schedule, should: tuple[Promise, ...], harm: str) -> None:
-        """Raise AssertionError with the smallest schedule that does harm too, and how often it did."""
+        """Raise AssertionError with the smallest schedule that still fails, and its failure rate."""
         evidence = {schedule: harm}
 
         def does_harm(candidate: Schedule) -> bool:
@@ -75,21 +75,21 @@ class ExplorationKeywords(Component):
             return bool(evidence[candidate])
 
         smallest = shrink(schedule, does_harm)
-        again = sum(bool(self._harm_of(smallest, should)) for _ in range(TRIES))
+        failures = sum(bool(self._harm_of(smallest, should)) for _ in range(TRIES))
         raise AssertionError(
-            f"{evidence[smallest]}\n{again} of {TRIES} times again by:\n{smallest.as_steps(list(map(str, should)))}"
+            f"{evidence[smallest]}\n{failures} of {TRIES} times again by:\n{smallest.as_steps(list(map(str, should)))}"
         )
 
     def _harm_of(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
-        """Which promise was broken, with its evidence; nothing when none was, or the faults cannot be injected here."""
-        if any(kind_of(FaultKind(one.kind)).supported(self.context.lab) for one in schedule.faults):
+        """Run a schedule and describe the broken promises. Empty if none broke or a fault is unsupported."""
+        if any(kind_of(FaultKind(fault.kind)).supported(self.context.lab) for fault in schedule.faults):
             return ""
         work = Workload.parse(", ".join(schedule.work))
         judgement = Work(self.context).live_through(work, should, lambda: self._disturb(schedule.faults))
         return judgement.report()
 
     def _harm_without_faults(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
-        """Which promise the work alone does not keep. What faults may have left in the cluster is gone by then."""
+        """Describe the promises broken without faults. A restart first clears the effects of earlier faults."""
         restarted = self.context.cluster.restart_cluster()
         if not restarted.success:
             steps = schedule.as_steps(list(map(str, should)))
@@ -97,22 +97,22 @@ class ExplorationKeywords(Component):
         return self._harm_of(replace(schedule, faults=()), should)
 
     def _disturb(self, faults: tuple[Planned, ...]) -> None:
-        """Inject each in its moment; all are healed when the last one is over."""
+        """Inject each fault at its planned time, and heal all when the last one ends."""
         began = time.monotonic()
         try:
-            for one in sorted(faults, key=lambda one: one.after):
-                time.sleep(max(0.0, began + one.after - time.monotonic()))
+            for fault in sorted(faults, key=lambda fault: fault.after):
+                time.sleep(max(0.0, began + fault.after - time.monotonic()))
                 try:
-                    inject_on(self.context, FaultKind(one.kind), [one.target], timedelta(0), {})
+                    inject_on(self.context, FaultKind(fault.kind), [fault.target], timedelta(0), {})
                 except FaultNotEffectiveError as error:
-                    logger.info(f"{one.kind} on {one.target} had no effect: {error}")
-            end = max((one.after + one.lasting for one in faults), default=ALONE_SECONDS)
+                    logger.info(f"{fault.kind} on {fault.target} had no effect: {error}")
+            end = max((fault.after + fault.lasting for fault in faults), default=BASELINE_SECONDS)
             time.sleep(max(0.0, began + end - time.monotonic()))
         finally:
             heal_all(self.context.lab)
 
     def _done(self, seed: int) -> int:
         """How many schedules of this seed were run here before."""
-        kept = self.context.results() / KEPT
-        lines = kept.read_text(encoding="utf-8").splitlines() if kept.exists() else []
+        history_file = self.context.results() / HISTORY_FILE
+        lines = history_file.read_text(encoding="utf-8").splitlines() if history_file.exists() else []
         return sum(json.loads(line)["seed"] == seed for line in lines)

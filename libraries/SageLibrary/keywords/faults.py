@@ -37,8 +37,8 @@ for signal in STOP KILL; do
     done
 done
 """
-"""Kills every process of its user but the shell that runs it and those that this shell came from: it may be an SSH
-session. All are stopped first, so that none starts another one meanwhile; one that ended by itself is no failure."""
+"""Kills all of the user's processes except this shell and its ancestors, which may be an SSH session.
+All are stopped first, so that none can start another. A process that has already exited is not an error."""
 
 
 class FaultKeywords(Component):
@@ -68,13 +68,15 @@ class FaultKeywords(Component):
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
         before = self.raylets()
-        decisions = self._live_through(kind, target, lasting, noticed, repaired, options)
+        decisions = self._run_fault(kind, target, lasting, noticed, repaired, options)
         if not self.context.is_supervised:
             return
         if not decisions:
             raise AssertionError(f"the repairs decided after '{kind.value}' were none, should be at least one")
         after = self.raylets()
-        to_start = {node for node, _, action in (one.partition(": ") for one in decisions) if action != "dashboard"}
+        to_start = {
+            node for node, _, action in (decision.partition(": ") for decision in decisions) if action != "dashboard"
+        }
         if same := [node for node in sorted(to_start) if after[node] == before[node]]:
             raise AssertionError(f"the nodes whose repair started no raylet were {as_text(same)}, should be none")
 
@@ -96,7 +98,7 @@ class FaultKeywords(Component):
 
         | Fault Should Be Waited Out | isolated | worker-1 | 3 s | noticed=5 s |
         """
-        decisions = self._live_through(kind, target, lasting, noticed, over, options)
+        decisions = self._run_fault(kind, target, lasting, noticed, over, options)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
 
@@ -119,7 +121,7 @@ class FaultKeywords(Component):
         | Fault Should Be Reported | sshd down | one worker | 6 s | sshd does not listen | noticed=8 s |
         """
         self.context.skip_unless_supervised()
-        decisions = self._live_through(kind, target, lasting, noticed, HEALTHY, options, reason)
+        decisions = self._run_fault(kind, target, lasting, noticed, HEALTHY, options, reason)
         if decisions:
             raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
 
@@ -134,16 +136,16 @@ class FaultKeywords(Component):
         | Fault Should Do No Harm | lossy | all workers | 4 s | percent=10 |
         """
         if not self.context.is_supervised:
-            if restarted := self._live_through_unsupervised(kind, target, lasting, SHORT_WHILE, options):
+            if restarted := self._run_fault_unsupervised(kind, target, lasting, SHORT_WHILE, options):
                 raise AssertionError(
                     f"the nodes restarted during '{kind.value}' were {as_text(restarted)}, should be none"
                 )
             return
-        waits = ("recovery.heartbeat_interval", "recovery.suspect_after")
-        least = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in waits))
+        timeout_keys = ("recovery.heartbeat_interval", "recovery.suspect_after")
+        min_duration = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in timeout_keys))
         await_seen_running(self.context)
         began = time.monotonic()
-        disturb(self.context, Faults(kind.value), target, max(lasting, least), options)
+        disturb(self.context, Faults(kind.value), target, max(lasting, min_duration), options)
         await_healthy(self.context)
         alarms = [f"{e['node']}: {e['state']}: {e['reason']}" for e in self.events("observed", since=began)]
         if alarms:
@@ -241,10 +243,10 @@ class FaultKeywords(Component):
         """
         for node in nodes:
             self.run_on(node, ["sh", "-c", KILL_ALL], "sage", END_SECONDS)
-        for node in nodes:  # one that was killed takes a moment to end
+        for node in nodes:  # a killed process takes a moment to exit
             no_process_should_be_left(self.context.lab, node)
 
-    def _live_through(
+    def _run_fault(
         self,
         kind: FaultKind,
         target: Target,
@@ -254,10 +256,10 @@ class FaultKeywords(Component):
         options: Options,
         reason: str = "",
     ) -> list[str]:
-        """Inject, see it noticed, heal, see it over. Returns the repairs that were decided."""
+        """Inject a fault, await its detection, heal it and await recovery. Returns the supervisor's repairs."""
         if not self.context.is_supervised:
-            return self._live_through_unsupervised(kind, target, lasting, over, options)
-        lasting = timedelta(seconds=scaled(lasting))  # on slow nodes the managers wait as much longer before they act
+            return self._run_fault_unsupervised(kind, target, lasting, over, options)
+        lasting = timedelta(seconds=scaled(lasting))  # the managers' timeouts are scaled by the same factor
         await_seen_running(self.context)
         fault = inject_into(self.context, kind, target, lasting, options)
         began = min(fault.injected_at.values())
@@ -277,7 +279,7 @@ class FaultKeywords(Component):
         return [f"{e['node']}: {e['action']}" for e in self.events("decided", since=began)]
 
     def _should_be_the_last_incident(self, kind: FaultKind, began: float) -> None:
-        """The status shows, for each node that raised an alarm, this one and not an earlier one."""
+        """Check that the status shows this fault as the last incident of each node that raised an alarm."""
         alarms: dict[str, str] = {}
         for event in self.events("observed", since=began):
             if event["state"] in UNWELL:
@@ -287,23 +289,23 @@ class FaultKeywords(Component):
         if missing:
             raise AssertionError(f"the status showed no incident of {as_text(missing)}, should show '{kind.value}'")
 
-    def _live_through_unsupervised(
+    def _run_fault_unsupervised(
         self, kind: FaultKind, target: Target, lasting: timedelta, over: timedelta, options: Options
     ) -> list[str]:
-        """Inject, heal, see all run again in time, whoever repaired it. Returns the nodes that have a new raylet."""
-        ensure_running(self.context)  # an earlier fault that nobody repaired is not this one's
+        """Inject and heal a fault, and wait until all nodes run. Returns the nodes that have a new raylet."""
+        ensure_running(self.context)  # damage from an earlier fault must not count against this one
         raylets = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
         programs = {name: self._programs_on(name) for name in raylets}
         fault = inject_into(self.context, kind, target, lasting, options)
 
         def states() -> dict[str, str]:
-            found = {}
+            by_node = {}
             for node in self.context.cluster.status_cluster().nodes:
                 runs = node.state is NodeState.RUNNING
                 is_whole = not runs or programs[node.name] <= self._programs_on(node.name)
-                found[node.name] = (node.state if is_whole else NodeState.INCOMPLETE).value
-                self.context.timeline.record(node.name, found[node.name])
-            return found
+                by_node[node.name] = (node.state if is_whole else NodeState.INCOMPLETE).value
+                self.context.timeline.record(node.name, by_node[node.name])
+            return by_node
 
         try:
             self.context.timeline.expect(fault.id, None, scaled(over))
@@ -320,7 +322,7 @@ class FaultKeywords(Component):
         return [n.name for n in self.context.cluster.status_cluster().nodes if n.node_id != raylets.get(n.name)]
 
     def _programs_on(self, node: str) -> set[str]:
-        """Of which programs something runs there, but for Ray's workers and the status's probe, which come and go."""
+        """The names of the node's programs, without Ray's idle workers and the status probe, which are transient."""
         names = {name for _, name in cluster_processes(self.context.lab, node)}
         return {name for name in names if not name.startswith(("ray::IDLE", "sage-probe"))}
 
@@ -330,14 +332,14 @@ class FaultKeywords(Component):
             seen = [e for e in observed if e["node"] in fault.targets and e["state"] != "running"]
             return [(e["monotonic"], e["node"], f"{e['state']}: {e['reason']}") for e in seen]
 
-        def are_right(found: list[tuple[float, str, str]]) -> bool:
-            return any(reason in reported for _, _, reported in found)
+        def are_right(seen_alarms: list[tuple[float, str, str]]) -> bool:
+            return any(reason in reported for _, _, reported in seen_alarms)
 
-        most = scaled(noticed)
+        limit = scaled(noticed)
         left = noticed + timedelta(seconds=1)
         should = f"at least one{f' with {reason!r}' if reason else ''}"
-        found = wait_until(f"the alarms over '{fault.kind.value}'", alarms, are_right, left, should)
-        first = next(at for at, _, reported in found if reason in reported)
-        if first - began > most:
-            raise AssertionError(f"it was detected after {first - began:.2f} s, should be {most:g} s")
+        seen_alarms = wait_until(f"the alarms over '{fault.kind.value}'", alarms, are_right, left, should)
+        first = next(at for at, _, reported in seen_alarms if reason in reported)
+        if first - began > limit:
+            raise AssertionError(f"it was detected after {first - began:.2f} s, should be {limit:g} s")
         return first

@@ -36,7 +36,7 @@ class JobKeywords(Component):
         """
         by_name = {node.name: node.cluster_address for node in self.context.lab.nodes}
         answer = [
-            by_name.get(one, one) for one in json.loads(self.run_driver_script("nodes_alive.py").splitlines()[-1])
+            by_name.get(host, host) for host in json.loads(self.run_driver_script("nodes_alive.py").splitlines()[-1])
         ]
         addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
         if sorted(answer) != addresses:
@@ -110,10 +110,10 @@ class JobKeywords(Component):
         | ${output}= | Run Driver Script | sage_on_every_node.py |
         | Each Node Should Have Answered | ${output} | [1, 4, 9, 16, 25] | head | worker-1 | worker-2 |
         """
-        found = json.loads(answers.splitlines()[-1])
+        actual = json.loads(answers.splitlines()[-1])
         wanted = {node: json.loads(answer) for node in nodes}
-        if found != wanted:
-            raise AssertionError(f"the job's answers were {as_text(found)}, should be {as_text(wanted)}")
+        if actual != wanted:
+            raise AssertionError(f"the job's answers were {as_text(actual)}, should be {as_text(wanted)}")
 
     def _start(self, script: str, *arguments: str) -> Driver:
         context, file = self.context, find(JOBS, script, ".py")

@@ -21,14 +21,14 @@ from SageLibrary.tags import breaks
 from SageLibrary.waiting import scaled
 
 WORKERS = 2
-BUSY = timedelta(minutes=1)
-"""How long another operation may go on before the lab goes."""
+BUSY_TIMEOUT = timedelta(minutes=1)
+"""How long the teardown waits for a running operation."""
 
 _EACH_PYTHON = (
     "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
 )
 DENY_PYTHON = f"{_EACH_PYTHON}; chgrp sage $file; chmod g= $file; done"
-"""Root keeps them, since the lab's faults need a Python."""
+"""Denies Python and Ray to the cluster's user only, because the lab's faults need Python as root."""
 RESTORE_PYTHON = f"{_EACH_PYTHON}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 
 
@@ -59,7 +59,7 @@ class LabKeywords(Component):
 
         | Bring The Lab Up | workers=3 |
         """
-        keep_lab.when()  # errors show now, not when the lab goes
+        keep_lab.when()  # reports an invalid KEEP_LAB now instead of in the teardown
         self._users += 1
         self.context.cleanups.open()
         self.context.timeline.clear()
@@ -71,10 +71,10 @@ class LabKeywords(Component):
             is_static = lab.provider == "static"
             if is_static:
                 lab_choice.require_root(lab, is_own=self.context.owns_lab)
-            usual = DOCUMENTED if is_static else ""  # machines that exist have the ports that they have
+            default_seed = DOCUMENTED if is_static else ""  # existing machines may not allow random ports
             self.context.use(
                 lab,
-                str(BuiltIn().get_variable_value("${CONFIGURATION}", usual)),
+                str(BuiltIn().get_variable_value("${CONFIGURATION}", default_seed)),
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
                 None if is_static else nodes.workers,
             )
@@ -212,7 +212,7 @@ class LabKeywords(Component):
         if not self.context.has_lab:
             return
         try:
-            result = self.context.cluster.stop_cluster(wait=scaled(BUSY))
+            result = self.context.cluster.stop_cluster(wait=scaled(BUSY_TIMEOUT))
         except SageError as error:
             logger.warn(f"the cluster could not be stopped: {error}")
             return

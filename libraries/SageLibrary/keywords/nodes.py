@@ -18,7 +18,7 @@ from SageLibrary.steps.drivers import WITHOUT_TOKEN
 from SageLibrary.steps.processes import no_process_should_be_left
 from SageLibrary.waiting import as_text, stays, wait_until
 
-SHORT_WHILE = timedelta(seconds=30)
+DEFAULT_TIMEOUT = timedelta(seconds=30)
 START_SECONDS = 60.0
 PLAIN_START = "plain ray start"
 RAY_PROGRAMS = ("raylet", "gcs_server")
@@ -28,7 +28,9 @@ class NodeKeywords(Component):
     """Node checks."""
 
     @keyword
-    def run_on_node(self, node: NodeName, command: str, user: str = "root", timeout: timedelta = SHORT_WHILE) -> str:
+    def run_on_node(
+        self, node: NodeName, command: str, user: str = "root", timeout: timedelta = DEFAULT_TIMEOUT
+    ) -> str:
         """Runs a shell command on the node and returns its standard output.
 
         Fails if the exit status is not 0 or the command exceeds ``timeout``. ``user`` is ``root`` or ``sage``, the
@@ -92,24 +94,28 @@ class NodeKeywords(Component):
         | Every Node Should Be As Configured |
         """
         config = self.context.cluster.config
-        beside_gcs = ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
-        wanted = {str(port) for key in ("head_port", *beside_gcs) if (port := config.get(f"head.{key}"))}
-        # Ray's client server is there some seconds after the start on a busy machine.
-        wait_until("the head's ports", self._ports_of_the_head, wanted.issubset, SHORT_WHILE, f"with {as_text(wanted)}")
+        other_port_keys = ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
+        wanted = {str(port) for key in ("head_port", *other_port_keys) if (port := config.get(f"head.{key}"))}
+        # On a busy machine, Ray's client server listens only some seconds after the start.
+        wait_until(
+            "the head's ports", self._ports_of_the_head, wanted.issubset, DEFAULT_TIMEOUT, f"with {as_text(wanted)}"
+        )
         head = config.get("head.host")
         for node in [head, *(worker for worker, _ in config.get_workers_ssh_hosts())]:
             raylet = self.shell_on(node, "ps -C raylet -o args= -ww")
             if node == head and not self.context.managers_ignore("head.ray_args"):
-                own = [argument for argument in config.get("head.ray_args") if argument.startswith("--metrics")]
-                if missing := {*own} - {*raylet.split()}:
+                metrics_args = [
+                    argument for argument in config.get("head.ray_args") if argument.startswith("--metrics")
+                ]
+                if missing := {*metrics_args} - {*raylet.split()}:
                     raise AssertionError(f"the raylet of {node} was {raylet}, should have {as_text(missing)}")
             for resource, key in (("CPU", "num_cpus"), ("object_store_memory", "object_store_memory")):
                 wanted = self.setting_of(node, key)
                 if wanted is None or self.context.managers_ignore(f"{self.section_of(node)}.{key}"):
                     continue
-                found = re.search(rf"\b{resource},(\d+)", raylet)
-                if not found or int(found[1]) != wanted:
-                    raise AssertionError(f"{resource} of Ray on {node} was {found and found[1]}, should be {wanted}")
+                match = re.search(rf"\b{resource},(\d+)", raylet)
+                if not match or int(match[1]) != wanted:
+                    raise AssertionError(f"{resource} of Ray on {node} was {match and match[1]}, should be {wanted}")
 
     def _ports_of_the_head(self) -> list[str]:
         return sorted({line.split()[3].rpartition(":")[2] for line in self.shell_on("head", "ss -Hltn").splitlines()})
@@ -162,9 +168,9 @@ class NodeKeywords(Component):
         if len(pids) != 1:
             raise AssertionError(f"the raylets on {node} were {as_text(pids)}, should be one")
         environment = self.shell_on(node, f"tr '\\0' '\\n' < /proc/{pids[0]}/environ")
-        found = dict(line.split("=", 1) for line in environment.splitlines() if "=" in line)
-        if found.get(name) != value:
-            raise AssertionError(f"{name} of the raylet on {node} was '{found.get(name)}', should be '{value}'")
+        variables = dict(line.split("=", 1) for line in environment.splitlines() if "=" in line)
+        if variables.get(name) != value:
+            raise AssertionError(f"{name} of the raylet on {node} was '{variables.get(name)}', should be '{value}'")
 
     @keyword
     def node_should_stay_without_ray(self, node: NodeName, lasting: timedelta) -> None:

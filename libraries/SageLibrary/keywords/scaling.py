@@ -27,9 +27,9 @@ class ScalingKeywords(Component):
 
         | The Lab Has Workers | 10 |
         """
-        have = sum(node.role == "worker" for node in self.context.lab.nodes)
-        if have < count:
-            skip_without(self.context.lab, [f"worker-{number}" for number in range(have + 1, count + 1)])
+        available = sum(node.role == "worker" for node in self.context.lab.nodes)
+        if available < count:
+            skip_without(self.context.lab, [f"worker-{number}" for number in range(available + 1, count + 1)])
 
     @keyword
     def keep_only_these_workers(self, *workers: str) -> None:
@@ -80,35 +80,35 @@ class ScalingKeywords(Component):
             if not deadline.left():
                 raise AssertionError(f"'{begin['operation']}' ran on, should end within {seconds:g} s")
             try:
-                away = set(workers) - alive_nodes(self.context.lab, self.context.cluster.config)
+                down = set(workers) - alive_nodes(self.context.lab, self.context.cluster.config)
             except NO_ANSWER as error:
                 logger.info(f"Ray did not answer: {error}")
             else:
-                if not seen or seen[-1] != away:
-                    logger.info(f"away: {', '.join(sorted(away)) or 'none'}")
-                seen.append(away)
+                if not seen or seen[-1] != down:
+                    logger.info(f"away: {', '.join(sorted(down)) or 'none'}")
+                seen.append(down)
             time.sleep(scaled(POLL_SECONDS))
         self._judge(workers, seen, self._journal_since(float(begin["monotonic"])))
 
     def _judge(self, workers: tuple[str, ...], seen: list[set[str]], journalled: list[set[str]]) -> None:
-        for whose, moments in (("Ray", seen), ("the journal", journalled)):
-            worst = max(moments, key=len, default=set())
+        for source, snapshots in (("Ray", seen), ("the journal", journalled)):
+            worst = max(snapshots, key=len, default=set())
             if len(worst) > 1:
                 raise AssertionError(
-                    f"the workers away at once were {as_text(sorted(worst))} by {whose}, should be one at most"
+                    f"the workers away at once were {as_text(sorted(worst))} by {source}, should be one at most"
                 )
-            never = set(workers).difference(*moments)
-            if never:
+            never_down = set(workers).difference(*snapshots)
+            if never_down:
                 raise InconclusiveError(
-                    f"{as_text(sorted(never))} were never seen away by {whose}, in {len(moments)} looks"
+                    f"{as_text(sorted(never_down))} were never seen away by {source}, in {len(snapshots)} looks"
                 )
         logger.info(f"Ray was queried {len(seen)} times")
 
     def _journal_since(self, begin: float) -> list[set[str]]:
-        """Who was away after each event of a rolling restart."""
-        away: set[str] = set()
-        moments = []
+        """The workers that were down after each journal event of a rolling restart."""
+        down: set[str] = set()
+        snapshots = []
         for event in self.events("away", "back", since=begin):
-            away = away | {event["node"]} if event["event"] == "away" else away - {event["node"]}
-            moments.append(away)
-        return moments
+            down = down | {event["node"]} if event["event"] == "away" else down - {event["node"]}
+            snapshots.append(down)
+        return snapshots

@@ -29,7 +29,7 @@ from SageLibrary.tags import breaks
 from SageLibrary.waiting import becomes
 
 HEALTHY = timedelta(minutes=5)
-RUNS = ("running", "running")
+HEALTHY_STATES = ("running", "running")
 
 
 class SoakKeywords(Component):
@@ -46,7 +46,7 @@ class SoakKeywords(Component):
         | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """
         workers = configured_workers(self.context)
-        chance = random.Random(the_seed(seed))  # noqa: S311 - to be repeated, not to be secret
+        rng = random.Random(the_seed(seed))  # noqa: S311 - must be reproducible, not secret
         samples: list[tuple[float, dict[str, float]]] = []
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
         rows: list[Row] = []
@@ -55,30 +55,30 @@ class SoakKeywords(Component):
                 "manager": psutil.Process(manager.pid),
                 "supervisor": psutil.Process(supervisor_pid(self.context)),
             }
-            # It keeps a connection to each node that it worked on: the first one is not growth.
+            # The manager keeps one connection per node. Open them now, so that they do not count as growth.
             manager.perform(Operation(Action.ADD, SPARE))
             manager.perform(Operation(Action.STATUS))
             began = time.monotonic()
             try:
                 while time.monotonic() - began < lasting.total_seconds():
-                    fault = next_fault(chance, workers, SPARE)
+                    fault = next_fault(rng, workers, SPARE)
                     at = time.monotonic() - began
                     if reason := kind_of(fault.kind).supported(self.context.lab):
                         rows.append((f"{at:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
                         continue
-                    ending = self._live_through(fault, manager)
+                    ending = self._run_fault(fault, manager)
                     samples.append((time.monotonic() - began, sample(self.context.lab, processes, log_dir)))
                     rows.append((f"{at:.0f} s", str(fault), str(fault.after), ending, f"{samples[-1][0] - at:.1f} s"))
                     logger.console(f"  {at:5.0f} s  {fault}; {fault.after}: {ending}, {samples[-1][0] - at:.1f} s")
             finally:
-                heads = ("at", "fault", "then", "which", "all was well after")
-                logger.info(table(heads, rows), html=True)
-        found = judge(samples, allowances(processes))
-        self._show(found, samples)
-        if grown := [f"{one.name} rose by {one.rise:.1f}" for one in found if one.grew]:
+                headers = ("at", "fault", "then", "which", "all was well after")
+                logger.info(table(headers, rows), html=True)
+        growths = judge(samples, allowances(processes))
+        self._show(growths, samples)
+        if grown := [f"{growth.name} rose by {growth.rise:.1f}" for growth in growths if growth.grew]:
             raise AssertionError(f"in {lasting} with {len(samples)} faults {'; '.join(grown)}, should not grow")
 
-    def _live_through(self, fault: RandomFault, manager: LongManager) -> str:
+    def _run_fault(self, fault: RandomFault, manager: LongManager) -> str:
         """Inject, heal, operate, and wait until everything runs. Returns how the operation ended."""
         try:
             with inject_on(self.context, fault.kind, fault.targets, timedelta(seconds=fault.lasting), {}):
@@ -90,25 +90,25 @@ class SoakKeywords(Component):
         outcome = manager.perform(fault.after)
         if not outcome.success:
             logger.info(f"{fault.after} after {fault}: {outcome.error}")
-        becomes("what did not run, by its state and the supervisor's view", self._ill, {}, HEALTHY)
+        becomes("what did not run, by its state and the supervisor's view", self._unhealthy_nodes, {}, HEALTHY)
         return "succeeded" if outcome.success else "failed"
 
-    def _ill(self) -> dict[str, str]:
+    def _unhealthy_nodes(self) -> dict[str, str]:
         """The state of each unhealthy node, with the supervisor's view, which may lag."""
         status = self.context.cluster.status_cluster()
         states = {name: view["state"] for name, view in self.context.supervision.states().items()}
         views = {node.name: (node.state.value, states.get(node.name)) for node in status.nodes}
-        return {name: f"{state}, {view}" for name, (state, view) in views.items() if (state, view) != RUNS}
+        return {name: f"{state}, {view}" for name, (state, view) in views.items() if (state, view) != HEALTHY_STATES}
 
     @staticmethod
-    def _show(found: list[Growth], samples: list[tuple[float, dict[str, float]]]) -> None:
+    def _show(growths: list[Growth], samples: list[tuple[float, dict[str, float]]]) -> None:
         rows: list[Row] = []
-        for one in found:
-            seen = (f"{value:g}" for value in (one.first, one.last, one.least, one.most))
-            verdict = "GREW" if one.grew else "did not grow"
-            rows.append((one.name, *seen, f"{one.rise:+.1f}", f"{one.allowed:.1f}", verdict))
-        heads = ("", "first", "last", "least", "most", "rise by the slope", "allowed", "verdict")
-        logger.info(f"judged without the warm-up: {table(heads, rows)}", html=True)
+        for growth in growths:
+            seen = (f"{value:g}" for value in (growth.first, growth.last, growth.least, growth.most))
+            verdict = "GREW" if growth.grew else "did not grow"
+            rows.append((growth.name, *seen, f"{growth.rise:+.1f}", f"{growth.allowed:.1f}", verdict))
+        headers = ("", "first", "last", "least", "most", "rise by the slope", "allowed", "verdict")
+        logger.info(f"judged without the warm-up: {table(headers, rows)}", html=True)
         for name in samples[0][1]:
             chart = trend.Chart.of(name, [(f"{at:.0f} s", values[name]) for at, values in samples], "")
             logger.info(name + trend.draw(chart), html=True)

@@ -28,7 +28,7 @@ from SageLibrary.tags import breaks
 from SageLibrary.waiting import scaled
 
 ANSWER_SECONDS = 10.0
-"""How long Ray may take to name its nodes: it has much to do here."""
+"""The timeout for Ray's node list, generous because Ray is under load."""
 
 
 class StressKeywords(Component):
@@ -57,13 +57,13 @@ class StressKeywords(Component):
         """
         rows: list[Row] = []
 
-        def report(step: int, operation: Operation, outcome: Outcome, seconds: float, wrong: list[str]) -> None:
+        def report(step: int, operation: Operation, outcome: Outcome, seconds: float, problems: list[str]) -> None:
             ended = "done" if outcome.success else "refused"
-            rows.append((step, str(operation), ended, f"{seconds:.1f} s", "; ".join(wrong) or "as the model says"))
+            rows.append((step, str(operation), ended, f"{seconds:.1f} s", "; ".join(problems) or "as the model says"))
             logger.console(f"  {step:3} {operation}: {ended}, {seconds:.1f} s")
 
         try:
-            operate(self._real_cluster(), self._model_of_nothing(), number, the_seed(seed), report)
+            operate(self._real_cluster(), self._stopped_cluster_model(), number, the_seed(seed), report)
         finally:
             logger.info(table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
 
@@ -76,20 +76,20 @@ class StressKeywords(Component):
 
         | Parallel Callers Should Agree With The Model | 8 | 4 | seed=4711 |
         """
-        model = self._model_of_nothing()
+        model = self._stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
         system = self._real_cluster()
-        chance = random.Random(the_seed(seed))  # noqa: S311 - to be repeated, not to be secret
+        rng = random.Random(the_seed(seed))  # noqa: S311 - must be reproducible, not secret
         rows: list[Row] = []
         try:
             for number in range(1, rounds + 1):
                 wait = 0.0 if number % 2 else 600.0
-                this = Round.of(callers, model, chance, wait)
-                ends = run_round(self.context.cluster, self.context.lab.config_path, this)
+                current_round = Round.of(callers, model, rng, wait)
+                ends = run_round(self.context.cluster, self.context.lab.config_path, current_round)
                 rows += [(number, f"{wait:g} s", end.caller, str(end.operation), end.ended) for end in ends]
-                wrong = this.settle(model, ends, self.context.operations) + system.differences(model)
-                if wrong:
-                    raise AssertionError(f"after round {number}:\n" + "\n".join(wrong))
+                problems = current_round.settle(model, ends, self.context.operations) + system.differences(model)
+                if problems:
+                    raise AssertionError(f"after round {number}:\n" + "\n".join(problems))
         finally:
             logger.info(table(("round", "waits", "caller", "operation", "ended"), rows), html=True)
 
@@ -136,7 +136,7 @@ class StressKeywords(Component):
         lab, cluster = self.context.lab, self.context.cluster
         return RealCluster(lab, cluster, lambda: alive_nodes(lab, cluster.config, scaled(ANSWER_SECONDS)))
 
-    def _model_of_nothing(self) -> ClusterModel:
+    def _stopped_cluster_model(self) -> ClusterModel:
         config = self.context.cluster.config
         names = [host for host, _ in config.get_workers_ssh_hosts()]
         return ClusterModel((*names, SPARE), names, int(config.get(INTERVAL)))

@@ -19,7 +19,7 @@ from SageLibrary.steps.health import HEALTHY, await_healthy, supervised_states, 
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import as_text, becomes, wait_until
 
-NOTICED = timedelta(seconds=5)
+DETECTION_TIMEOUT = timedelta(seconds=5)
 
 
 class SupervisorKeywords(Component):
@@ -31,7 +31,7 @@ class SupervisorKeywords(Component):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._moment = time.monotonic()
+        self._counting_since = time.monotonic()
 
     @keyword
     def get_supervisor_pid(self) -> int:
@@ -64,7 +64,9 @@ class SupervisorKeywords(Component):
             time.sleep(lasting.total_seconds())
         finally:
             self._signal(signal.SIGCONT)
-        wait_until("the pauses noticed", lambda: len(self.events("paused", since=began)), bool, NOTICED, "one")
+        wait_until(
+            "the pauses noticed", lambda: len(self.events("paused", since=began)), bool, DETECTION_TIMEOUT, "one"
+        )
         self.everything_should_run()
         alarms = [f"{event['node']}: {event['reason']}" for event in self.events("observed", since=began)]
         if alarms:
@@ -100,7 +102,7 @@ class SupervisorKeywords(Component):
 
         | Start Counting Repairs |
         """
-        self._moment = time.monotonic()
+        self._counting_since = time.monotonic()
 
     @keyword
     def nothing_should_have_been_repaired(self) -> None:
@@ -116,14 +118,16 @@ class SupervisorKeywords(Component):
 
         | Repairs Should Have Been At Most | 2 |
         """
-        decided = self.events("decided", since=self._moment)
+        decided = self.events("decided", since=self._counting_since)
         repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in decided]
         logger.info(f"repairs: {repairs}")
         if len(repairs) > count:
             raise AssertionError(f"the repairs were {as_text(repairs)}, should be {count} at most")
 
     @keyword
-    def supervisor_should_record(self, node: NodeName, event: str, text: str = "", within: timedelta = NOTICED) -> None:
+    def supervisor_should_record(
+        self, node: NodeName, event: str, text: str = "", within: timedelta = DETECTION_TIMEOUT
+    ) -> None:
         """Fails unless the journal has this event for the node since `Start Counting Repairs`, or gets it in time.
 
         The event's error or reason must contain ``text``. Skips the test if there is no supervisor.
@@ -133,11 +137,11 @@ class SupervisorKeywords(Component):
         self.context.skip_unless_supervised()
 
         def details() -> list[str]:
-            events = [one for one in self.events(event, since=self._moment) if one.get("node") == node]
-            return [one.get("error") or one.get("reason") or event for one in events]
+            events = [entry for entry in self.events(event, since=self._counting_since) if entry.get("node") == node]
+            return [entry.get("error") or entry.get("reason") or event for entry in events]
 
         def has_text(seen: list[str]) -> bool:
-            return any(text in one for one in seen)
+            return any(text in entry for entry in seen)
 
         wait_until(f"the events '{event}' of {node}", details, has_text, within, text or "at least one")
 
@@ -145,7 +149,8 @@ class SupervisorKeywords(Component):
     def everything_should_run(self, within: timedelta = HEALTHY) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``, or if the status disagrees.
 
-        Without a supervisor, waits for the cluster status alone.
+        Without a supervisor, waits for the cluster status alone. `Every Node Should Run` does not wait, but also
+        checks Ray and the nodes' processes.
 
         | Everything Should Run | within=60 s |
         """
@@ -182,7 +187,7 @@ class SupervisorKeywords(Component):
 
     def _signal(self, number: signal.Signals) -> None:
         pid = self.get_supervisor_pid()
-        process = psutil.Process(pid)  # from here on no other one can be meant
+        process = psutil.Process(pid)  # psutil guards against reuse of the pid from here on
         if pid not in supervisors_of(self.context.lab.config_path):
             raise AssertionError(f"process {pid} was another one, should be this cluster's supervisor")
         process.send_signal(number)

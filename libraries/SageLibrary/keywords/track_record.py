@@ -21,7 +21,7 @@ from SageLibrary.lab_choice import build
 
 REPRODUCTIONS = shipped("resources/track-record")
 SHOWS = 42
-"""The status with which a reproduction ends where the bug is there."""
+"""The exit status of a reproduction that found its bug."""
 SECONDS = 180.0
 
 
@@ -40,37 +40,37 @@ class TrackRecordKeywords(Component):
         lab = build(Topology.of(workers=2), f"{default_name()}-record")
         try:
             release = _release(lab)
-            shows = _reproduce(lab, issue)
+            symptom = _reproduce(lab, issue)
         finally:
             lab.down()
         expected = Version(since) <= Version(release) and (not until or Version(release) <= Version(until))
-        if shows and not expected:
-            raise AssertionError(f"Ray {release} has it, other than recorded: {shows}")
-        if expected and not shows:
+        if symptom and not expected:
+            raise AssertionError(f"Ray {release} has it, other than recorded: {symptom}")
+        if expected and not symptom:
             raise AssertionError(f"Ray {release} does not have it any more: write until=, the last release that has it")
-        logger.info(f"Ray {release}: {shows or 'not there, as recorded'}")
+        logger.info(f"Ray {release}: {symptom or 'not there, as recorded'}")
 
 
 def _release(lab: Lab) -> str:
-    """The nodes' Ray: full machines have that of their box, whichever this environment has."""
-    question = "from importlib.metadata import version; print(version('ray'))"
-    return lab.run("head", [f"{_programs(lab)}/python", "-c", question], user="sage").stdout.strip()
+    """The nodes' Ray version. Full machines have their box's version, which may differ from the local one."""
+    program = "from importlib.metadata import version; print(version('ray'))"
+    return lab.run("head", [f"{_programs(lab)}/python", "-c", program], user="sage").stdout.strip()
 
 
 def _programs(lab: Lab) -> Path:
-    """Where the nodes have Ray."""
+    """The directory of the ``ray`` command on the nodes."""
     return Path(ConfigManager(lab.config_path).get("remote.ray_command")).parent
 
 
 def _reproduce(lab: Lab, issue: int) -> str:
-    """What is wrong; nothing when all is well."""
-    lab_is = {"SAGE_LAB": lab.name, "SSH_CONFIG": str(lab.ssh_config_path), "RAY_PROGRAMS": str(_programs(lab))}
-    lab_is["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    """Run an issue's reproduction. Returns the symptom, or an empty string if the bug is absent."""
+    lab_environ = {"SAGE_LAB": lab.name, "SSH_CONFIG": str(lab.ssh_config_path), "RAY_PROGRAMS": str(_programs(lab))}
+    lab_environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     done = lab.inside(
         lambda: subprocess.run(
             ["bash", "-euo", "pipefail", "-c", f". ./functions.sh; . ./{issue}.sh"],
             cwd=REPRODUCTIONS,
-            env={**os.environ, **lab_is},
+            env={**os.environ, **lab_environ},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

@@ -13,7 +13,7 @@ import pytest
 
 from SageLibrary.context import Context
 from SageLibrary.keywords import exploration
-from SageLibrary.keywords.exploration import KEPT, ExplorationKeywords
+from SageLibrary.keywords.exploration import HISTORY_FILE, ExplorationKeywords
 from SageLibrary.stress.schedule import Schedule
 from SageLibrary.work.promise import Promise
 
@@ -43,7 +43,7 @@ def three_schedules(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def kept(results: Path) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in (results / KEPT).read_text().splitlines()]
+    return [json.loads(line) for line in (results / HISTORY_FILE).read_text().splitlines()]
 
 
 def test_a_fault_that_does_harm_is_told_as_a_row(tmp_path: Path) -> None:
