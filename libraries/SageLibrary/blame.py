@@ -1,4 +1,4 @@
-"""Whose failure an error is: the lab's errors are never the cluster's."""
+"""Classifies errors by cause, so that a lab error never counts as a failure of the cluster."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ MISSED_DEADLINE = re.compile(
     r"no answer|did not answer|does not answer|no heartbeat|had not ended",
     re.IGNORECASE,
 )
-"""How keywords, the managers and Ray say that time ran out. Results of operations reach a keyword only as text."""
+"""Matches timeout messages of keywords, the managers and Ray. Operation errors reach a keyword only as text."""
 MIN_LOST_SHARE = 0.4
 MIN_LOST_SECONDS = 0.5
 
 
 def judged(error: Exception) -> Exception:
-    """What a keyword raised, as the type that says whose failure it is: the lab's errors are never the cluster's."""
+    """Convert a lab error to InfraError or InconclusiveError. Other errors are returned unchanged."""
     if isinstance(error, FaultNotEffectiveError | UnknownNodeError):  # a suite may name more nodes than there are
         return InconclusiveError(str(error))
     if isinstance(error, LabError):
@@ -38,10 +38,10 @@ def is_missed_deadline(error: Exception) -> bool:
 
 
 def excused(error: Exception, lost: float, seconds: float) -> Exception:
-    """An InfraError for a deadline that was missed while the lab lost much of these ``seconds``; else the error."""
+    """Convert a timeout to InfraError if the lab lacked CPU for much of ``seconds``; otherwise return the error."""
     if not is_missed_deadline(error) or lost < max(MIN_LOST_SECONDS, MIN_LOST_SHARE * seconds):
         return error
-    message = textwrap.indent(str(error), "    ")  # so that its parts do not count one by one
+    message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
         f"a deadline was missed while this machine withheld the CPU from the lab for {lost:.1f} of {seconds:.1f} s; "
         f"run it again without other load:\n{message}"
@@ -49,6 +49,6 @@ def excused(error: Exception, lost: float, seconds: float) -> Exception:
 
 
 def raised_by_the_lab(error: BaseException) -> bool:
-    """Whether the lab is the last of the two products in the traceback of an unexpected error."""
+    """Whether `sage_lab`, rather than `sage_cluster`, is innermost in the error's traceback."""
     modules = [frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in walk_tb(error.__traceback__)]
     return next((module for module in reversed(modules) if module in {"sage_lab", "sage_cluster"}), "") == "sage_lab"

@@ -1,4 +1,4 @@
-"""What has to be undone when the current test or suite ends, so that suites need no teardown for it."""
+"""Cleanup actions that run when the current test or suite ends, so that suites need no teardown for them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Cleanups:
         self._scopes.append([])
 
     def add(self, cleanup: Callable[[], object]) -> None:
-        """Run it when the innermost scope is closed, before those that were added earlier."""
+        """Register a cleanup for the innermost scope. Cleanups run in reverse order."""
         self._scopes[-1].append(cleanup)
 
     @contextmanager
@@ -36,7 +36,7 @@ class Cleanups:
             self._scopes += inner
 
     def close(self) -> None:
-        """Run the cleanups of the innermost scope. One that fails is a warning, and the others still run."""
+        """Run the cleanups of the innermost scope. A failure is logged as a warning, and the rest still run."""
         cleanups = self._scopes.pop()
         self._scopes = self._scopes or [[]]
         for cleanup in reversed(cleanups):

@@ -1,4 +1,4 @@
-"""What the first release offered and today's code does differently. Each use warns, and names the replacement."""
+"""Compatibility with the first release's API. Each use warns and names the replacement."""
 
 from __future__ import annotations
 
@@ -147,7 +147,7 @@ class Recorder:
         return self._current.end_test(name, suite, status, message, files, source=source)
 
     def close(self, directory: Path, history_path: Path | None = None) -> Path | None:
-        """Write the page; the run is added to the history beside it, and to the one that is named."""
+        """Write the report, and add the run to the history in ``directory`` and to ``history_path``."""
         page = self._current.close(directory)
         if self._current.run and page and history_path not in {None, directory / history.FILE}:
             history.append(history_path or directory, self._current.run.summary())

@@ -1,4 +1,4 @@
-"""What the keywords of a run share: the lab, the managers of its cluster, the timeline and the last result."""
+"""State shared by all keywords of a run: the lab, the cluster's managers, the timeline and the last result."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from SageLibrary.wheels import stay_outside
 
 
 class Context:
-    """Made empty; `use` fills it when the lab is up."""
+    """The shared state of a run. It is empty until `use` attaches a lab."""
 
     def __init__(self) -> None:
         self.timeline = Timeline()
@@ -48,16 +48,16 @@ class Context:
         self.cleanups = Cleanups()
         self.residue = ResidueCheck()
         self.fault_observers: list[Callable[[Sequence[str]], None]] = []
-        """Each is called with the targets of a fault, just before it is injected."""
+        """Callbacks that get the targets of a fault just before it is injected."""
         self.application_logs = LogOffsets()
         """Where the logs ended when the current application started."""
         self._lab: Lab | None = None
         self.requested_packages: dict[tuple[str, ...], list[str]] = {}
-        """The requirements that applications have named, by those that were deployed for them."""
+        """Maps the deployed requirements to the requirements that applications asked for."""
         self._cluster: ClusterManager | None = None
         self._pulse: Pulse | None = None
         self._ray_watch: RayWatch | None = None
-        self._configuration = self._original = self._found = b""
+        self._configuration = self._original = self._config_before_run = b""
 
     @property
     def lab(self) -> Lab:
@@ -79,20 +79,20 @@ class Context:
 
     @property
     def deployment(self) -> DeploymentManager:
-        """What deploys. The test is skipped when the managers have none."""
-        self._demand("deployment")
+        """The deployment manager. Skips the test if the managers have none."""
+        self._skip_without("deployment")
         return self.cluster.deployment
 
     @property
     def operations(self) -> Operations:
         """The journal. The test is skipped when the managers have none."""
-        self._demand("operations")
+        self._skip_without("operations")
         return self.cluster.operations
 
     @property
     def supervision(self) -> SupervisorProcess:
         """The supervisor. The test is skipped when the managers have none."""
-        self._demand("supervision")
+        self._skip_without("supervision")
         return self.cluster.supervision
 
     @property
@@ -107,17 +107,17 @@ class Context:
 
     @property
     def managers_by_command(self) -> bool:
-        """Whether the managers are a file of commands, which report neither a node's phase nor what was done to it."""
+        """Whether the managers are command-based, and so report neither phases nor actions per node."""
         return isinstance(self.cluster, ManagersByCommand)
 
     def managers_ignore(self, key: str) -> bool:
-        """Whether the managers are a file of commands that has no counterpart for this key of the configuration."""
+        """Whether the managers are command-based and do not support this configuration key."""
         return isinstance(self.cluster, ManagersByCommand) and self.cluster.ignores(key)
 
     def use(
         self, lab: Lab, configuration: str = DOCUMENTED, ray_environment: str = "", workers: int | None = None
     ) -> None:
-        """Work with this lab from now on, from inside its network; ``configuration`` as `make_odd` has it.
+        """Attach this lab and enter its network. ``configuration`` is the seed for `make_odd`.
 
         ``ray_environment`` is a variable, ``NAME=value``, with which Ray is started on all nodes. Of a lab with more
         than ``workers`` workers, the others are left out of the cluster.
@@ -128,7 +128,7 @@ class Context:
         set_slowdown(lab.slowdown)
         self.lab_description = f"{lab.name} ({lab.summary()}): {', '.join(node.name for node in lab.nodes)}"
         logger.info(f"lab {self.lab_description}", also_console=True)
-        self._found = lab.config_path.read_bytes()
+        self._config_before_run = lab.config_path.read_bytes()
         self._cluster = cluster_manager(lab.config_path, self.timeline.record)
         make_odd(self._cluster.config, configuration)
         if workers is not None:
@@ -149,7 +149,7 @@ class Context:
         self._pulse.start()
 
     def allow_files(self) -> None:
-        """Until the test, or else the suite, ends: growing disk usage on the nodes is no residue."""
+        """Do not count growing disk usage on the nodes as residue until the current test or suite ends."""
         self.cleanups.add(partial(setattr, self.residue, "allows_files", self.residue.allows_files))
         self.residue.allows_files = True
 
@@ -159,14 +159,14 @@ class Context:
             observer(nodes)
 
     def look(self) -> Looks:
-        """What Ray runs on each node of the lab now, by the node's own process table."""
+        """Read Ray's current processes from the process table of each node."""
         return look(self.lab, {node.name: self.ray_directory(node.name) for node in self.lab.nodes})
 
     def ray_directory(self, node: str) -> str:
         """Ray's directory on a node: as configured, but before Ray 2.55 always at the head's path."""
         if self.lab.ray_version and Version(self.lab.ray_version) < Version("2.55"):
             node = str(self.cluster.config.get("head.host"))
-        is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"  # it may move
+        is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"  # heads move
         section = "head" if is_head else "worker"
         return str(self.cluster.config.get(f"{section}.temp_dir")).replace("{name}", node)
 
@@ -178,28 +178,28 @@ class Context:
         return self._pulse
 
     def keep_configuration(self) -> None:
-        """Let `restore_configuration` go back to the configuration as it is now."""
+        """Save the current configuration for `restore_configuration`."""
         self._configuration = self.lab.config_path.read_bytes()
 
     def configure_for_suite(self, settings: Mapping[str, object]) -> None:
-        """Set keys, or remove those with None, also in the configuration that `restore_configuration` goes back to."""
+        """Set keys in both the current and the saved configuration. A value of None removes the key."""
         with TemporaryDirectory() as directory:
-            kept = Path(directory, "config.yaml")
-            kept.write_bytes(self._configuration)
-            for config in (self.cluster.config, ConfigManager(kept)):
+            saved_path = Path(directory, "config.yaml")
+            saved_path.write_bytes(self._configuration)
+            for config in (self.cluster.config, ConfigManager(saved_path)):
                 for key, value in settings.items():
                     if value is None:
                         config.unset(key)
                     else:
                         config.set(key, value)
-            self._configuration = kept.read_bytes()
+            self._configuration = saved_path.read_bytes()
 
     def restore_configuration(self) -> None:
-        """Give the configuration file the content that was kept last."""
+        """Reset the configuration file to the last saved content."""
         self.lab.config_path.write_bytes(self._configuration)
 
     def reset_configuration(self) -> None:
-        """Give the configuration file the content that suites begin with, and keep that."""
+        """Reset the configuration file and its saved copy to the content that suites begin with."""
         self._configuration = self._original
         self.restore_configuration()
 
@@ -209,11 +209,9 @@ class Context:
             self.supervision.end()
 
     def leave(self, *, cluster_runs: bool = False) -> None:
-        """Let go of the lab: connections are closed, and its configuration is as it was found, unless a cluster
-        runs on with the one that it has now.
-        """
+        """Close the lab's connections. Restore its original configuration, unless the cluster keeps running."""
         if self._lab and not cluster_runs:
-            self._lab.config_path.write_bytes(self._found)
+            self._lab.config_path.write_bytes(self._config_before_run)
         if self._cluster:
             self._cluster.close()
         for watch in (self._ray_watch, self._pulse):
@@ -224,7 +222,7 @@ class Context:
         self._lab = self._cluster = self._ray_watch = self._pulse = None
         set_slowdown(1.0)
 
-    def _demand(self, part: str) -> None:
+    def _skip_without(self, part: str) -> None:
         if not hasattr(self.cluster, part):
             raise SkipExecution(f"the managers {chosen()} have no '{part}'")
 

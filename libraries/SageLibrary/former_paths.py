@@ -20,9 +20,9 @@ MOVED = {
     "SageLibrary.recording": "sage_results.recording",
     "SageLibrary.report": "sage_results.report",
 }
-"""Today's names by the former ones, which include their submodules; the first that fits counts."""
+"""Maps former module names, including submodules, to current ones. The first match wins."""
 MOVED_NAMES = {"SageLibrary.recording.verdict": ("SageLibrary.blame", ("judged", "raised_by_the_lab"))}
-"""By a former module: where some of its names went, and which."""
+"""Maps a former module to the module that took over some of its names, and to those names."""
 
 
 class _Finder(MetaPathFinder):
@@ -45,9 +45,9 @@ class _Alias(Loader):
         former = module.__name__
         warnings.warn(f"{former} is deprecated: use {self._current.name}", DeprecationWarning, stacklevel=2)
         sys.modules[former] = current = import_module(self._current.name)
-        place, names = MOVED_NAMES.get(former, ("", ()))
+        new_module, names = MOVED_NAMES.get(former, ("", ()))
         for name in names:
-            setattr(current, name, getattr(import_module(place), name))
+            setattr(current, name, getattr(import_module(new_module), name))
 
     def get_code(self, _: str) -> CodeType | None:
         """For ``python -m``."""

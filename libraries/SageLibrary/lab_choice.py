@@ -1,4 +1,4 @@
-"""Which lab a run uses: the one that somebody has brought up, as it is, else one that the run builds."""
+"""Chooses the lab for a run: an existing lab is used unchanged, otherwise the run builds one."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from sage_lab.state import directory_of, is_complete, vagrant_project_of
 from SageLibrary.arguments.spare import SPARE
 
 DEFAULT_TOPOLOGY = "resources/topologies/default.yaml"
-"""In a user's project: the sizes and further spares of every lab."""
+"""The file in a user's project that sets the node sizes and extra spares of every lab."""
 _BUILDER = "built-by-suite"
 """The file in a lab's directory with the pid of the run that built it."""
 
 
 def wanted_nodes(workers: int) -> Topology:
-    """The topology that SAGE_LAB_TOPOLOGY names, else so many workers and the spare. Raises TopologyError."""
+    """The topology in SAGE_LAB_TOPOLOGY, or one with ``workers`` workers and the spare. Raises TopologyError."""
     if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
         return Topology.load(file)
     spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
-    own = project_root() / DEFAULT_TOPOLOGY
-    if own.is_file() and own != shipped(DEFAULT_TOPOLOGY):
-        sizes = Topology.load(own)
+    project_file = project_root() / DEFAULT_TOPOLOGY
+    if project_file.is_file() and project_file != shipped(DEFAULT_TOPOLOGY):
+        sizes = Topology.load(project_file)
         return replace(sizes, workers=workers, spares=tuple(dict.fromkeys((*sizes.spares, *spares))))
     return Topology.of(workers, spares)
 
@@ -51,7 +51,7 @@ def obtain(nodes: Topology, name: str | None = None) -> tuple[Lab, bool]:
 
 
 def build(nodes: Topology, name: str | None = None) -> Lab:
-    """A lab of these nodes, of the kind and with the Ray that the environment asks for. Raises LabError."""
+    """Build a lab with the provider and Ray release that the environment selects. Raises LabError."""
     return Lab.up(
         nodes.with_ray(os.environ.get("SAGE_LAB_RAY")),
         name=name,
@@ -85,7 +85,7 @@ def _is_left_by_a_run(name: str) -> bool:
 
 
 def _check_kind(lab: Lab, nodes: Topology) -> None:
-    """Results on another provider or another Ray than the one asked for would mislead."""
+    """Refuse a lab whose provider or Ray differs from the requested one, because its results would mislead."""
     provider, ray = os.environ.get("SAGE_LAB_PROVIDER"), os.environ.get("SAGE_LAB_RAY") or nodes.ray
     if provider and lab.provider not in ({VAGRANT, UML} if provider == FULL_MACHINES else {provider}):
         difference = f"its provider is {lab.provider}, not {provider}"

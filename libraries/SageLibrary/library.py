@@ -64,7 +64,7 @@ from SageLibrary.warnings_log import warnings_go_to_the_log
 from SageLibrary.work.promise import Promise
 
 INSTANT_SECONDS = 0.2
-"""A keyword that fails sooner has not waited for anything itself."""
+"""A keyword that fails within this time did not wait itself; it only checked the previous operation."""
 
 
 class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
@@ -175,7 +175,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         check_arguments(self._by_plain_name[plain(name)], args, kwargs)
 
     def _excused(self, error: Exception, began: float) -> Exception:
-        """The error, or an InfraError where starvation explains it; a keyword may judge the operation before it."""
+        """Convert the error to InfraError if CPU starvation during the keyword or its operation explains it."""
         if not self.context.has_lab:
             return error
         now = time.monotonic()
@@ -185,7 +185,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
 
 
 def _in_the_suites_language(error: Exception) -> Exception:
-    """A failure in the suite's language, by `in_its_language` of its translated library, if any."""
+    """Translate a failure with `in_its_language`, if the suite has imported a translated library."""
     try:
         libraries: dict[str, object] = BuiltIn().get_library_instance(all=True)  # type: ignore[assignment]  # of all
     except RobotNotRunningError:

@@ -1,4 +1,4 @@
-"""The configuration of the lab's cluster, odd on purpose: defaults hide values that the managers fail to pass on."""
+"""Randomizes the cluster's configuration, because defaults would hide settings that the managers fail to pass on."""
 
 from __future__ import annotations
 
@@ -13,46 +13,46 @@ from sage_results.report.baseline import DIRECTORIES
 from SageLibrary.waiting import scaled
 
 DOCUMENTED = "documented"
-"""The configuration as the lab writes it: with the ports, directories and sizes that Ray and its documents have."""
+"""Selects the lab's unchanged configuration, with Ray's documented ports, directories and sizes."""
 PORTS = range(7000, 9000)
-"""Free on the nodes, and none that Ray gives to its workers."""
+"""Ports that are free on the nodes and outside Ray's worker port range."""
 SERVE_PORT = 8000
-"""Ray Serve listens there by default."""
+"""Ray Serve's default port."""
 METRICS_PORT = "--metrics-export-port=9123"
-"""For the head's `ray_args`: no other key of the configuration stands for it, and the raylet shows it."""
+"""A test value for the head's `ray_args`: no configuration key sets it, and the raylet's command line shows it."""
 
 
 def make_odd(config: ConfigManager, chosen: str = "") -> None:
-    """Give the head, the dashboard and Ray's client ports of their own, and so on; sizes differ from node to node.
+    """Set random ports, directories and sizes in the configuration.
 
-    ``chosen`` is the number that an earlier run printed, `DOCUMENTED` to change nothing, or nothing for a new number.
+    ``chosen`` is the seed of an earlier run, `DOCUMENTED` to change nothing, or empty for a new seed.
     """
     if chosen == DOCUMENTED or config.get("head.head_port") in PORTS or Membership(config.path).wanted():
-        return  # a kept lab, or one whose cluster runs: with other directories it would not be found
+        return  # a kept lab or a running cluster, which would not be found with other directories
     seed = int(chosen) if chosen else secrets.randbelow(10_000)
     logger.info(f"configuration {seed}; for the same again: --variable CONFIGURATION:{seed}", also_console=True)
-    odd = odd_values(seed)
-    if config.get("head.dashboard") is False:  # the Ray of such a lab has no server for its client either
-        del odd["head"]["ray_client_server_port"]
-    for section, values in odd.items():
+    settings = odd_values(seed)
+    if config.get("head.dashboard") is False:  # such a lab has no Ray Client server either
+        del settings["head"]["ray_client_server_port"]
+    for section, values in settings.items():
         config.set(section, {**config.get(section), **values})
     config.set("head.ray_args", [*config.get("head.ray_args"), METRICS_PORT])
 
 
 def odd_values(seed: int) -> dict[str, dict[str, object]]:
-    """What `make_odd` sets, by section."""
-    chance = random.Random(seed)  # noqa: S311 - no secret
-    head_port, dashboard_port, client_port = chance.sample([port for port in PORTS if port != SERVE_PORT], 3)
+    """The random settings for a seed, by configuration section."""
+    rng = random.Random(seed)  # noqa: S311 - no secret
+    head_port, dashboard_port, client_port = rng.sample([port for port in PORTS if port != SERVE_PORT], 3)
     head = {
         "head_port": head_port,
         "dashboard_port": dashboard_port,
         "ray_client_server_port": client_port,
-        "temp_dir": f"/tmp/ray/{chance.choice(DIRECTORIES)}",
-        "log_dir": f"~/.sage/logs/{chance.choice((*DIRECTORIES, 'é 雷'))}",
+        "temp_dir": f"/tmp/ray/{rng.choice(DIRECTORIES)}",
+        "log_dir": f"~/.sage/logs/{rng.choice((*DIRECTORIES, 'é 雷'))}",
     }
     worker = {
-        "temp_dir": f"/tmp/ray/{chance.choice(DIRECTORIES)}",
-        "object_store_memory": chance.randrange(80_000_000, 90_000_000),
+        "temp_dir": f"/tmp/ray/{rng.choice(DIRECTORIES)}",
+        "object_store_memory": rng.randrange(80_000_000, 90_000_000),
     }
-    # Shorter than most operations: each of them has a time of its own.
+    # The command timeout is shorter than most operations, which must use their own timeouts.
     return {"head": head, "worker": worker, "ssh": {"command_timeout": scaled(3.0)}}

@@ -1,4 +1,4 @@
-"""The managers' patience with slow nodes. A lab knows how slow its nodes are, the managers how long they wait."""
+"""Scales the timeouts of the managers and of Ray by a lab's slowdown."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ WAITS = (
     "recovery.silent_after",
     "recovery.hung_after",
 )
-"""What depends on how fast nodes work."""
-NODE_WAITS = {
+"""The configuration keys whose values depend on the speed of the nodes."""
+NODE_TIMEOUTS = {
     "RAY_agent_register_timeout_ms": 30_000,
     "RAY_worker_register_timeout_seconds": 60,
     "RAY_health_check_timeout_ms": 10_000,
@@ -41,7 +41,7 @@ NODE_PERIODS = {
     "REPORTER_UPDATE_INTERVAL_MS": 5_000,
 }
 """The default periods of Ray's timers. Unscaled, three idle emulated nodes keep a core busy."""
-RAYS_WAITS = {
+HEAD_TIMEOUTS = {
     "RAY_DASHBOARD_STARTUP_TIMEOUT_S": 60,
     "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": 30,
     "RAY_SERVE_PROXY_READY_CHECK_TIMEOUT_S": 5,
@@ -51,12 +51,15 @@ RAYS_WAITS = {
 
 
 def be_patient(config_path: Path, slowdown: float) -> None:
-    """Let the managers of this configuration wait ``slowdown`` times as long as they would by themselves.
+    """Multiply the timeouts in this configuration file by ``slowdown``.
 
     `sage_lab` calls it for a lab that it has built (entry point ``sage_lab.slow_nodes``). Raises ConfigError.
     """
     config = ConfigManager(config_path)
     for key in WAITS:
         config.set(key, round(float(config.get(key)) * slowdown, 1))
-    for section, waits in (("head", RAYS_WAITS | NODE_WAITS | NODE_PERIODS), ("worker", NODE_WAITS | NODE_PERIODS)):
-        config.set(f"{section}.env", {name: str(round(wait * slowdown)) for name, wait in waits.items()})
+    for section, defaults in (
+        ("head", HEAD_TIMEOUTS | NODE_TIMEOUTS | NODE_PERIODS),
+        ("worker", NODE_TIMEOUTS | NODE_PERIODS),
+    ):
+        config.set(f"{section}.env", {name: str(round(value * slowdown)) for name, value in defaults.items()})

@@ -1,4 +1,4 @@
-"""What a node's process table shows of Ray: its tasks and actors, and the settings of its raylet."""
+"""Reads Ray's tasks, actors and raylet settings from a node's process table."""
 
 from __future__ import annotations
 
@@ -58,14 +58,14 @@ def has_executed_work(node: Machine, ray_directory: str) -> bool:
 
 def replicas_on(node: Machine) -> list[str]:
     """The deployment of each Ray Serve replica on the node."""
-    return [found[1] for found in map(_REPLICA.match, titles_on(node)) if found]
+    return [match[1] for match in map(_REPLICA.match, titles_on(node)) if match]
 
 
 def raylet_option(node: Machine, name: str) -> str:
     """The value of an option of the node's raylet; empty without a raylet."""
     arguments = node.run(["ps", "-C", "raylet", "-o", "args=", "-ww"]).stdout
-    found = re.findall(rf" --{re.escape(name)}=(.*?)(?= --|$)", arguments, re.MULTILINE)
-    return str(found[-1]).strip() if found else ""
+    values = re.findall(rf" --{re.escape(name)}=(.*?)(?= --|$)", arguments, re.MULTILINE)
+    return str(values[-1]).strip() if values else ""
 
 
 def labels_of(node: Machine) -> dict[str, str]:
@@ -76,5 +76,5 @@ def labels_of(node: Machine) -> dict[str, str]:
 
 def resources_of(node: Machine) -> dict[str, float]:
     """The resources that the node offers, such as CPU and GPU."""
-    words = raylet_option(node, "static_resource_list").split(",")
-    return {name: float(amount) for name, amount in zip(words[::2], words[1::2], strict=False)}
+    fields = raylet_option(node, "static_resource_list").split(",")
+    return {name: float(amount) for name, amount in zip(fields[::2], fields[1::2], strict=False)}

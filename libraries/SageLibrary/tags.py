@@ -6,14 +6,14 @@ from collections.abc import Iterable
 
 BREAKS = "breaks"
 LEFT_BROKEN = "left-broken"
-"""The tag of a keyword after which something stays broken until another one repairs it: its test needs a teardown."""
+"""Marks a keyword whose damage lasts until another keyword repairs it, so its test needs a teardown."""
 OPERATION = "operation"
-"""The tag of a keyword that changes the cluster by its managers, and nothing else: its result is checked."""
+"""Marks a keyword that only runs an operation of the managers. Its result is checked against the nodes."""
 _FAULT = "fault: "
 
 
 def breaks(fault: str = "", *, left_broken: bool = False) -> list[str]:
-    """The tags of a keyword that breaks something: the ``fault``, unless it is an argument of the keyword."""
+    """The tags for a keyword that injects a fault. Omit ``fault`` if the keyword takes it as an argument."""
     return [BREAKS, *([LEFT_BROKEN] if left_broken else []), *([_FAULT + fault] if fault else [])]
 
 

@@ -9,6 +9,6 @@ __all__ = ["COLOURS", "UNKNOWN", "WIDTH", "Timeline"]
 COLOURS = {state: KINDS[kind] for state, kind in OF_STATE.items()}
 UNKNOWN = KINDS["unknown"]
 WIDTH = 760
-"""Pixels of a timeline then; today it is as wide as its page."""
+"""The first release's timeline width in pixels. Timelines now fill the page."""
 
 warn(__name__, "SageLibrary.observers.timeline")

@@ -1,6 +1,6 @@
 """Waits until something is true, or checks that it stays true, for some time.
 
-Suites say how long a wait may be on nodes with slowdown 1; on a slower lab all waits are scaled, and here alone.
+Suites give time limits for nodes with slowdown 1. Only this module scales them for slower labs.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def scaled(duration: timedelta | float) -> float:
 def as_text(value: object) -> str:
     """A value as text for a message: "head running, worker-1 lost", "worker-1, worker-2", "none"."""
     if isinstance(value, Mapping):
-        return ", ".join(f"{name} {as_text(one)}" for name, one in value.items()) or "none"
+        return ", ".join(f"{name} {as_text(item)}" for name, item in value.items()) or "none"
     if isinstance(value, Collection) and not isinstance(value, str | bytes):
         return ", ".join(map(as_text, value)) or "none"
     return str(value)
@@ -40,10 +40,9 @@ def as_text(value: object) -> str:
 def wait_until(
     what: str, observe: Callable[[], Value], good: Callable[[Value], bool], within: timedelta, should: str
 ) -> Value:
-    """Observe until it is good, log each change, and return the good observation.
+    """Poll ``observe`` until ``good`` accepts its value, and return that value. Logs each change.
 
-    AssertionError when ``within``, scaled, has passed: what was awaited, for how long, and every state seen with
-    its time.
+    Raises AssertionError after the scaled time ``within``, listing every value seen and its time.
     """
     seconds = scaled(within)
     began = time.monotonic()
@@ -63,12 +62,12 @@ def wait_until(
 
 
 def becomes(what: str, observe: Callable[[], object], should: object, within: timedelta) -> None:
-    """Observe until it is what it should be. AssertionError as of `wait_until`."""
+    """Poll ``observe`` until it returns ``should``. Raises AssertionError like `wait_until`."""
     wait_until(what, observe, lambda seen: seen == should, within, as_text(should))
 
 
 def stays(what: str, observe: Callable[[], object], should: object, lasting: timedelta) -> None:
-    """Observe again and again for as long as this, and at least once. AssertionError at the first that is different."""
+    """Poll for the time ``lasting``, at least once. Raises AssertionError if a value differs from ``should``."""
     began = time.monotonic()
     seen = poll(observe, Deadline(lasting.total_seconds()), lambda value: value != should, every=POLL_SECONDS)
     if seen != should:

@@ -1,4 +1,4 @@
-"""Python's warnings in Robot's log: a test that wants a bad configuration wants its warnings too."""
+"""Sends Python's warnings to Robot's log, because tests of bad configurations cause them on purpose."""
 
 from __future__ import annotations
 

@@ -15,12 +15,12 @@ from sage_results.recording.verdict import InfraError
 
 Result = TypeVar("Result")
 FETCH_SECONDS = 300
-NOTE = "fetched.txt"
+MARKER_FILE = "fetched.txt"
 _outside = ThreadPoolExecutor(max_workers=1)
 
 
 def stay_outside() -> None:
-    """Keep a thread in the network of the calling one, which will enter a lab: without root there is no way back."""
+    """Start a thread that stays in the host's network. Without root, a thread that enters a lab cannot leave it."""
     _outside.submit(int).result()
     tools.launch = lambda argv, **options: outside(lambda: subprocess.run(argv, check=False, **options))
 
@@ -28,21 +28,21 @@ def stay_outside() -> None:
 def outside(work: Callable[[], Result]) -> Result:
     """Do work that needs the package index in this machine's own network.
 
-    Calls cannot be nested, and the managers' package tools make their own.
+    Calls cannot be nested. The managers' package tools already call this function themselves.
     """
     return _outside.submit(on_host, work).result()
 
 
 def fetch(directory: Path, *wanted: str) -> list[Path]:
-    """The wheels of what is ``wanted``, as ``pip download`` takes it, in a directory that keeps them for the next time.
+    """Download wheels into a cache directory and return them. ``wanted`` are arguments of ``pip download``.
 
-    None where pip finds that this Python needs none. Raises InfraError when they cannot be had.
+    The list is empty if no requirement applies to this Python. Raises InfraError if the download fails.
     """
-    note = directory / NOTE
-    if not note.is_file() or note.read_text(encoding="utf-8").split("\n") != list(wanted):
-        note.unlink(missing_ok=True)  # whatever fails below, the next call fetches again
-        for other in directory.glob("*.whl"):
-            other.unlink()
+    marker = directory / MARKER_FILE
+    if not marker.is_file() or marker.read_text(encoding="utf-8").split("\n") != list(wanted):
+        marker.unlink(missing_ok=True)  # whatever fails below, the next call fetches again
+        for old_wheel in directory.glob("*.whl"):
+            old_wheel.unlink()
         argv = [sys.executable, "-m", "pip", "download", "--only-binary=:all:", "--dest", str(directory), *wanted]
         try:
             done = outside(
@@ -53,5 +53,5 @@ def fetch(directory: Path, *wanted: str) -> list[Path]:
         if done.returncode:
             raise InfraError(f"{wanted} could not be fetched: {done.stderr[-2000:]}")
         directory.mkdir(parents=True, exist_ok=True)
-        note.write_text("\n".join(wanted), encoding="utf-8")
+        marker.write_text("\n".join(wanted), encoding="utf-8")
     return sorted(directory.glob("*.whl"))
