@@ -1,1 +1,1 @@
-"""What is seen while a test runs: Ray, this machine, what a test leaves, and when."""
+"""Observers of a running test: Ray's state, stalls of this machine, residue on the nodes, and the timeline."""

@@ -1,4 +1,4 @@
-"""Connections from the controller to Ray's dashboard, over the lab's own path."""
+"""Connections from the controller to Ray's dashboard, over the lab's control link."""
 
 from __future__ import annotations
 
@@ -12,6 +12,6 @@ LOOPBACK_OF = {"0.0.0.0": LOOPBACK, "::": "::1"}  # noqa: S104 - nothing is boun
 
 
 def connect_to_dashboard(lab: Lab, config: ConfigManager, seconds: float) -> socket.socket:
-    """Connect to the address that is configured now, as suites change it. Raises OSError, LabError, ConfigError."""
+    """Connect to the currently configured address, which suites may change. Raises OSError, LabError, ConfigError."""
     host, port = str(config.get("head.dashboard_host")), int(config.get("head.dashboard_port"))
     return lab.node("head").connect(port, host=LOOPBACK_OF.get(host, host), timeout=seconds)

@@ -20,7 +20,7 @@ FILE_BYTES = 500_000
 COLLECT_SECONDS = 10.0
 LAST_LINES = shlex.quote("$0 ~ poll { if (++polls <= 20) print; next } { print; if (++others == 200) exit }")
 LOG_TAIL = f"""tail -n 20000 "$log" | awk 1 | tac | awk -v poll={shlex.quote(POLL)} {LAST_LINES} | tac"""
-"""The last 200 lines of a log and its last 20 health polls: at several a second, polls would displace all else."""
+"""Prints a log's last 200 lines plus at most 20 health polls, which would otherwise crowd out the rest."""
 QUERIES = {
     "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,args --forest | cut -c 1-300",
     "network.txt": "ip -brief address; ip route; ip -s link; ss -tanp; nft list ruleset",
@@ -47,7 +47,7 @@ class Files:
 
 
 def collect(lab: Lab, directory: Path, begin: float, names: Collection[str] = tuple(QUERIES)) -> None:
-    """Write the state of every node into ``directory``; a node that does not answer leaves its error.
+    """Write the state of every node into ``directory``. For an unreachable node, write the error instead.
 
     ``begin`` is when the test began, in seconds on the monotonic clock; the node converts it to its own clock.
     """

@@ -1,4 +1,4 @@
-"""Measures the time that this machine withholds from the lab: stalls, and CPUs that other programs take."""
+"""Measures the time that the lab loses to stalls of this machine and to other programs' CPU use."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ STALL_SECONDS = 0.5
 
 
 class Pulse(threading.Thread):
-    """Wakes every tenth of a second and keeps by how much it was late.
+    """A thread that wakes every 0.1 s and records how late it was.
 
     ``starved_seconds`` is the lab's growing total of time spent waiting for CPUs.
     """
@@ -42,22 +42,22 @@ class Pulse(threading.Thread):
         self.join()
 
     def begin(self) -> None:
-        """Forget what was until now."""
+        """Reset the longest stall."""
         self._worst = 0.0
 
     def worst(self) -> float:
-        """The longest standstill since `begin`, in seconds."""
+        """The longest stall since `begin`, in seconds."""
         return self._worst
 
     def usable_seconds(self, begin: float, seconds: float) -> float:
-        """How many of the seconds after a moment (monotonic) the lab certainly had its CPUs."""
+        """A lower bound on the time that the lab had its CPUs, in the ``seconds`` after the monotonic ``begin``."""
         end = begin + seconds + 2 * SAMPLE_SECONDS
         return seconds - self.lost_since(begin) + (self.lost_since(end) if end < time.monotonic() else 0.0)
 
     def lost_since(self, moment: float) -> float:
-        """The seconds that the lab was starved or this machine stood still, from a moment (monotonic) until now."""
+        """The seconds lost to CPU starvation or stalls since a monotonic time."""
         samples = list(self._samples)
-        _, starved, stalled = next((one for one in reversed(samples) if one[0] <= moment), samples[0])
+        _, starved, stalled = next((sample for sample in reversed(samples) if sample[0] <= moment), samples[0])
         overdue = time.monotonic() - self._woke if self.is_alive() else 0.0  # a stall that has only just ended
         stalls = self._stalled - stalled + (overdue if overdue > STALL_SECONDS else 0.0)
         return max(self._starved_seconds() - starved, stalls)

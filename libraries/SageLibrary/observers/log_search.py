@@ -1,4 +1,4 @@
-"""Searches the logs of Ray and its applications on the nodes, from where they ended at an earlier moment."""
+"""Searches the logs of Ray and its applications on the nodes, starting at saved offsets."""
 
 from __future__ import annotations
 
@@ -50,5 +50,5 @@ class LogOffsets:
         return str(self._query(node, ray_directory, text)["found"] or "")
 
     def _query(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - the program's answer
-        order = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}
-        return json.loads(node.run([node.python, "-c", PROGRAM], user="sage", stdin=json.dumps(order)).stdout)
+        request = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}
+        return json.loads(node.run([node.python, "-c", PROGRAM], user="sage", stdin=json.dumps(request)).stdout)

@@ -18,12 +18,12 @@ SCRAPE_SECONDS = 5.0
 
 
 def scrape(node: Machine, ray_directory: str, token: str = "") -> list[Sample]:
-    """All samples of a node; none while its Ray does not answer. The calling thread has to reach the nodes.
+    """All samples of a node; empty if its Ray does not answer. Call it from a thread in the lab's network.
 
-    Since Ray 2.61 the metrics of a cluster that has a ``token`` need it.
+    Since Ray 2.61, a cluster with authentication requires its ``token`` for metrics too.
     """
     port = raylet_option(node, "metrics-export-port")
-    if not port.isdigit() or not int(port):  # the agent chose one, and wrote it down
+    if not port.isdigit() or not int(port):  # the agent chose a port and wrote it to a file
         file = f"{ray_directory}/session_latest/metrics_export_port_{raylet_option(node, 'node_id')}"
         port = node.run(["cat", file]).stdout.strip()
     if not port.isdigit():
@@ -44,7 +44,7 @@ def samples_in(text: str) -> Iterator[Sample]:
 
 
 def total(metric: Metric, samples: Iterable[Sample]) -> float | str:
-    """The sum of the matching samples or, as text, why there is none: an absent metric is not 0."""
+    """The sum of the matching samples. If none matches, returns the reason, because an absent metric is not 0."""
     samples = list(samples)
     named = [sample for sample in samples if sample.name == metric.name]
     if matching := [sample.value for sample in named if metric.labels.items() <= sample.labels.items()]:
@@ -52,5 +52,5 @@ def total(metric: Metric, samples: Iterable[Sample]) -> float | str:
     if named:
         values = {f'{name}="{one.labels.get(name, "")}"' for one in named for name in metric.labels}
         return f"absent with these labels; it has {', '.join(sorted(values)[:8])}"
-    near = difflib.get_close_matches(metric.name, {sample.name for sample in samples}, n=1)
-    return f"absent; the nearest name is {near[0]}" if near else "absent"
+    similar = difflib.get_close_matches(metric.name, {sample.name for sample in samples}, n=1)
+    return f"absent; the nearest name is {similar[0]}" if similar else "absent"

@@ -18,17 +18,17 @@ from sage_cluster.state.writing import lock_of
 from SageLibrary.observers.process_table import Looks, RayOnNode
 from SageLibrary.waiting import POLL_SECONDS
 
-HEAD_AT = {"start cluster": 0, "stop cluster": -1}
+HEAD_INDEX = {"start cluster": 0, "stop cluster": -1}
 """The head's place among the nodes of a result: it starts first and stops last, since workers need it."""
-CLOCK_SECONDS = 0.5  # what two clocks of one operation may differ by
+CLOCK_SECONDS = 0.5  # the tolerance between two measurements of one operation
 SETTLE_SECONDS = 5.0  # for a supervisor to end, and a file to be written completely
-LEAST_START = 1.0  # no Ray starts faster, in seconds
+MIN_START_SECONDS = 1.0  # no Ray starts faster, in seconds
 IS_WANTED = {"running": True, "stopped": False, "removed": False}
-"""Whether the supervisor cares for a node from now on, by what became of it."""
-WORK = ("job ", "application ")
+"""Whether a node must be supervised after an operation, by the node's final phase."""
+WORK_PREFIXES = ("job ", "application ")
 """The prefixes of results that are declared work, not nodes."""
-MEMBERS = ("add worker", "remove worker")
-"""Operations that change whether the supervisor cares for a node only where they succeed."""
+SCALING_OPERATIONS = ("add worker", "remove worker")
+"""Operations that change the set of supervised nodes only where they succeed."""
 SEEN_AS: Mapping[NodeState, Callable[[RayOnNode], bool]] = {
     NodeState.RUNNING: lambda node: len(node.raylets) == 1,
     NodeState.STOPPED: lambda node: not node.runs,
@@ -38,16 +38,16 @@ SEEN_AS: Mapping[NodeState, Callable[[RayOnNode], bool]] = {
     NodeState.HUNG: lambda node: node.runs,
     NodeState.INCOMPLETE: lambda node: node.runs,
 }
-"""For each state in a status, the check of what the lab sees on the node."""
+"""For each reported state, a check that the node's processes agree with it."""
 
 
 def wrong_on_nodes(result: OperationResult, before: Looks | None, after: Looks) -> Iterator[str]:
-    """Where the nodes contradict an operation's result; ``before`` is None where others may have changed them too."""
+    """Yield mismatches between a result and the nodes. ``before`` is None if something else may have changed them."""
     names = [node.name for node in result.nodes]
-    if result.operation in HEAD_AT and names and names[HEAD_AT[result.operation]] != "head":
-        yield f"its nodes were done in the order {names}, should have the head at place {HEAD_AT[result.operation]}"
-    # Ray opens the directory again with each process for a job (2.60), and a new head has none but declared work.
-    head_is_new = not any(name.startswith(WORK) for name in names) and any(
+    if result.operation in HEAD_INDEX and names and names[HEAD_INDEX[result.operation]] != "head":
+        yield f"its nodes were done in the order {names}, should have the head at place {HEAD_INDEX[result.operation]}"
+    # Each job process makes the directory world-writable again (Ray 2.60). A new head has no jobs but declared work.
+    head_is_new = not any(name.startswith(WORK_PREFIXES) for name in names) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
     )
@@ -55,7 +55,7 @@ def wrong_on_nodes(result: OperationResult, before: Looks | None, after: Looks) 
         yield f"it was called a success, though it failed on {failed}"
     for node in result.nodes:
         if node.success and (now := after.get(node.name)):
-            yield from _wrong_on_node(node, before.get(node.name) if before else None, now)
+            yield from _node_mismatches(node, before.get(node.name) if before else None, now)
             if result.operation.startswith("restart") and node.details.get("already_running"):
                 yield f"{node.name} was not restarted, though the operation succeeded there"
             if node.details.get("restart_needed") and not now.raylets:
@@ -78,9 +78,9 @@ def _is_outdated(node: NodeResult) -> bool:
     return node.phase == "deployed" and not node.details.get("unchanged")
 
 
-def _wrong_on_node(node: NodeResult, old: RayOnNode | None, now: RayOnNode) -> Iterator[str]:
-    is_left = now.runs or now.directories or now.files
-    if node.phase in {"stopped", "removed"} and is_left and "note" not in node.details:
+def _node_mismatches(node: NodeResult, old: RayOnNode | None, now: RayOnNode) -> Iterator[str]:
+    has_leftovers = now.runs or now.directories or now.files
+    if node.phase in {"stopped", "removed"} and has_leftovers and "note" not in node.details:
         yield f"{node.name} had {now}, should have nothing of Ray"
     if node.phase != "running":
         return
@@ -96,23 +96,23 @@ def _wrong_on_node(node: NodeResult, old: RayOnNode | None, now: RayOnNode) -> I
                 f"the sessions on {node.name} were {sorted(now.sessions)}, with directories "
                 f"{sorted(now.directories)}, should be one and the same"
             )
-        if node.elapsed < LEAST_START:
-            yield f"{node.name} was started in {node.elapsed:.3f} s, should be {LEAST_START:g} s at least"
+        if node.elapsed < MIN_START_SECONDS:
+            yield f"{node.name} was started in {node.elapsed:.3f} s, should be {MIN_START_SECONDS:g} s at least"
 
 
 def wrong_in_journal(result: OperationResult, events: Sequence[Mapping[str, Any]], seconds: float) -> Iterator[str]:
-    """Where the journal's events since the operation's begin, ``seconds`` ago, contradict its result."""
-    own = [event for event in events if event.get("operation") == result.operation]
-    if result.dry_run and not own:  # it was read-only
+    """Yield mismatches between a result and the journal events of its operation, which began ``seconds`` ago."""
+    own_events = [event for event in events if event.get("operation") == result.operation]
+    if result.dry_run and not own_events:  # it was read-only
         return
-    kinds = [event["event"] for event in own if event["event"] in {"begin", "result", "end"}]
+    kinds = [event["event"] for event in own_events if event["event"] in {"begin", "result", "end"}]
     if kinds != ["begin", "result", "end"]:
         yield f"its events in the journal were {kinds}, should be begin, result and end"
         return
-    result_event = next(event for event in own if event["event"] == "result")
+    result_event = next(event for event in own_events if event["event"] == "result")
     nodes = [(node["name"], node["success"], node["phase"]) for node in result_event["nodes"]]
-    if nodes != (should := [(node.name, node.success, node.phase) for node in result.nodes]):
-        yield f"the nodes in the journal were {nodes}, should be {should}"
+    if nodes != (expected := [(node.name, node.success, node.phase) for node in result.nodes]):
+        yield f"the nodes in the journal were {nodes}, should be {expected}"
     if result_event["error"] == result.error and result_event["success"] != result.success:
         yield f"its success in the journal was {result_event['success']}, should be {result.success}"
     longest = max([node.elapsed for node in result.nodes], default=0.0)
@@ -121,7 +121,7 @@ def wrong_in_journal(result: OperationResult, events: Sequence[Mapping[str, Any]
 
 
 def wrong_in_status(status: ClusterStatus, seen: Looks) -> Iterator[str]:
-    """Where a status contradicts what runs on the nodes."""
+    """Yield mismatches between a status and the processes on the nodes."""
     for node in status.nodes:
         if node.name not in seen:
             continue
@@ -134,39 +134,41 @@ def wrong_in_status(status: ClusterStatus, seen: Looks) -> Iterator[str]:
 
 
 def wrong_beside_configuration(result: OperationResult, config: ConfigManager, before: frozenset[str]) -> list[str]:
-    """Where what the managers keep on this machine contradicts a result: who is wanted, who supervises, which files.
+    """List mismatches between a result and the managers' local state: wanted nodes, supervisors and files.
 
-    ``before``: who was wanted when the operation began.
+    ``before`` has the nodes that were wanted when the operation began.
     """
-    return wait_while(lambda: list(_wrong_beside(result, config, before)), Deadline(SETTLE_SECONDS), every=POLL_SECONDS)
+    return wait_while(
+        lambda: list(_local_state_mismatches(result, config, before)), Deadline(SETTLE_SECONDS), every=POLL_SECONDS
+    )
 
 
-def _wrong_beside(result: OperationResult, config: ConfigManager, before: frozenset[str]) -> Iterator[str]:
+def _local_state_mismatches(result: OperationResult, config: ConfigManager, before: frozenset[str]) -> Iterator[str]:
     wanted = Membership(config.path).wanted()
     if result.operation.startswith("restart") and (forgotten := sorted(before - wanted)):
         yield f"{forgotten} were no longer wanted, though they were only to restart"
-    for node in (one for one in result.nodes if not one.name.startswith(WORK)):
+    for node in (entry for entry in result.nodes if not entry.name.startswith(WORK_PREFIXES)):
         if not node.success and result.operation.startswith("remove worker") and node.name in before - wanted:
             yield f"{node.name} was no longer wanted, though the operation failed there"
-        if not node.success and result.operation.startswith(MEMBERS) and node.name in wanted - before:
+        if not node.success and result.operation.startswith(SCALING_OPERATIONS) and node.name in wanted - before:
             yield f"{node.name} was wanted from then on, though the operation failed there"
         if not node.success and result.operation.startswith("stop") and node.name in wanted:
             yield f"{node.name} was still wanted, though it was to stop"
         if node.success and node.phase in IS_WANTED and (node.name in wanted) is not IS_WANTED[node.phase]:
             yield f"{node.name} was {'' if node.name in wanted else 'not '}wanted, though it was {node.phase}"
-    least = int(result.success and result.operation == "start cluster" and config.load().recovery.enabled)
-    most = int(not (result.success and result.operation == "stop cluster"))
+    low = int(result.success and result.operation == "start cluster" and config.load().recovery.enabled)
+    high = int(not (result.success and result.operation == "stop cluster"))
     supervisors = supervisors_of(config.path)
-    if not least <= len(supervisors) <= most:
-        yield f"the supervisors were the processes {supervisors}, should be {least if least == most else 'one at most'}"
-    if of_others := [pid for pid in supervisors if not _leads_a_session(pid)]:
-        yield f"the supervisors that end with the terminal they were started from were {of_others}, should be none"
+    if not low <= len(supervisors) <= high:
+        yield f"the supervisors were the processes {supervisors}, should be {low if low == high else 'one at most'}"
+    if attached := [pid for pid in supervisors if not _leads_a_session(pid)]:
+        yield f"the supervisors that end with the terminal they were started from were {attached}, should be none"
     if scratch := scratch_beside(config.path):
         yield f"the files left beside the configuration were {scratch}, should be none"
 
 
 def _leads_a_session(pid: int) -> bool:
-    """Whether a process has a session of its own, setsid(2); True for one that is gone."""
+    """Whether a process is a session leader (see setsid(2)). True if the process has exited."""
     with suppress(ProcessLookupError):
         return os.getsid(pid) == pid
     return True
@@ -181,8 +183,8 @@ def supervisors_of(config_path: Path) -> list[int]:
 
 
 def scratch_beside(config_path: Path) -> list[str]:
-    """Files whose name is made of the configuration's, and that the managers do not keep."""
+    """Leftover temporary files: named after the configuration file, but not among the managers' state files."""
     kept = {config_path, *StatePaths.beside(config_path).files()}
     names = {path.name for path in kept | {lock_of(path) for path in kept}}
-    own = {path.name for path in config_path.parent.iterdir() if path.name.lstrip(".").startswith(config_path.stem)}
-    return sorted(own - names)
+    present = {path.name for path in config_path.parent.iterdir() if path.name.lstrip(".").startswith(config_path.stem)}
+    return sorted(present - names)

@@ -10,7 +10,7 @@ from pathlib import PurePath
 
 from sage_lab import Lab, LabError
 
-LOOK = """
+INSPECT_SCRIPT = """
 echo
 ps -u sage -o args= -ww | grep -F "$0/session_"
 echo
@@ -19,18 +19,18 @@ find "$0" -maxdepth 0 -user sage -perm /022 -printf 'open\\n' 2> /dev/null
 ls -d "$0"/session_2* 2> /dev/null
 true
 """
-"""Several nodes may share a machine: what belongs to one is known by its directory."""
-LOOK_SECONDS = 20.0
+"""Lists Ray's processes and files for one temp dir, because several nodes may share a machine."""
+INSPECT_SECONDS = 20.0
 _SESSION = re.compile(r"/(session_\d[\w-]*)")
 _NODE_ID = re.compile(r"--node[-_]id=(\w+)")
 
 
 @dataclass(frozen=True)
 class RayOnNode:
-    """The raylets by Ray's id of their node, how many servers of a GCS, the sessions that run, and those on disk.
+    """Ray's state on a node: raylet node IDs, the number of GCS servers, running sessions and session directories.
 
-    ``open_to_all``: other users may write into the directory of the sessions. ``files`` beside them are what should go
-    with the cluster: its address, to which `ray.init()` would connect, its token and its tables.
+    ``open_to_all`` means that other users can write to Ray's temp dir. ``files`` are the files there that a stop must
+    remove: the cluster's address, which `ray.init()` would use, its token and its tables.
     """
 
     raylets: tuple[str, ...] = ()
@@ -46,13 +46,13 @@ class RayOnNode:
 
     @classmethod
     def read(cls, text: str) -> RayOnNode:
-        """What `LOOK` wrote."""
+        """Parse the output of `INSPECT_SCRIPT`."""
         processes, _, directories = text.partition("\n\n")
         lines = processes.splitlines()
         programs = [(PurePath(line.split(maxsplit=1)[0]).name, line) for line in lines if line.strip()]
         return cls(
             raylets=tuple(
-                found[1] if (found := _NODE_ID.search(line)) else "" for name, line in programs if name == "raylet"
+                match[1] if (match := _NODE_ID.search(line)) else "" for name, line in programs if name == "raylet"
             ),
             gcs_servers=sum(name == "gcs_server" for name, _ in programs),
             sessions=frozenset(_SESSION.findall(processes)),
@@ -63,15 +63,17 @@ class RayOnNode:
 
 
 Looks = Mapping[str, RayOnNode | None]
-"""By node; None for one that is off or frozen."""
+"""Ray's state by node name; None for a node that is off or frozen."""
 
 
 def look(lab: Lab, temp_dirs: Mapping[str, str]) -> Looks:
-    """Look at all nodes at once; ``temp_dirs`` are Ray's directories there."""
+    """Inspect all nodes in parallel. ``temp_dirs`` has Ray's directory for each node."""
 
     def on_node(name: str) -> RayOnNode | None:
         try:
-            return RayOnNode.read(lab.run(name, ["sh", "-c", LOOK, temp_dirs[name]], timeout=LOOK_SECONDS).stdout)
+            return RayOnNode.read(
+                lab.run(name, ["sh", "-c", INSPECT_SCRIPT, temp_dirs[name]], timeout=INSPECT_SECONDS).stdout
+            )
         except LabError:
             return None
 

@@ -1,4 +1,4 @@
-"""Ray's own view of its nodes, queried over the lab's own path, to compare Ray's detection with the supervisor's."""
+"""Ray's own view of its nodes, queried over the control link, to compare Ray's detection with the supervisor's."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ QUERY_SECONDS = 2.0
 
 NODES = "/api/v0/nodes?detail=1&limit=10000"
 USER_AGENT = f"Python-urllib/{sys.version_info.major}.{sys.version_info.minor}"
-"""Reports recognise these queries in the dashboard's log by it."""
+"""Lets reports recognise these queries in the dashboard's log."""
 NO_ANSWER = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, ConfigError, LabError)
-"""The errors of a query without a dashboard, before it is up, or without a usable configuration."""
+"""The errors that a query raises if the dashboard is disabled or not up yet, or the configuration is invalid."""
 
 
 def query_nodes(address: str, port: int, token: str = "", seconds: float = QUERY_SECONDS) -> list[dict[str, Any]]:
@@ -42,7 +42,7 @@ def query_nodes(address: str, port: int, token: str = "", seconds: float = QUERY
 
 
 def query_dashboard(lab: Lab, config: ConfigManager, seconds: float = QUERY_SECONDS) -> list[dict[str, Any]]:
-    """As `query_nodes`, over the lab's own path, with the configured address and token."""
+    """As `query_nodes`, over the control link, with the configured address and token."""
     path = config.get("cluster.auth_token_path")
     token = read(Path(path).expanduser()) if path else ""
     with connect_to_dashboard(lab, config, seconds) as connection:
@@ -62,7 +62,7 @@ def _request_nodes(connection: socket.socket, host: str, token: str) -> list[dic
 
 
 def _query_gcs(address: str, port: int, seconds: float) -> list[dict[str, Any]]:
-    """As `query_nodes`, by Ray's own stubs: what checks the managers shares no code with them."""
+    """Like `query_nodes`, but with Ray's own gRPC stubs, so that the check shares no code with the managers."""
     grpc = import_module("grpc")  # late, as importing Ray takes a second
     messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
     with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
@@ -74,7 +74,7 @@ def _query_gcs(address: str, port: int, seconds: float) -> list[dict[str, Any]]:
 
 
 def alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_SECONDS) -> frozenset[str]:
-    """The names of the nodes that Ray calls ALIVE, queried over the lab's own path. Raises one of `NO_ANSWER`."""
+    """The names of the nodes that Ray calls ALIVE, queried over the control link. Raises one of `NO_ANSWER`."""
     head = lab.node("head")
     if config.get("head.dashboard") is False:
         rows = _query_gcs(head.cluster_address, int(config.get("head.head_port")), seconds)
@@ -93,7 +93,7 @@ class RayWatch(threading.Thread):
         names: dict[str, str],
         report: Callable[[RayObservation], None],
     ) -> None:
-        """``query`` answers as `query_dashboard`. ``names``: the nodes' names by their addresses in the cluster."""
+        """``query`` returns rows like `query_dashboard`. ``names`` maps cluster addresses to node names."""
         super().__init__(name="ray-watch", daemon=True)
         self._query = query
         self._names = names
@@ -113,15 +113,15 @@ class RayWatch(threading.Thread):
         where it is between the last two queries; clocks that differ thus do no harm.
         """
         for row in rows:
-            ident, state = str(row["node_id"]), str(row["state"])
-            if self._states.get(ident) == state:
+            node_id, state = str(row["node_id"]), str(row["state"])
+            if self._states.get(node_id) == state:
                 continue
-            self._states[ident] = state
+            self._states[node_id] = state
             at = answered
             if state == DEAD and row.get("end_time_ms"):
                 at = min(max(answered - wall + float(row["end_time_ms"]) / 1000, queried), answered)
             address = str(row["node_ip"])
-            self._report(RayObservation(self._names.get(address, address), ident, state, at))
+            self._report(RayObservation(self._names.get(address, address), node_id, state, at))
 
     def run(self) -> None:
         while not self._ended.wait(POLL_SECONDS):
@@ -130,5 +130,5 @@ class RayWatch(threading.Thread):
                 answered = time.monotonic()
                 self.update(rows, self._queried, answered, time.time())
             except NO_ANSWER:
-                continue  # the next answer will do: deaths in it have their own time
+                continue  # nothing is lost: the next answer has the time of each death
             self._queried = answered

@@ -1,4 +1,4 @@
-"""What each test left behind on the nodes, compared with how it found them."""
+"""Finds the residue of each test by comparing the nodes before and after it."""
 
 from __future__ import annotations
 
@@ -11,36 +11,36 @@ POLL_SECONDS = 0.2
 
 
 class ResidueCheck:
-    """Looks at all nodes before a suite's first test and after each test."""
+    """Takes a snapshot of all nodes before a suite's first test and after each test."""
 
     def __init__(self) -> None:
-        self._looked_at = ("", "")
+        self._snapshot_key = ("", "")
         self._before: Residue | LabError | None = None
         self.allows_files = False
         """Set while a user's application is on the nodes: its packages, logs and files are no residue."""
 
     def begin(self, lab: Lab, suite: str) -> None:
-        """A test of this suite begins. What keeps it from looking is raised by `end`."""
-        if self._looked_at == (lab.name, suite) and not isinstance(self._before, LabError):
+        """Take the first snapshot for this suite, if needed. An error is deferred to `end`."""
+        if self._snapshot_key == (lab.name, suite) and not isinstance(self._before, LabError):
             return
-        self._looked_at = lab.name, suite
+        self._snapshot_key = lab.name, suite
         try:
             self._before = snapshot(lab)
         except LabError as error:
             self._before = error
 
     def end(self, lab: Lab) -> list[Leak]:
-        """Each thing that is left after the test; faults that are still active are healed. Raises LabError."""
+        """Heal any active faults, and return the test's residue. Raises LabError."""
         before = self._before
         if isinstance(before, LabError):
             raise before
-        left = [
+        unhealed = [
             Leak(", ".join(fault.targets), f"'{fault.kind.value}' was not healed", Origin.TEST) for fault in active(lab)
         ]
         heal_all(lab)
 
-        def found() -> list[Leak]:
+        def leaks() -> list[Leak]:
             self._before = snapshot(lab)
             return compare(before, self._before, disk_usage=not self.allows_files) if before else []
 
-        return left + wait_while(found, Deadline(SETTLE_SECONDS), every=POLL_SECONDS)
+        return unhealed + wait_while(leaks, Deadline(SETTLE_SECONDS), every=POLL_SECONDS)

@@ -11,19 +11,19 @@ from sage_results.recording.recording import STOPPED, Limits, Mark, Observation,
 from sage_results.recording.work import WorkFigures
 from sage_results.report.lanes import draw
 
-ON_PURPOSE = {"stopping", "restarting", "removing", "draining"}
+PLANNED_STOPS = {"stopping", "restarting", "removing", "draining"}
 
 
 class Timeline:
-    """Collects observations from any thread, without a lock: to add to a list is one step."""
+    """Collects observations from any thread. It needs no lock, because appending to a list is atomic."""
 
     def __init__(self) -> None:
         self._observations: list[Observation] = []
         self._marks: list[Mark] = []
         self.ray: list[RayObservation] = []
-        """What Ray reported in the whole run."""
+        """The node states that Ray reported during the whole run."""
         self.measures: dict[str, list[float]] = {}
-        """What was measured in the whole run, in seconds."""
+        """The durations measured during the whole run, in seconds, by name."""
         self._limits: dict[str, tuple[float, Limits]] = {}
         self._work: list[WorkFigures] = []
         self._outputs: list[Output] = []
@@ -34,15 +34,15 @@ class Timeline:
         In a suite setup it is the time of the last `clear`."""
 
     def clear(self) -> None:
-        """Begin anew, for the next suite. What Ray reported stays: it may notice a fault when the suite is over."""
+        """Reset for the next suite. Ray's reports are kept, because Ray may detect a fault after the suite ends."""
         self._observations.clear()
         self._marks.clear()
         if not self._in_test:
             self.test_began = time.monotonic()
 
     def start_test(self, name: str) -> None:
-        """A test begins now."""
-        self.mark(name)  # before the begin: the test's own picture needs no mark of its own
+        """Record the start of a test."""
+        self.mark(name)  # before test_began, so that the test's own chart omits this mark
         self.test_began = time.monotonic()
         self._in_test = True
 
@@ -54,11 +54,11 @@ class Timeline:
     def record(self, node: str, state: str) -> None:
         now = time.monotonic()
         self._observations.append(Observation(node, state, now))
-        if state in ON_PURPOSE:
+        if state in PLANNED_STOPS:
             self.ray.append(RayObservation(node, "", STOPPED, now))
 
     def states(self) -> dict[str, str]:
-        """The last state of each node that was seen in one, in the order of their first observations."""
+        """The latest state of each observed node, in order of first observation."""
         return {observation.node: observation.state for observation in self._observations}
 
     def measure(self, what: str, seconds: float) -> None:
@@ -79,14 +79,14 @@ class Timeline:
         return tuple(output for output in self._outputs if output.at >= begin)
 
     def expect(self, fault: str, noticed: float | None, repaired: float) -> None:
-        """Set the limits of a row's fault, in seconds: noticed from the hit, all well from its end.
+        """Set a fault's time limits in seconds: ``noticed`` counts from its start, ``repaired`` from its end.
 
-        Without a supervisor there is none to notice it.
+        ``noticed`` is None if there is no supervisor.
         """
         self._limits[fault] = time.monotonic(), Limits(noticed, repaired)
 
     def row_failed(self, begin: float) -> None:
-        """The row that began then (seconds, monotonic) failed, and so did its limits and outputs."""
+        """Mark the limits and outputs recorded since the monotonic time ``begin`` as failed."""
         for index, output in enumerate(self._outputs):
             if output.at >= begin:
                 self._outputs[index] = replace(output, failed=True)
@@ -95,15 +95,15 @@ class Timeline:
                 self._limits[fault] = at, replace(limits, failed=True)
 
     def mark(self, text: str) -> None:
-        """Something that concerns all nodes happened now: a test began."""
+        """Record an event that concerns all nodes, such as the start of a test."""
         self._marks.append(Mark(text, time.monotonic()))
 
     def recording(
         self, begin: float | None = None, journal: Path | None = None, faults: Path | None = None
     ) -> Recording:
-        """What happened from ``begin`` (seconds, monotonic; else from the first observation) until now.
+        """The recording from the monotonic time ``begin``, or from the first observation, until now.
 
-        With the files of the managers and of the lab it has operations, the supervisor's view and faults too.
+        With ``journal`` and ``faults``, it also has the operations, the supervisor's view and the faults.
         """
         now = time.monotonic()
         limits = {fault: what for fault, (_, what) in self._limits.items()}

@@ -21,7 +21,7 @@ from SageLibrary.observers.operation_check import (
     wrong_in_status,
     wrong_on_nodes,
 )
-from SageLibrary.observers.process_table import LOOK, RayOnNode
+from SageLibrary.observers.process_table import INSPECT_SCRIPT, RayOnNode
 
 SESSION = "session_2026-12-17_16-00-00_000001_9"
 OLD_SESSION = "session_2026-12-16_16-00-00_000001_9"
@@ -54,7 +54,9 @@ def test_a_session_on_disk_is_none_that_runs(tmp_path: Path) -> None:
     (tmp_path / SESSION).mkdir()
     for name in ("ray_current_cluster", "a_token", "of_others"):
         (tmp_path / name).touch()
-    output = subprocess.run(["sh", "-c", LOOK, tmp_path], stdout=subprocess.PIPE, text=True, check=True).stdout
+    output = subprocess.run(
+        ["sh", "-c", INSPECT_SCRIPT, tmp_path], stdout=subprocess.PIPE, text=True, check=True
+    ).stdout
     files = frozenset({"ray_current_cluster", "a_token"})
     assert RayOnNode.read(output) == RayOnNode(directories=frozenset({SESSION}), files=files)
 
