@@ -84,11 +84,11 @@ class Chinese:
         return list(self._english)
 
     def get_keyword_arguments(self, name: str) -> list[Any]:
-        return [self._argument(one) for one in self._described.get_keyword_arguments(self._english[name])]
+        return [self._argument(argument) for argument in self._described.get_keyword_arguments(self._english[name])]
 
     def get_keyword_types(self, name: str) -> dict[str, Any]:
         types = self._described.get_keyword_types(self._english[name])
-        return {self._arguments.get(one, one): _in_chinese(kind) for one, kind in types.items()}
+        return {self._arguments.get(argument, argument): _in_chinese(kind) for argument, kind in types.items()}
 
     def get_keyword_documentation(self, name: str) -> str:
         if name == "__intro__":
@@ -116,12 +116,12 @@ class Chinese:
 
     def _as_english(self, args: Sequence[Any], named: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
         return [_value(value) for value in args], {
-            self._in_english.get(one, one): _value(value) for one, value in named.items()
+            self._in_english.get(argument, argument): _value(value) for argument, value in named.items()
         }
 
     @staticmethod
     def in_its_language(message: str) -> str:
-        """What a keyword of the suite's SageLibrary says when it fails, in Chinese."""
+        """Translate a keyword's failure message into Chinese."""
         return in_chinese(message)
 
     def _argument(self, argument: str | tuple[str, Any]) -> str | tuple[str, Any]:
@@ -136,7 +136,7 @@ def _title(name: str) -> str:
 
 
 def _in_chinese(kind: Any) -> Any:  # noqa: ANN401 - any type
-    """A choice of English words becomes one of the Chinese words; any other type stays."""
+    """Convert a Literal of English choices to an enum of Chinese ones. Other types are returned unchanged."""
     if get_origin(kind) is not Literal:
         return kind
     chosen = {words().choices.get(word, word): word for word in get_args(kind)}
@@ -144,6 +144,6 @@ def _in_chinese(kind: Any) -> Any:  # noqa: ANN401 - any type
 
 
 def _value(value: Any) -> Any:  # noqa: ANN401 - any argument
-    """What the keyword itself expects: of a choice that was made in Chinese, the English word."""
+    """Convert a Chinese choice back to the English value that the keyword expects."""
     chosen = isinstance(value, enum.Enum) and type(value).__module__ == __name__
     return value.value if chosen else value

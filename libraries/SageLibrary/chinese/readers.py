@@ -24,21 +24,21 @@ from SageLibrary.chinese.words import words
 from SageLibrary.work.promise import ANSWER, LATENCY, REPLICAS, STALL, WORDS, Promise
 
 Word = TypeVar("Word", bound=Enum)
-ALIKE = 0.4  # Chinese words are short: one wrong character of two is half of them
+MIN_SIMILARITY = 0.4  # low, because one typo in a two-character word is already half of it
 EXAMPLES = "30 秒、1 分钟、1 分 30 秒、500 毫秒"
 
 
 def reader_of(members: type[Word], chinese: dict[str, str], what: str) -> Callable[[str], Word]:
-    """How Robot reads a word of this set; ``chinese``: the words by the English ones, ``what`` names the set."""
+    """Build Robot's converter for an enum. ``chinese`` maps English names to Chinese; ``what`` names the enum."""
     names = [chinese.get(word_of(member), word_of(member)) for member in members]
     by_word = {word_of(member): member for member in members}
     by_word |= {plain(word): member for word, member in zip(names, members, strict=True)}
 
     def read(text: str) -> Word:
-        found = by_word.get(plain(words().former_values.get(text.strip(), text)))
-        if found is None:
-            raise _wrong(text, what, names)
-        return found
+        match = by_word.get(plain(words().former_values.get(text.strip(), text)))
+        if match is None:
+            raise _unknown_value_error(text, what, names)
+        return match
 
     read.__doc__ = f"{what}：{'、'.join(names)}。"
     return read
@@ -58,7 +58,9 @@ def read_target(text: str) -> Target:
     try:
         return Target.parse(AND.join(_in_english(part, words().targets) for part in _parts(text)))
     except ValueError:
-        raise _wrong(text, "故障的目标", [*words().targets.values(), *names()], "，也可以写节点名") from None
+        raise _unknown_value_error(
+            text, "故障的目标", [*words().targets.values(), *names()], "，也可以写节点名"
+        ) from None
 
 
 def read_node(text: str) -> NodeName:
@@ -66,7 +68,7 @@ def read_node(text: str) -> NodeName:
     try:
         return NodeName.parse(text)
     except ValueError:
-        raise _wrong(text, "节点名", names()) from None
+        raise _unknown_value_error(text, "节点名", names()) from None
 
 
 def read_host(text: str) -> Host:
@@ -74,7 +76,7 @@ def read_host(text: str) -> Host:
     try:
         return Host.parse(text)
     except ValueError:
-        raise _wrong(text, "节点名", names()) from None
+        raise _unknown_value_error(text, "节点名", names()) from None
 
 
 def read_workload(text: str) -> Workload:
@@ -84,7 +86,7 @@ def read_workload(text: str) -> Workload:
     try:
         return Workload.parse(", ".join(english.get(one.lower(), one) for one in parts))
     except ValueError:
-        raise _wrong(text, "负载", words().workloads.values()) from None
+        raise _unknown_value_error(text, "负载", words().workloads.values()) from None
 
 
 def read_promise(text: str) -> Promise:
@@ -99,7 +101,7 @@ def read_promise(text: str) -> Promise:
     except ValueError:
         known = [*(chinese[word] for word in WORDS), f"{chinese[STALL]} 10 秒", f"{chinese[ANSWER]} 99.9 %"]
         known += [f"{chinese[LATENCY]} 500 毫秒", f"{chinese[REPLICAS]} 60 秒"]
-        raise _wrong(text, "对工作的要求", known) from None
+        raise _unknown_value_error(text, "对工作的要求", known) from None
 
 
 def read_job_promise(text: str) -> JobPromise:
@@ -108,7 +110,7 @@ def read_job_promise(text: str) -> JobPromise:
     try:
         return JobPromise.parse(_with_english_units(_in_english(text, chinese)))
     except ValueError:
-        raise _wrong(text, "对作业的要求", [chinese[SAME_OUTPUT], f"{chinese[FINISH]} 60 秒"]) from None
+        raise _unknown_value_error(text, "对作业的要求", [chinese[SAME_OUTPUT], f"{chinese[FINISH]} 60 秒"]) from None
 
 
 def read_comparison(text: str) -> Comparison:
@@ -116,7 +118,7 @@ def read_comparison(text: str) -> Comparison:
     try:
         return Comparison.parse(_in_english(half_width(str(text)), words().comparisons))
     except ValueError:
-        raise _wrong(text, "比较", [f"{word} 10" for word in words().comparisons.values()]) from None
+        raise _unknown_value_error(text, "比较", [f"{word} 10" for word in words().comparisons.values()]) from None
 
 
 def read_moment(text: str) -> Moment:
@@ -139,10 +141,10 @@ def read_time(text: str | float) -> timedelta:
     try:
         return times.read_time(_with_english_units(str(text)))
     except ValueError:
-        raise ValueError(f"“{text}”不是时间{_why_no_time(str(text))}。时间写作：{EXAMPLES}") from None
+        raise ValueError(f"“{text}”不是时间{_invalid_time_reason(str(text))}。时间写作：{EXAMPLES}") from None
 
 
-def _why_no_time(text: str) -> str:
+def _invalid_time_reason(text: str) -> str:
     if times.is_negative(text):
         return "：时间不能是负数"
     return "：每个数都要有单位" if times.lacks_unit(text) else ""
@@ -153,7 +155,7 @@ def _parts(text: str) -> list[str]:
 
 
 def _in_english(text: str, chinese: dict[str, str]) -> str:
-    """A phrase whose first words, if they are one of these Chinese ones, are in English."""
+    """Translate the start of a phrase into English, if it is one of these Chinese terms."""
     text = text.strip()
     for english, word in chinese.items():
         if text.startswith(word):
@@ -166,9 +168,9 @@ def _with_english_units(text: str) -> str:
     return re.sub("|".join(units), lambda unit: f"{units[unit[0]]} ", text).strip()
 
 
-def _wrong(text: str, what: str, known: Iterable[str], besides: str = "") -> ValueError:
+def _unknown_value_error(text: str, what: str, known: Iterable[str], besides: str = "") -> ValueError:
     known = list(known)
-    near = difflib.get_close_matches(text.strip(), known, n=1, cutoff=ALIKE)
-    hint = f"，是不是“{near[0]}”？" if near else "。"
+    suggestions = difflib.get_close_matches(text.strip(), known, n=1, cutoff=MIN_SIMILARITY)
+    hint = f"，是不是“{suggestions[0]}”？" if suggestions else "。"
     others = f"可写：{'、'.join(known)}{besides}" if len(known) <= LISTED else "“sage-lab vocabulary --chinese”列出全部"
     return ValueError(f"“{text}”不是{what}{hint}{others}")

@@ -1,4 +1,4 @@
-"""The Chinese words for those of the library and of the resources, read from resources/zh-CN/."""
+"""The Chinese translations of keywords, arguments and values, read from resources/zh-CN/."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from robot import running
 from sage_cli.data import shipped
 
 CHINESE = shipped("resources/zh-CN")
-VALUE = re.compile(r"\\\{(\w+)\\\}")
-"""A value in a sentence that was escaped for a pattern."""
+PLACEHOLDER = re.compile(r"\\\{(\w+)\\\}")
+"""Matches a ``{name}`` placeholder in a regex-escaped message."""
 
 
 @dataclass(frozen=True)
 class Words:
-    """Chinese by English; but ``units`` are Robot's unit by the Chinese one, and former words have today's."""
+    """English-to-Chinese tables. ``units`` maps Chinese to Robot's units; ``former_*`` map old names to current."""
 
     keywords: dict[str, tuple[str, str]]
     """Name and documentation of each keyword, by its English name."""
@@ -49,9 +49,9 @@ def words() -> Words:
 
 @cache
 def words_of_resource(name: str) -> dict[str, str]:
-    """The Chinese keyword by the English one that it runs, for a resource such as ``cluster.resource``.
+    """Map the English keywords of a resource, such as ``cluster.resource``, to their Chinese wrappers.
 
-    Empty when the resource has no Chinese one.
+    Empty if the resource has no Chinese version.
     """
     path = CHINESE / name
     if not path.exists():
@@ -66,21 +66,21 @@ def in_chinese(message: str) -> str:
     if message in known:
         return known[message]
     for sentence, chinese in _sentences():
-        if found := sentence.fullmatch(message):
-            return chinese.format(**{name: in_chinese(value) for name, value in found.groupdict().items()})
+        if match := sentence.fullmatch(message):
+            return chinese.format(**{name: in_chinese(value) for name, value in match.groupdict().items()})
     return message
 
 
 @cache
 def _names() -> dict[str, str]:
-    """States and faults; where a node and its supervisor say one word, both mean the same."""
+    """Translations of faults and states. A node state and a supervisor state of the same name share one."""
     return {**words().faults, **words().states, **words().supervised_states}
 
 
 @cache
 def _sentences() -> list[tuple[re.Pattern[str], str]]:
     return [
-        (re.compile(VALUE.sub(r"(?P<\1>.+?)", re.escape(english)), re.DOTALL), chinese)
+        (re.compile(PLACEHOLDER.sub(r"(?P<\1>.+?)", re.escape(english)), re.DOTALL), chinese)
         for english, chinese in _read("messages.yaml").items()
     ]
 
