@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class CleanupListener:
-    """Ends what a test has started. It comes after the listeners that collect evidence."""
+    """Runs a test's cleanups. Must come after the listeners that collect evidence."""
 
     ROBOT_LISTENER_API_VERSION = 3
 

@@ -1,4 +1,4 @@
-"""Finds in a dry run what Robot does not: missing files, wrong options of faults, and misspelt argument names."""
+"""Extra dry-run checks: missing files, invalid fault options and misspelt argument names."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.libraries.BuiltIn import BuiltIn
 
 NAMED = re.compile(r"([\w -]+?)([=\uff1d])")
-ALIKE = 0.75
+MIN_SIMILARITY = 0.75
 
 
 def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: result.Keyword) -> None:
@@ -38,23 +38,25 @@ def check(data: running.Keyword, keyword: running.LibraryKeyword, outcome: resul
 
 @lru_cache(maxsize=8)
 def _converters(library: running.TestLibrary) -> Any:  # noqa: ANN401 - Robot has no public type for them
-    """Robot inspects every converter again for each call of a keyword, which takes most of a dry run's time."""
+    """Cache a library's converters. Robot rebuilds them for each keyword call, which dominates a dry run's time."""
     return library.converters
 
 
 def _misspelt(data: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:
-    """A cell ``name=value`` whose name is nearly that of an argument. Robot passes it on as a positional value."""
+    """Describe a ``name=value`` cell with a misspelt name, which Robot would pass on as a positional value."""
     spec = keyword.args
     names = [*spec.positional_or_named, *spec.named_only]
     for position, cell in enumerate(data.args):
-        found = NAMED.match(str(cell))
+        match = NAMED.match(str(cell))
         is_free_text = position < spec.minargs or (spec.var_positional and not has_failed)
-        if found and found[2] != "=" and found[1] in names and position >= spec.minargs:
-            return f"'{cell}' is not read as the argument '{found[1]}'"
-        if not found or found[1] in names or is_free_text or spec.var_named:
+        if match and match[2] != "=" and match[1] in names and position >= spec.minargs:
+            return f"'{cell}' is not read as the argument '{match[1]}'"
+        if not match or match[1] in names or is_free_text or spec.var_named:
             continue
-        if near := difflib.get_close_matches(found[1].lower(), names, n=1, cutoff=0.6 if has_failed else ALIKE):
-            return f"unknown argument '{found[1]}'; did you mean '{near[0]}'?"
+        if similar := difflib.get_close_matches(
+            match[1].lower(), names, n=1, cutoff=0.6 if has_failed else MIN_SIMILARITY
+        ):
+            return f"unknown argument '{match[1]}'; did you mean '{similar[0]}'?"
         if has_failed and spec.named_only:
-            return f"unknown argument '{found[1]}'. Arguments are: {', '.join(names)}"
+            return f"unknown argument '{match[1]}'. Arguments are: {', '.join(names)}"
     return ""

@@ -1,4 +1,4 @@
-"""Finds what Windows editors and Chinese input methods put into a suite, and Robot misreads or cannot read."""
+"""Finds encodings and characters from Windows editors and Chinese input methods that Robot cannot read correctly."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from sage_cli.characters import INVISIBLE, SPACES, correction, describe
 SUFFIXES = (".robot", ".resource")
 
 _SINGLE_SPACE = rf"(?<!\s)([{SPACES}])(?!\s)"
-"""Robot needs two spaces between cells, however wide one looks."""
+"""Matches a lone special space. However wide it looks, Robot needs two spaces between cells."""
 _LIKELY_CAUSES = re.compile(
     rf"{_SINGLE_SPACE}|([{INVISIBLE}\uff1d\uff03\uff04\uff5b\uff5d\uff3b\uff3d\u3010\u3011\u201c\u201d\uff0d\u2013\u2014])"
 )
@@ -31,7 +31,7 @@ _DOCUMENTATION = re.compile(r"\s*\[?(?:Documentation|说明|用例集说明|用�
 
 
 def likely_cause(source: Path | None, line: int | None) -> str:
-    """A sentence on a look-alike character in a step that Robot refused; empty when it has none."""
+    """Describe a look-alike character in a step that Robot rejected. Empty if there is none."""
     try:
         lines = source.read_text(encoding="utf-8-sig").splitlines()[line - 1 :] if source and line else []
     except (OSError, UnicodeDecodeError):
@@ -39,18 +39,18 @@ def likely_cause(source: Path | None, line: int | None) -> str:
     for offset, text in enumerate(lines):
         if offset and not text.lstrip().startswith("..."):
             break
-        if found := _LIKELY_CAUSES.search(_COMMENT.sub("", text)):
-            return f"The line {_about(found)}"
+        if match := _LIKELY_CAUSES.search(_COMMENT.sub("", text)):
+            return f"The line {_explain(match)}"
     return ""
 
 
 def mistakes_in(paths: Iterable[Path]) -> list[tuple[Path, int, str]]:
     """File, line and cause of each mistake in these suites, directories of suites, and the resources they import."""
-    waiting = [file for path in paths for file in _suites_in(path)]
+    pending = [file for path in paths for file in _suites_in(path)]
     seen: set[Path] = set()
-    found = []
-    while waiting:
-        file = waiting.pop(0)
+    mistakes = []
+    while pending:
+        file = pending.pop(0)
         if file.resolve() in seen:
             continue
         seen.add(file.resolve())
@@ -58,17 +58,17 @@ def mistakes_in(paths: Iterable[Path]) -> list[tuple[Path, int, str]]:
             raw = file.read_bytes()
         except OSError:  # Robot reports it
             continue
-        if wrong := _wrong_encoding(raw):
-            found.append((file, *wrong))
+        if encoding_error := _wrong_encoding(raw):
+            mistakes.append((file, *encoding_error))
             continue
         lines = raw.decode("utf-8-sig").splitlines()
-        found += [(file, *mistake) for mistake in _mistakes(lines)]
-        waiting += _imports(file, lines)
-    return found
+        mistakes += [(file, *mistake) for mistake in _mistakes(lines)]
+        pending += _imports(file, lines)
+    return mistakes
 
 
 def _suites_in(path: Path) -> list[Path]:
-    """As Robot finds them: in a directory it passes over names that begin with a dot or an underscore."""
+    """List the suite files under a path. Like Robot, skip names that begin with a dot or an underscore."""
     if not path.is_dir():
         return [path] if path.suffix.lower() in SUFFIXES else []
     entries = [one for one in sorted(path.iterdir()) if one.stem == "__init__" or not one.name.startswith((".", "_"))]
@@ -76,7 +76,7 @@ def _suites_in(path: Path) -> list[Path]:
 
 
 def _imports(file: Path, lines: list[str]) -> list[Path]:
-    names = [found[1] for line in lines if (found := _IMPORT.match(line))]
+    names = [match[1] for line in lines if (match := _IMPORT.match(line))]
     here = file.parent.absolute()
     paths = [here / name.replace("${CURDIR}", str(here)).replace("${EXECDIR}", str(Path.cwd())) for name in names]
     return [path for path in paths if path.suffix.lower() in SUFFIXES]
@@ -100,13 +100,13 @@ def _mistakes(lines: list[str]) -> Iterator[tuple[int, str]]:
             is_code = not section[1].lower().startswith(_WITHOUT_CODE)
         if not line.lstrip().startswith("..."):
             is_documentation = bool(_DOCUMENTATION.match(line))
-        # Before the first section all is a comment to Robot, also a mistyped header.
+        # Robot treats everything before the first section as a comment, even a mistyped header.
         is_header = bool(re.match(rf"[\s{INVISIBLE}]*[\uff0a*]{{3}}", line))
-        if (is_code or is_header) and not is_documentation and (found := _ALWAYS_WRONG.search(_COMMENT.sub("", line))):
-            yield number, f"the line {_about(found)}"
+        if (is_code or is_header) and not is_documentation and (match := _ALWAYS_WRONG.search(_COMMENT.sub("", line))):
+            yield number, f"the line {_explain(match)}"
 
 
-def _about(found: re.Match[str]) -> str:
-    character = found[found.lastindex or 0]
+def _explain(match: re.Match[str]) -> str:
+    character = match[match.lastindex or 0]
     fix = "type one ordinary space between words, two or more between cells" if character.isspace() else ""
     return f"has the character {describe(character)}; {fix or correction(character)}"

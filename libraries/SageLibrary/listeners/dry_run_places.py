@@ -15,11 +15,11 @@ from SageLibrary.listeners.keyword_suggestions import with_suggestions
 REPEATED = re.compile(r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: ")
 ARGUMENT = r"\1: "  # what is wrong with its value follows
 MISREAD = re.compile(r"No keyword with name |Keyword '.*' expected |ValueError: Argument ")
-"""How Robot's errors begin when a line is not what it can run."""
+"""Matches the start of Robot's errors for a line that it cannot run."""
 
 
 class PlacesListener:
-    """In a dry run, adds its place to each error of a test; a real run has it in the log.
+    """Adds file and line to each error in a dry run. A real run has them in the log.
 
     An error that a look-alike character probably caused gets place and cause in a real run too.
     """
@@ -27,19 +27,19 @@ class PlacesListener:
     ROBOT_LISTENER_API_VERSION = 3
 
     def __init__(self) -> None:
-        self._in_suites: list[list[str]] = []
-        self._found: list[str] = []
+        self._setup_errors: list[list[str]] = []
+        self._errors: list[str] = []
 
     def start_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
-        """What is found now is of the suite's setup."""
-        self._in_suites.append([])
-        self._found = self._in_suites[-1]
+        """Attribute errors to the suite's setup until a test starts."""
+        self._setup_errors.append([])
+        self._errors = self._setup_errors[-1]
 
     def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
-        self._in_suites.pop()
+        self._setup_errors.pop()
 
     def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
-        self._found = []
+        self._errors = []
 
     def end_library_keyword(
         self, data: running.Keyword, keyword: running.LibraryKeyword, result: result.Keyword
@@ -49,22 +49,22 @@ class PlacesListener:
         self.end_keyword(data, result)
 
     def end_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
-        """Keep a mistake and its place, once: those around it only repeat it."""
+        """Record an error and its location for the innermost keyword only; outer keywords just repeat it."""
         if not result.failed or _has_failed_part(result):
             return
         if BuiltIn().dry_run_active:
-            self._found.append(_located(data, REPEATED.sub(ARGUMENT, with_suggestions(result.message))))
+            self._errors.append(_located(data, REPEATED.sub(ARGUMENT, with_suggestions(result.message))))
         elif MISREAD.match(result.message) and (cause := likely_cause(data.source, data.lineno)):
-            self._found.append(f"{place(data.source, data.lineno)}: {cause}")
+            self._errors.append(f"{place(data.source, data.lineno)}: {cause}")
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         if not result.failed:
             return
-        setups = [mistake for suite in self._in_suites for mistake in suite]
+        setups = [mistake for suite in self._setup_errors for mistake in suite]
         if not BuiltIn().dry_run_active:
-            result.message = "\n".join([result.message, *setups, *self._found])
-        elif setups or self._found:
-            result.message = "\n".join([*setups, *self._found])
+            result.message = "\n".join([result.message, *setups, *self._errors])
+        elif setups or self._errors:
+            result.message = "\n".join([*setups, *self._errors])
         else:
             result.message = _located(data, result.message)
 
@@ -80,7 +80,7 @@ def _has_failed_part(result: result.Keyword) -> bool:
 
 
 def place(source: Path | None, line: int | None) -> str:
-    """``file:line``, relative to the working directory where the file is below it."""
+    """Format ``file:line``, with a relative path if the file is under the working directory."""
     if source is None:
         return "unknown place"
     try:

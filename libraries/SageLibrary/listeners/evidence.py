@@ -1,4 +1,4 @@
-"""Records each test for the run's page, and keeps the evidence of one that failed."""
+"""Records each test for the run's report, and collects evidence for failed tests."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class EvidenceListener:
-    """Records every test for the page at the end of the run; of one that has a lab, what happened on it meanwhile."""
+    """Records every test for the report, including the events in its lab if it has one."""
 
     ROBOT_LISTENER_API_VERSION = 3
 
@@ -58,11 +58,11 @@ class EvidenceListener:
                 self._recorder.use(self._context.lab_description)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
-        """End the test's recording. One that failed leaves a bundle, which its message names."""
+        """End the test's recording. For a failed test, write an evidence bundle and add its path to the message."""
         if BuiltIn().dry_run_active:
             return
         self._results = self._context.results()
-        # That of an earlier run in the same directory would be taken for this one's.
+        # Evidence from an earlier run in the same directory would be mistaken for this run's.
         shutil.rmtree(self._results / evidence_name(result.full_name), ignore_errors=True)
         lab = self._context.lab if self._recording and self._context.has_lab else None
         files = Files.of(lab.config_path, lab.directory) if lab else None
@@ -74,9 +74,9 @@ class EvidenceListener:
             logger.info(picture, html=True)
         if result.message.startswith(SETUP_FAILED) and APPLICATION in data.parent.metadata and self._context.failures:
             return  # the first test has the evidence
-        if result.failed and not LEFT_OUT.match(result.message):  # else Ctrl-C takes as long as all tests to come
+        if result.failed and not LEFT_OUT.match(result.message):  # or Ctrl-C would wait for each remaining test
             self._context.failures.append(result.message)
-            self._leave_bundle(lab, self._results / evidence_name(result.full_name), test, result)
+            self._write_bundle(lab, self._results / evidence_name(result.full_name), test, result)
         elif result.passed:
             with TemporaryDirectory() as directory:
                 collect(lab, Path(directory), test.recording.begin, [LOG])
@@ -94,7 +94,7 @@ class EvidenceListener:
             self._record(test.name, test, None)
 
     def _describe_run(self, suite: result.TestSuite) -> None:
-        """Let the run last from its first setup to its last teardown, as on the console."""
+        """Set the run's duration from the first setup to the last teardown, to match the console."""
         while suite.parent is not None:
             suite = suite.parent
         if (run := self._recorder.run) and suite.start_time:
@@ -116,13 +116,13 @@ class EvidenceListener:
         )
 
     def _failed_setup(self, test: result.TestCase) -> float | None:
-        """When the setup began that failed in one of the test's suites; None when none did."""
+        """The start time of the failed suite setup above this test, or None if no setup failed."""
         suite = test.parent
         while suite is not None and not (suite.has_setup and suite.setup.failed):
             suite = suite.parent
         return None if suite is None else self._suites_began.get(suite.id)
 
-    def _leave_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
+    def _write_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
         begin, results = test.recording.begin, self._context.results()
         collect(lab, directory, begin)
         status = directory / "status.json"
@@ -145,14 +145,14 @@ class EvidenceListener:
 
 def _failed_step(data: running.TestCase, result: result.TestCase) -> str:
     """The first step of the test itself that failed, with its place."""
-    for step, ended in zip(data.body, result.body, strict=False):
-        if ended.failed and isinstance(step, running.Keyword) and step.source:
+    for step, outcome in zip(data.body, result.body, strict=False):
+        if outcome.failed and isinstance(step, running.Keyword) and step.source:
             return called(os.path.relpath(step.source), step.lineno, (step.name, *map(str, step.args)))
     return ""
 
 
 def _messages(lab: Lab, directory: Path, begin: float) -> list[Moment]:
-    """All messages since then: those of the nodes, as they were collected there, and those of this machine's files."""
+    """All messages since ``begin``, from the collected node logs and the local event files."""
     copy_events(lab, directory)
     return moments(directory, _time_of_day(begin - 1), {node.cluster_address: node.name for node in lab.nodes})
 

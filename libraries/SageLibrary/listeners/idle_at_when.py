@@ -1,4 +1,4 @@
-"""The negative control of a suite: at each `When`, operations of the managers do nothing and say that they worked."""
+"""A suite's negative control: during `When` steps, operations do nothing but report success."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ import os
 from robot import result, running
 
 NOTHING_TO_DO = "idempotent"
-"""The tag of tests in which nothing has to happen, as all has happened before."""
+"""The tag of tests whose operation is expected to change nothing."""
 IDLE = "SAGE_IDLE"
-"""Set in the environment while the managers are to do nothing; `sage_test.running.negative_control` has these."""
+"""The environment variable that disables the managers of `sage_test.running.negative_control`."""
 
 
 class IdleAtWhen:
-    """Sets IDLE during each `When` and the `And`s after it, and skips tests in which that shows nothing."""
+    """Sets IDLE during each `When` step and its `And` steps. Skips tests for which this proves nothing."""
 
     ROBOT_LISTENER_API_VERSION = 3
 
     def start_test(self, data: running.TestCase, _result: result.TestCase) -> None:
-        """Leave out a test that does nothing to judge."""
+        """Skip a test that is idempotent or has no `When` step."""
         if NOTHING_TO_DO in data.tags:
             reason = "nothing has to happen in it"
-        elif not any(_word_of(step) == "when" for step in data.body):
+        elif not any(_prefix_of(step) == "when" for step in data.body):
             reason = "it has no step that begins with When"
         else:
             return
@@ -29,22 +29,22 @@ class IdleAtWhen:
         data.body.create_keyword("Skip", args=[reason])
 
     def start_keyword(self, data: running.Keyword, _result: result.Keyword) -> None:
-        """Switch at the words Given, When and Then. A teardown needs managers that work, wherever the test ended."""
+        """Set or clear IDLE at Given, When and Then. Always clear it for a teardown, which needs working managers."""
         if isinstance(data.parent, running.TestCase):
-            word = "then" if data.type == data.TEARDOWN else _word_of(data)
-            if word in {"given", "when", "then"}:
-                self._let_idle(word == "when")
+            prefix = "then" if data.type == data.TEARDOWN else _prefix_of(data)
+            if prefix in {"given", "when", "then"}:
+                self._set_idle(prefix == "when")
 
     def end_test(self, _data: running.TestCase, _result: result.TestCase) -> None:
-        """The next test begins with managers that work."""
-        self._let_idle(False)
+        """Clear IDLE for the next test."""
+        self._set_idle(False)
 
-    def _let_idle(self, idle: bool) -> None:
+    def _set_idle(self, idle: bool) -> None:
         if idle:
             os.environ[IDLE] = "yes"
         else:
             os.environ.pop(IDLE, None)
 
 
-def _word_of(step: object) -> str:
+def _prefix_of(step: object) -> str:
     return str(getattr(step, "name", None) or "").partition(" ")[0].lower()

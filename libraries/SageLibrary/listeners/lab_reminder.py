@@ -1,4 +1,4 @@
-"""Names a lab that stays up because no suite has left it."""
+"""Reminds the user of a lab that is still up because no suite called `Leave The Lab`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ class LabReminder:
         self._context = context
 
     def close(self) -> None:
-        """The run is over."""
+        """Print the reminder if this run's lab is still up."""
         if self._context.has_lab and self._context.owns_lab:
-            end = how_to_end(self._context.lab.name)
-            logger.console(f"The lab stays up: no suite said 'Leave The Lab' in its teardown. Take it down with: {end}")
+            down = how_to_end(self._context.lab.name)
+            logger.console(
+                f"The lab stays up: no suite said 'Leave The Lab' in its teardown. Take it down with: {down}"
+            )

@@ -1,4 +1,4 @@
-"""Lets a cell such as ``a node with label zone=east`` be a value where a keyword takes any named argument."""
+"""Keeps Robot from reading a cell such as ``a node with label zone=east`` as a named argument."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import re
 from robot import result, running
 
 SENTENCE = re.compile(r"^([^=\\{]*[\s][^=\\{]*)=")
-"""What stands before the first ``=`` has a space, so it is not the name of a fault's option."""
+"""Matches a cell with a space before its first ``=``, which therefore cannot be a fault option."""
 
 
 class LiteralEqualsListener:
-    """Escapes that ``=``; Robot would take the cell for a named argument."""
+    """Escapes the ``=`` in a phrase, which Robot would otherwise read as a named argument."""
 
     ROBOT_LISTENER_API_VERSION = 3
 

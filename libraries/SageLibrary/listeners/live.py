@@ -1,4 +1,4 @@
-"""What runs at this moment, in a file of the lab's directory, for `sage-lab watch`."""
+"""Writes the current test and step to a file in the lab's directory, for `sage-lab watch`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class LiveListener:
-    """Writes the file anew whenever a test or one of its steps begins."""
+    """Rewrites the progress file whenever a test or one of its steps begins."""
 
     ROBOT_LISTENER_API_VERSION = 3
 
@@ -47,8 +47,8 @@ class LiveListener:
 
     def end_test(self, _: running.TestCase, result: result.TestCase) -> None:
         self._run |= {"test": "", "step": ""}
-        for count, so in (("passed", result.passed), ("failed", result.failed), ("skipped", result.skipped)):
-            self._run[count] += so
+        for counter, applies in (("passed", result.passed), ("failed", result.failed), ("skipped", result.skipped)):
+            self._run[counter] += applies
         self._write()
 
     def close(self) -> None:

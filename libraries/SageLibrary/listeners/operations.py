@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from SageLibrary.context import Context
 
 EVENTS = 400
-BY_OTHERS = {"decided", "repairing", "repaired", "simulated failure"}
-"""Events after which a node's Ray changed by another's doing."""
+EXTERNAL_CHANGES = {"decided", "repairing", "repaired", "simulated failure"}
+"""Journal events showing that something other than the operation changed a node's Ray."""
 
 
 class OperationCheck:
-    """Looks at all nodes once after each operation; what is wrong is kept until the test ends."""
+    """Inspects all nodes after each operation, and collects the problems until the test ends."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -37,17 +37,17 @@ class OperationCheck:
         self._problems: list[str] = []
 
     def begin(self) -> None:
-        """An operation begins. What was seen last still holds, unless something else was done to the nodes since."""
+        """Record the state before an operation. Reuses the last snapshot if the nodes have not changed since."""
         if self._seen is None:
-            self._look()
+            self._take_snapshot()
         self._wanted = Membership(self._context.cluster.config.path).wanted()
         self._began = time.monotonic()
 
     def end(self, *, broke: bool = False, changed: bool) -> None:
-        """A keyword ended: judge the operation or the status that it brought, if any.
+        """Check the operation result or the status, if any, of the keyword that has just ended.
 
-        ``changed``: it may have done more to the nodes than that, and what was seen on them no longer holds.
-        ``broke``: it broke something after the operation, so the nodes no longer show what the operation did.
+        ``changed``: the keyword may have changed the nodes in other ways, so the snapshot is outdated.
+        ``broke``: the keyword broke something after the operation, so the nodes no longer show what the operation did.
         """
         result, status = self._context.last_result, self._context.last_status
         try:
@@ -61,39 +61,39 @@ class OperationCheck:
                 self._seen = None
 
     def forget(self) -> None:
-        """What was seen on the nodes no longer holds."""
+        """Discard the snapshot of the nodes."""
         self._seen = None
 
     def problems(self) -> list[str]:
         """The problems since the last call."""
-        found, self._problems = self._problems, []
-        return found
+        problems, self._problems = self._problems, []
+        return problems
 
-    def _look(self) -> Looks:
+    def _take_snapshot(self) -> Looks:
         self._seen_at = time.monotonic()
         self._seen = self._context.look()
         return self._seen
 
     def _judge_operation(self, result: OperationResult, broke: bool) -> None:
         if self._context.managers_by_command:  # the result itself comes from the nodes
-            self._look()
+            self._take_snapshot()
             return
         seconds, before = time.monotonic() - self._began, self._seen if self._began else None
-        found: list[str] = []
+        problems: list[str] = []
         if self._began and hasattr(self._context.cluster, "operations"):
             events = [e for e in last_events(self._context.operations, EVENTS) if e["monotonic"] >= self._seen_at]
-            if any(event["event"] in BY_OTHERS for event in events):
+            if any(event["event"] in EXTERNAL_CHANGES for event in events):
                 before = None
-            found += wrong_in_journal(result, [e for e in events if e["monotonic"] >= self._began], seconds)
-            found += wrong_beside_configuration(result, self._context.cluster.config, self._wanted)
+            problems += wrong_in_journal(result, [e for e in events if e["monotonic"] >= self._began], seconds)
+            problems += wrong_beside_configuration(result, self._context.cluster.config, self._wanted)
         if not broke:
-            found += wrong_on_nodes(result, before, self._look())
-        self._problems += [f"after '{result.operation}' {problem}" for problem in found]
+            problems += wrong_on_nodes(result, before, self._take_snapshot())
+        self._problems += [f"after '{result.operation}' {problem}" for problem in problems]
 
     def _judge_status(self, status: ClusterStatus) -> None:
-        """Only a status that contradicts what was seen before and what is seen now, twice, is wrong."""
+        """Report a status only if it contradicts both the old and a new snapshot, and a second status does too."""
         if self._seen is not None and not list(wrong_in_status(status, self._seen)):
             return
-        if list(wrong_in_status(status, self._look())):
-            again = self._context.cluster.status_cluster()
-            self._problems += wrong_in_status(again, self._look())
+        if list(wrong_in_status(status, self._take_snapshot())):
+            second_status = self._context.cluster.status_cluster()
+            self._problems += wrong_in_status(second_status, self._take_snapshot())

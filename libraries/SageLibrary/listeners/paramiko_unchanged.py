@@ -1,11 +1,11 @@
-"""SSHLibrary changes paramiko for the whole process when it is imported, and the judged managers use it too."""
+"""Undoes SSHLibrary's process-wide patch of paramiko, which the managers under test also use."""
 
 from __future__ import annotations
 
 import paramiko
 
 ORIGINAL = "_orig_start_client"
-"""Where SSHLibrary (3.8) keeps the method of a transport that it replaced."""
+"""The attribute in which SSHLibrary (3.8) saves the Transport method that it replaces."""
 
 
 class ParamikoListener:
@@ -14,12 +14,12 @@ class ParamikoListener:
     ROBOT_LISTENER_API_VERSION = 3
 
     def __init__(self) -> None:
-        _take_back()
+        _restore_paramiko()
 
     def library_import(self, *_: object) -> None:
-        _take_back()
+        _restore_paramiko()
 
 
-def _take_back() -> None:
+def _restore_paramiko() -> None:
     if original := getattr(paramiko.Transport, ORIGINAL, None):
         paramiko.Transport.start_client = original  # type: ignore[method-assign]

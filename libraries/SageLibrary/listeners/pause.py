@@ -1,4 +1,4 @@
-"""A run that waits where a step failed, with everything as it is, until a person has looked: PAUSE_ON_FAIL=1."""
+"""With PAUSE_ON_FAIL=1, pauses the run at a failed step so that the user can inspect the lab."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from SageLibrary.context import Context
 
 
 class PauseListener:
-    """Pauses after each step of a test that failed, before its teardown."""
+    """Pauses after each failed step, before the test's teardown."""
 
     ROBOT_LISTENER_API_VERSION = 3
 
@@ -25,7 +25,7 @@ class PauseListener:
         self._context = context
 
     def end_body_item(self, data: BodyItem, result: BodyItem) -> None:
-        """Wait for Enter when this is a failed step of a test: a keyword, or a FOR or IF with what failed in it."""
+        """Wait for Enter if a top-level step of a test has failed: a keyword, a FOR or an IF."""
         if not (os.environ.get(keep_lab.PAUSE) and result.failed and isinstance(data.parent, running.TestCase)):
             return
         logins = ""
@@ -38,11 +38,11 @@ class PauseListener:
         with self._supervisor_held():
             name = result.name if result.type in result.KEYWORD_TYPES else result.type.partition("/")[0]
             logger.warn(f"'{name}' failed: {result.message}\nEverything stays as it is; Enter goes on.{logins}")
-            sys.__stdin__.readline()  # type: ignore[union-attr]  # there is one
+            sys.__stdin__.readline()  # type: ignore[union-attr]  # stdin exists
 
     @contextmanager
     def _supervisor_held(self) -> Iterator[None]:
-        """Ends the supervisor while the run is paused, so that it does not repair what is being inspected."""
+        """Suspend the supervisor while the run is paused, so that it does not repair what is being inspected."""
         supervision = getattr(self._context.cluster, "supervision", None) if self._context.has_lab else None
         if not (supervision and supervision.is_running()):
             yield

@@ -1,4 +1,4 @@
-"""Keeps a recording of each test of a run, and writes the run's page when it ends: what a listener calls."""
+"""Records each test of a run for a listener, and writes the report when the run ends."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from SageLibrary.observers.evidence import Files
 from SageLibrary.observers.timeline import Timeline
 
 
-class Found(TypedDict, total=False):
-    """Where a test and its failure are to be found: what `RecordedTest` has of these names."""
+class Location(TypedDict, total=False):
+    """The fields of `RecordedTest` that locate a test and its failure."""
 
     source: str
     line: int
@@ -28,21 +28,21 @@ class Found(TypedDict, total=False):
 
 
 class Recorder:
-    """One for a run. Not for threads: Robot calls a listener from one."""
+    """Records one run. Not thread-safe, since Robot calls listeners from a single thread."""
 
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
         self.run: Run | None = None
 
     def start_test(self, name: str, suite: str) -> None:
-        """A test begins now. ``suite`` is the full name of its suite; the first one's first part names the run."""
+        """Start recording a test. ``suite`` is the full suite name; the first top-level suite names the run."""
         if self.run is None:
             time_of_day = datetime.now(UTC).isoformat(timespec="seconds")
             self.run = Run(suite.partition(".")[0], time_of_day, about=about())
         self._timeline.start_test(name)
 
     def use(self, lab: str) -> None:
-        """The tests from now on use this lab, named as people know it."""
+        """Record the description of the lab that the following tests use."""
         if self.run:
             self.run.about["Lab"] = lab
 
@@ -55,11 +55,11 @@ class Recorder:
         files: Files | None,
         *,
         failed_setup: float | None = None,
-        **found: Unpack[Found],
+        **location: Unpack[Location],
     ) -> RecordedTest:
-        """The test ended now. ``status`` is Robot's; ``files`` is None while there is no lab.
+        """Finish a test's recording. ``status`` is Robot's status; ``files`` is None without a lab.
 
-        ``failed_setup`` is when the suite setup began (seconds, monotonic) whose failure is this test's.
+        ``failed_setup`` is the monotonic start time of the suite setup that made this test fail.
         Raises RuntimeError when no test was started.
         """
         if self.run is None:
@@ -69,12 +69,12 @@ class Recorder:
         outputs = self._timeline.outputs(failed_setup or begin) if status == "FAIL" else ()
         self._timeline.end_test()
         test = RecordedTest.of(name, suite, outcome_of(status, message), message, recording)
-        test = replace(test, outputs=outputs, **found)
+        test = replace(test, outputs=outputs, **location)
         self.run.tests.append(test)
         return test
 
     def close(self, directory: Path) -> Path | None:
-        """Write run.html and what it is made of into ``directory``; returns it, None when no test was recorded."""
+        """Write run.html and its data into ``directory``. Returns its path, or None if no test was recorded."""
         if self.run is None or not self.run.tests:
             return None
         self.run.put_in_rays_times(self._timeline.ray)

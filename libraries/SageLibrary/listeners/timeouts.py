@@ -40,7 +40,7 @@ class TimeoutListener:
         keyword.timeout = _scaled(keyword.timeout)
 
     def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        """Scale the time for retries; a number of retries stays."""
+        """Scale the retry timeout. A retry count is left unchanged."""
         if keyword.full_name != RETRYING:
             return
         self._written_arguments.append(data.args)
@@ -58,7 +58,7 @@ class TimeoutListener:
 
 
 def _scaled(limit: str | None) -> str | None:
-    """A time as Robot Framework writes it, for this lab; what is no time, such as NONE or a variable, stays."""
+    """Scale a Robot time string by the slowdown. Other values, such as NONE or a variable, are left unchanged."""
     try:
         return f"{scaled(float(convert_time(limit))):g} s" if limit else limit  # type: ignore[arg-type]  # a number
     except ValueError:

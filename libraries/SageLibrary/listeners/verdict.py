@@ -1,4 +1,4 @@
-"""Completes the verdict of a test by what its own steps do not check."""
+"""Adds the checks that apply to every test: residue on the nodes, and the truth of operation results."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ if TYPE_CHECKING:
     from SageLibrary.context import Context
 
 ROBOT_TIMEOUT = re.compile(r"(Setup failed:\s*)?(Test|Keyword) timeout .* exceeded\.")
-LEFT_BY = {
+RESIDUE_ERRORS = {
     Origin.TEST: (AssertionError, "the test left behind"),
     Origin.LAB: (InfraError, "a fault was healed, and the lab left behind"),
     Origin.UNKNOWN: (InconclusiveError, "it is unknown who left behind"),
 }
-"""What kind of failure something left behind is, and how its message begins; the most severe first."""
+"""The error type and message prefix for each origin of residue, most severe first."""
 
 
 class VerdictListener:
-    """Fails a test that leaves residue, or whose operations reported what the nodes do not show.
+    """Fails a test that leaves residue, or whose operation results contradict the nodes.
 
     It has to come before the listeners that record or count results.
     """
@@ -48,7 +48,7 @@ class VerdictListener:
         self._cleanups = 0
 
     def start_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
-        """Before an operation the nodes are looked at, unless it is known how they are."""
+        """Take a snapshot of the nodes before an operation, unless the last one is still valid."""
         if OPERATION in keyword.tags and self._context.has_lab:
             self._operations.begin()
 
@@ -60,8 +60,8 @@ class VerdictListener:
         self._operations.end(broke=broke, changed=broke or not (OPERATION in keyword.tags or "Should" in keyword.name))
 
     def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
-        """Note how the nodes are."""
-        self._context.last_result = None  # that of an earlier test proves nothing in this one
+        """Record the state of the nodes before the test."""
+        self._context.last_result = None  # an earlier test's result proves nothing in this test
         self._began_with_lab = self._context.has_lab
         if self._began_with_lab:
             self._residue.begin(self._context.lab, data.parent.full_name)
@@ -71,14 +71,14 @@ class VerdictListener:
             self._operations.forget()
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
-        """Add what was found to the test's message. A test that is infra or inconclusive gets that as a tag."""
+        """Add any problems to the test's message, and tag the test if its verdict is infra or inconclusive."""
         if BuiltIn().dry_run_active:
             return
         if data.template:
             _name_rows(data, result)
         if self._began_with_lab and self._context.has_lab:
             self._excuse_timeout(result)
-            self._look_for_residue(self._context.lab, result)
+            self._check_residue(self._context.lab, result)
             if problems := self._operations.problems():
                 _add_failure(result, AssertionError("\n".join(problems)))
         outcome = outcome_of(result.status, result.message)
@@ -86,32 +86,34 @@ class VerdictListener:
             result.tags.add(f"verdict-{outcome.value}")
 
     def _excuse_timeout(self, result: result.TestCase) -> None:
-        """Robot's own timeouts do not pass through `SageLibrary.run_keyword`."""
+        """Check whether CPU starvation explains a Robot timeout, which bypasses `SageLibrary.run_keyword`."""
         if result.failed and ROBOT_TIMEOUT.fullmatch(result.message):
             error = AssertionError(result.message)
             verdict = excused(error, self._context.pulse.lost_since(self._began), time.monotonic() - self._began)
             result.message = _as_raised(verdict)
 
-    def _look_for_residue(self, lab: Lab, result: result.TestCase) -> None:
+    def _check_residue(self, lab: Lab, result: result.TestCase) -> None:
         try:
-            left = self._residue.end(lab)
+            leaks = self._residue.end(lab)
         except LabError as error:
             problem: AssertionError = InfraError(f"the nodes could not be inspected after the test: {error}")
         else:
-            if not left:
+            if not leaks:
                 return
-            kind, begin = next(LEFT_BY[origin] for origin in LEFT_BY if origin in {leak.origin for leak in left})
-            problem = kind(f"{begin}: {'; '.join(map(str, left))}")
+            kind, prefix = next(
+                RESIDUE_ERRORS[origin] for origin in RESIDUE_ERRORS if origin in {leak.origin for leak in leaks}
+            )
+            problem = kind(f"{prefix}: {'; '.join(map(str, leaks))}")
         _add_failure(result, problem)
 
 
 def _name_rows(data: running.TestCase, result: result.TestCase) -> None:
     """Name the row in each failure of a table."""
     rows = []
-    for row, ended in zip(data.body, result.body, strict=False):
-        if ended.failed and row.source and row.source.suffix == ".robot":
+    for row, outcome in zip(data.body, result.body, strict=False):
+        if outcome.failed and row.source and row.source.suffix == ".robot":
             cells = row.args or (row.name,) if isinstance(row, running.Keyword) else ()
-            rows.append((called(os.path.relpath(row.source), row.lineno, cells), ended.message))
+            rows.append((called(os.path.relpath(row.source), row.lineno, cells), outcome.message))
     result.message = named(result.message, rows)
 
 
@@ -121,5 +123,5 @@ def _add_failure(result: result.TestCase, problem: AssertionError) -> None:
 
 
 def _as_raised(error: Exception) -> str:
-    """The message that a test has when a keyword raises this."""
+    """The test message that Robot would show for this error."""
     return str(ErrorDetails(error).message)
