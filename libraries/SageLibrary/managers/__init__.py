@@ -1,1 +1,1 @@
-"""Whom the suites judge: sage_cluster, another module with the same calls, or any program that has commands."""
+"""The cluster managers under test: sage_cluster, a module with the same API, or any command-line tool."""

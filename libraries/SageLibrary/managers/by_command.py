@@ -1,7 +1,7 @@
-"""Managers that are known by their commands alone, such as `ray up` or a script: a file says what to run.
+"""Command-based managers, such as `ray up` or a script. A YAML file lists the commands to run.
 
-Whether a command did its work is known from its exit status, then from the nodes and from Ray. That
-is done by `sage_cluster`'s own status, which reads process tables and needs nothing of who started them.
+A command is checked by its exit status, then against the nodes and Ray. The check uses `sage_cluster`'s status, which
+reads process tables and so works whichever tool started Ray.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ Verb = Literal[
     "start", "stop", "restart", "add", "remove", "start head", "stop head", "start workers", "stop workers",
     "restart workers",
 ]  # fmt: skip
-NEEDED: tuple[Verb, ...] = ("start", "stop")
+REQUIRED_VERBS: tuple[Verb, ...] = ("start", "stop")
 OUTPUT_LINES = 6
-"""How many lines of a failed command's output stand in its error."""
+"""The number of output lines in the error for a failed command."""
 
 
 class ManagersError(AssertionError):
@@ -44,7 +44,7 @@ class ManagersError(AssertionError):
 
 
 class Description(BaseModel):
-    """What such a file says: the commands, and the files that they read. Without one to restart, it is stop and start.
+    """A managers file: the commands and the files that they read. ``restart`` defaults to stop, then start.
 
     ``timeout`` is how many seconds a command may take, ``settle_timeout`` how many the nodes may take afterwards;
     ``ignores`` are keys of the lab's configuration that these managers have no counterpart for.
@@ -61,7 +61,7 @@ class Description(BaseModel):
 
     @classmethod
     def read(cls, path: Path) -> Description:
-        """Raises ManagersError with the file, the place and what should be there."""
+        """Load a managers file. Raises ManagersError with the file, the location and the expected content."""
         try:
             described = cls.model_validate(read_yaml(path)[1])
         except OSError as error:
@@ -69,18 +69,18 @@ class Description(BaseModel):
         except YamlFileError as error:
             raise ManagersError(str(error)) from error
         except ValidationError as error:
-            wrong = "; ".join(f"{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors())
-            raise ManagersError(f"{path}: {wrong}; docs/other-managers.md says what it needs") from error
-        if missing := [verb for verb in NEEDED if verb not in described.commands]:
+            problems = "; ".join(f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors())
+            raise ManagersError(f"{path}: {problems}; docs/other-managers.md says what it needs") from error
+        if missing := [verb for verb in REQUIRED_VERBS if verb not in described.commands]:
             raise ManagersError(f"{path}: commands has no {' and no '.join(missing)}")
         described.commands.setdefault("restart", "\n".join([described.commands["stop"], described.commands["start"]]))
         return described
 
 
 class ManagersByCommand:
-    """The calls of `sage_cluster.ClusterManager` that the suites use, each a command of the description.
+    """Implements the `sage_cluster.ClusterManager` methods that the suites use, by running the described commands.
 
-    A test that needs a command that is not there is skipped with that reason.
+    A test that needs a missing command is skipped.
     """
 
     def __init__(self, path: Path, config: ConfigManager, report: Report) -> None:
@@ -107,26 +107,26 @@ class ManagersByCommand:
         )
 
     def start_cluster(self, **_: float) -> OperationResult:
-        """Run the command for it, and see which nodes run."""
+        """Run the start command, and check that all nodes run."""
         return self._operate("start", [self._head, *self._workers()], NodeState.RUNNING)
 
     def stop_cluster(self, **_: float) -> OperationResult:
-        """Run the command for it, and see which nodes run no longer."""
+        """Run the stop command, and check that all nodes have stopped."""
         return self._operate("stop", [*self._workers(), self._head], NodeState.STOPPED)
 
     def clear(self) -> OperationResult:
-        """End whatever runs or was left, by the stop of `sage_cluster`, which does not ask who started it."""
+        """Remove all processes and leftovers with `sage_cluster`'s stop, which works whichever tool started them."""
         return self._observer.stop_cluster()
 
     def restart_cluster(self, *, rolling: bool = False) -> OperationResult:
-        """Run the command for it; they have none for a rolling one."""
+        """Run the restart command. Skips the test for a rolling restart, which has no command."""
         if rolling:
             raise SkipExecution(f"the managers {self._path.stem} have no command for a rolling restart")
         return self._operate("restart", [self._head, *self._workers()], NodeState.RUNNING)
 
     def scale_cluster(self, action: Literal["add", "remove"], address: str) -> OperationResult:
-        """Run the command for it; a worker stays in the configuration, or leaves it, when the command did its work."""
-        self._need(action)
+        """Run the add or remove command. The configuration changes only for workers on which it succeeded."""
+        self._skip_without(action)
         workers = [(worker.host, worker.port) for worker in parse_workers(address)]
         new = [worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)]
         wanted = NodeState.RUNNING if action == "add" else NodeState.STOPPED
@@ -138,7 +138,7 @@ class ManagersByCommand:
         return result
 
     def ignores(self, key: str) -> bool:
-        """Whether nothing of theirs corresponds to a key of the configuration."""
+        """Whether these managers have no equivalent of this configuration key."""
         return key in self._description.ignores
 
     @property
@@ -152,17 +152,17 @@ class ManagersByCommand:
         return self._operate(verb, list(self._workers() if names is None else names), wanted)
 
     def _operate(self, verb: Verb, names: Sequence[str], wanted: NodeState) -> OperationResult:
-        self._need(verb)
-        before = self._seen(names)
+        self._skip_without(verb)
+        before = self._states(names)
         began = time.monotonic()
         error = self._run(verb, names)
         after: dict[str, tuple[NodeState, str]] = {}
 
-        def are_others() -> bool:
-            after.update(self._seen(names))
+        def is_unsettled() -> bool:
+            after.update(self._states(names))
             return any(state is not wanted for state, _ in after.values())
 
-        wait_while(are_others, Deadline(0 if error else scaled(self._description.settle_timeout)), every=POLL_SECONDS)
+        wait_while(is_unsettled, Deadline(0 if error else scaled(self._description.settle_timeout)), every=POLL_SECONDS)
         seconds = time.monotonic() - began
         nodes = (
             NodeResult(
@@ -177,17 +177,17 @@ class ManagersByCommand:
         )
         return OperationResult(verb, tuple(nodes), seconds, error)
 
-    def _need(self, verb: Verb) -> None:
+    def _skip_without(self, verb: Verb) -> None:
         if verb not in self._description.commands:
             raise SkipExecution(f"the managers {self._path.stem} have no command for '{verb}'")
 
-    def _seen(self, names: Sequence[str]) -> dict[str, tuple[NodeState, str]]:
-        """The state of these nodes, and Ray's id of each; one that is not configured has no part in the cluster."""
+    def _states(self, names: Sequence[str]) -> dict[str, tuple[NodeState, str]]:
+        """The state and Ray node ID of each named node. A node that is not configured counts as stopped."""
         known = {node.name: (node.state, node.node_id) for node in self._observer.status_cluster().nodes}
         return {name: known.get(name, (NodeState.STOPPED, "")) for name in names}
 
     def _run(self, verb: Verb, names: Sequence[str]) -> str:
-        """Run the command of a verb; nothing when it ended with status 0, else how it ended and its last output."""
+        """Run a verb's command. Returns an empty string on success, otherwise the failure and the last output."""
         command = self._prepare(verb, names)
         output = self._directory / "output.txt"
         with output.open("wb") as file:
@@ -201,20 +201,20 @@ class ManagersByCommand:
                 process_group=0,
             )
             try:
-                how = f"ended with status {process.wait(scaled(self._description.timeout))}"
+                ending = f"ended with status {process.wait(scaled(self._description.timeout))}"
             except subprocess.TimeoutExpired as error:
-                how = f"did not end within {error.timeout:g} s"
-            finally:  # also when the test is over before it
+                ending = f"did not end within {error.timeout:g} s"
+            finally:  # also if the test is aborted first
                 if process.returncode is None:
                     os.killpg(process.pid, signal.SIGKILL)
                     process.wait()
         if process.returncode == 0:
             return ""
         lines = output.read_text(encoding="utf-8", errors="replace").splitlines()
-        return "\n".join([f"the command for '{verb}' {how}; its last output:", *lines[-OUTPUT_LINES:]])
+        return "\n".join([f"the command for '{verb}' {ending}; its last output:", *lines[-OUTPUT_LINES:]])
 
     def _prepare(self, verb: Verb, names: Sequence[str]) -> str:
-        """Write the files as the configuration has it now, and return the command."""
+        """Render the files from the current configuration, and return the rendered command."""
         staying = [host for host, _ in self.config.get_workers_ssh_hosts() if verb != "remove" or host not in names]
         values = {**self.config.load().model_dump(), "config": self.config.path, "workers": staying, "nodes": names}
         self._directory.mkdir(exist_ok=True)
@@ -228,7 +228,7 @@ class ManagersByCommand:
 
 
 def _option(value: object, name: str) -> str:
-    """An option with its value, quoted for a shell; nothing where there is no value."""
+    """Format ``name=value``, quoted for a shell. Empty if the value is None."""
     return "" if value is None else f"{name}={shlex.quote(str(value))}"
 
 

@@ -1,4 +1,4 @@
-"""Which managers the suites judge: sage_cluster's, another module with the same calls, or a file of commands."""
+"""Selects the managers under test: sage_cluster, a module with the same API, or a file of commands."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from sage_cluster.progress import Report
 from SageLibrary.managers.by_command import ManagersByCommand, ManagersError
 
 OWN = "sage_cluster"
-FILE = (".yaml", ".yml")
-"""How the name of a file of commands ends."""
+FILE_SUFFIXES = (".yaml", ".yml")
+"""The suffixes of a file of commands."""
 CONFIG_CALLS = ("path", "get", "set", "get_workers_ssh_hosts", "add_worker_ssh_host", "remove_worker_ssh_host")
 CLUSTER_CALLS = ("start_cluster", "stop_cluster", "restart_cluster", "scale_cluster", "status_cluster", "close")
 PART_CALLS = {
@@ -27,7 +27,7 @@ PART_CALLS = {
 
 
 def chosen() -> str:
-    """The module or file that the Robot variable ``MANAGERS`` or the environment's ``SAGE_MANAGERS`` names; or ours."""
+    """The module or file named by the variable ``MANAGERS`` or by ``SAGE_MANAGERS``; sage_cluster by default."""
     try:
         named = BuiltIn().get_variable_value("${MANAGERS}")
     except RobotNotRunningError:
@@ -37,10 +37,10 @@ def chosen() -> str:
 
 def config_manager(path: Path) -> ConfigManager:
     """The chosen ConfigManager for a file. Raises ManagersError that names what is missing."""
-    if chosen().endswith(FILE):
+    if chosen().endswith(FILE_SUFFIXES):
         return ConfigManager(path)
     manager: ConfigManager = _class("ConfigManager")(path)
-    _demand(manager, "ConfigManager", CONFIG_CALLS)
+    _require_methods(manager, "ConfigManager", CONFIG_CALLS)
     return manager
 
 
@@ -49,12 +49,12 @@ def cluster_manager(path: Path, report: Report) -> ClusterManager:
 
     ``report`` is called with a node's name and its new state, as an operation goes on.
     """
-    if chosen().endswith(FILE):
+    if chosen().endswith(FILE_SUFFIXES):
         return cast(ClusterManager, ManagersByCommand(Path(chosen()), ConfigManager(path), report))
     manager: ClusterManager = _class("ClusterManager")(config_manager(path), report=report)
-    _demand(manager, "ClusterManager", (*CLUSTER_CALLS, *PART_CALLS))
+    _require_methods(manager, "ClusterManager", (*CLUSTER_CALLS, *PART_CALLS))
     for part, calls in PART_CALLS.items():
-        _demand(getattr(manager, part), f"ClusterManager.{part}", calls)
+        _require_methods(getattr(manager, part), f"ClusterManager.{part}", calls)
     return manager
 
 
@@ -72,13 +72,13 @@ def _class(name: str) -> Any:  # noqa: ANN401 - another implementation's class; 
     return getattr(module, name)
 
 
-def _demand(manager: object, what: str, calls: tuple[str, ...]) -> None:
-    lacking = [call for call in calls if not hasattr(manager, call)]
-    if lacking:
-        raise ManagersError(f"{chosen()}: its {what} has no {', '.join(lacking)}; see docs/other-managers.md")
+def _require_methods(manager: object, what: str, calls: tuple[str, ...]) -> None:
+    missing = [call for call in calls if not hasattr(manager, call)]
+    if missing:
+        raise ManagersError(f"{chosen()}: its {what} has no {', '.join(missing)}; see docs/other-managers.md")
 
 
 def last_events(operations: Operations, count: int) -> list[JournalEvent]:
-    """The newest events of the managers' journal, which is a method in managers written for the first release."""
+    """The newest journal events. In managers written for the first release, ``journal`` is itself a method."""
     events: list[JournalEvent] = getattr(operations.journal, "last", operations.journal)(count)  # type: ignore[assignment]
     return events
