@@ -56,10 +56,10 @@ class BackgroundKeywords(Component):
             return f"{operation.messages()}{answer}".strip() + end
 
         seen = wait_until(
-            f"the output of '{operation.words}'", output, lambda now: text in now or now.endswith(ended), within, text
+            f"the output of '{operation.command}'", output, lambda now: text in now or now.endswith(ended), within, text
         )
         if text not in seen:
-            raise AssertionError(f"the output of '{operation.words}' was '{seen}', should be '{text}'")
+            raise AssertionError(f"the output of '{operation.command}' was '{seen}', should be '{text}'")
 
     @keyword
     def operation_should_end(self, within: timedelta = MINUTE) -> OperationResult:
@@ -83,11 +83,11 @@ class BackgroundKeywords(Component):
         operation = self._operations.last()
         ended = operation.process.poll()
         if ended is not None:
-            raise InconclusiveError(f"'{operation.words}' had ended with status {ended} before it was killed")
+            raise InconclusiveError(f"'{operation.command}' had ended with status {ended} before it was killed")
         operation.process.kill()
         operation.process.wait()
         self._add_leftovers(operation.process.pid)
-        logger.info(f"'{operation.words}' was killed; its output until then:\n{operation.messages()}")
+        logger.info(f"'{operation.command}' was killed; its output until then:\n{operation.messages()}")
 
     @keyword
     def interrupt_the_operation(self) -> None:
@@ -103,7 +103,7 @@ class BackgroundKeywords(Component):
         operation.process.send_signal(signal.SIGINT)
         status = operation.wait(MINUTE)
         if status != INTERRUPTED:
-            raise AssertionError(f"Ctrl-C ended '{operation.words}' with status {status}, should be {INTERRUPTED}")
+            raise AssertionError(f"Ctrl-C ended '{operation.command}' with status {status}, should be {INTERRUPTED}")
 
     @keyword
     def kill_background_operations(self) -> None:

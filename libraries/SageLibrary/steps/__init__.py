@@ -1,1 +1,1 @@
-"""What several groups of keywords do, as functions of the context; groups never use each other."""
+"""Steps shared by keyword groups, which never import each other."""

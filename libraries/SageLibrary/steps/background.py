@@ -1,4 +1,4 @@
-"""Operations of `sage-cluster` in processes of their own, beside the suite."""
+"""Runs `sage-cluster` operations in background processes."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from SageLibrary.waiting import scaled
 
 @dataclass(frozen=True)
 class Background:
-    """An operation in a process of its own, as an operator's at another terminal; what it writes goes to two files."""
+    """An operation in a separate process, as if run from another terminal. Its output goes to two files."""
 
-    words: str
+    command: str
     process: subprocess.Popen[bytes]
     answer: Path
     progress: Path
@@ -32,18 +32,18 @@ class Background:
         return self.progress.read_text(encoding="utf-8", errors="replace")
 
     def result(self) -> OperationResult:
-        """What became of it; an operation that was refused has no more than an error."""
+        """The operation's result. For a refused operation it has only an error."""
         answer = self.answer.read_text(encoding="utf-8")
-        return result_of(answer, self.words, self.messages() or f"it ended with status {self.process.poll()}")
+        return result_of(answer, self.command, self.messages() or f"it ended with status {self.process.poll()}")
 
     def wait(self, within: timedelta) -> int:
-        """Its exit status. AssertionError when it has not ended in time."""
+        """Wait for the process and return its exit status. Raises AssertionError on timeout."""
         seconds = scaled(within)
         try:
             return self.process.wait(seconds)
         except subprocess.TimeoutExpired:
             raise AssertionError(
-                f"'{self.words}' ran on, should end within {seconds:g} s; its output:\n{self.messages()}"
+                f"'{self.command}' ran on, should end within {seconds:g} s; its output:\n{self.messages()}"
             ) from None
 
 
@@ -54,18 +54,18 @@ class BackgroundOperations:
         self._context = context
         self._begun: list[Background] = []
 
-    def begin(self, *words: str) -> None:
-        """Begin ``sage-cluster`` with these words on the lab's configuration."""
+    def begin(self, *args: str) -> None:
+        """Start ``sage-cluster`` with these arguments on the lab's configuration."""
         directory = self._context.results() / "operations"
         directory.mkdir(parents=True, exist_ok=True)
-        name = f"{len(list(directory.glob('*.json'))) + 1:03d}-{words[0]}"
+        name = f"{len(list(directory.glob('*.json'))) + 1:03d}-{args[0]}"
         answer, progress = directory / f"{name}.json", directory / f"{name}.txt"
         config = str(self._context.lab.config_path)
-        argv = [sys.executable, "-m", "sage_cluster.cli", "--config", config, "--json", *words]
+        argv = [sys.executable, "-m", "sage_cluster.cli", "--config", config, "--json", *args]
         with answer.open("wb") as out, progress.open("wb") as err:
             process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True)
-        self._context.last_result = None  # else an earlier operation would be judged in the place of this one
-        self._begun.append(Background(shlex.join(words), process, answer, progress))
+        self._context.last_result = None  # or later checks would see an earlier operation's result
+        self._begun.append(Background(shlex.join(args), process, answer, progress))
         files = {"result": f"operations/{answer.name}", "progress": f"operations/{progress.name}"}
         logger.info(links(f"process {process.pid}", files), html=True)
 
@@ -76,21 +76,21 @@ class BackgroundOperations:
         return self._begun[-1]
 
     def messages(self) -> str:
-        """The messages so far of the operation that was begun last."""
+        """The progress output of the most recent operation."""
         return self.last().messages()
 
     def await_end(self, within: timedelta) -> OperationResult:
-        """The result of the last operation, kept for the expectations. Raises AssertionError when it runs on."""
+        """Wait for the last operation, and store its result for later checks. Raises AssertionError on timeout."""
         operation = self.last()
         operation.wait(within)
         logger.info(operation.messages())
         return keep_result(self._context, operation.result())
 
     def kill_all(self) -> None:
-        """Kill what still runs."""
+        """Kill all operations that are still running."""
         for operation in self._begun:
             if operation.process.poll() is None:
                 operation.process.kill()
                 operation.process.wait()
-                logger.warn(f"'{operation.words}' still ran and was killed; its output:\n{operation.messages()}")
+                logger.warn(f"'{operation.command}' still ran and was killed; its output:\n{operation.messages()}")
         self._begun.clear()

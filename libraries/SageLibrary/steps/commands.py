@@ -1,4 +1,4 @@
-"""`sage-cluster` within this process, and what it prints."""
+"""Runs `sage-cluster` inside this process and checks its output."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from sage_cluster import NodeResult, OperationResult
 from sage_cluster.cli import main
 from SageLibrary.context import Context
 
-ANSWERS = {"status", "wait", "setup-ssh"}
-"""Commands that say by their status what they found: they print it as an answer, not as an error."""
-ELSEWHERE = "/dev/null/config.yaml"
-"""The configuration that the environment names; ``--config`` takes precedence over it."""
-ENVIRON = {"SAGE_CONFIG": ELSEWHERE, "VISUAL": "true", "EDITOR": "true"}
-"""The editor changes nothing."""
+QUERY_COMMANDS = {"status", "wait", "setup-ssh"}
+"""Commands whose non-zero exit status reports a finding, which they print to standard output."""
+DECOY_CONFIG = "/dev/null/config.yaml"
+"""An invalid path for SAGE_CONFIG, to check that ``--config`` takes precedence."""
+ENVIRON = {"SAGE_CONFIG": DECOY_CONFIG, "VISUAL": "true", "EDITOR": "true"}
+"""The environment for commands, with an editor that changes nothing."""
 
 
 def call(context: Context, command: str, config: Path | None = None) -> Result:
@@ -41,26 +41,26 @@ def should_end_with(context: Context, config: Path, status: int, command: str, *
         done = call(context, command, config)
     if done.exit_code != status:
         raise AssertionError(f"the status of '{command}' was {done.exit_code}, should be {status}:\n{done.output}")
-    printed = "\n".join([done.output, *(str(one.message) for one in warned)])
+    printed = "\n".join([done.output, *(str(warning.message) for warning in warned)])
     missing = [part for part in parts if part not in printed]
     if missing or "Traceback" in printed:
         raise AssertionError(f"'{command}' printed '{printed}', should contain {missing} and no traceback")
-    # A result is an answer, good or bad.
-    answered = not status or "FAILED" in done.stdout or ANSWERS & {*shlex.split(command)}
+    # An operation's result goes to standard output even if it failed.
+    answered = not status or "FAILED" in done.stdout or QUERY_COMMANDS & {*shlex.split(command)}
     if not answered and not done.stderr.strip():
         raise AssertionError(f"'{command}' printed its error on standard output, should be on standard error")
 
 
-def result_of(answer: str, words: str, error: str) -> OperationResult:
-    """The result that `sage-cluster --json` printed; one that was refused has no more than its ``error``.
+def result_of(answer: str, command: str, error: str) -> OperationResult:
+    """Parse the output of `sage-cluster --json`. The result of a refused operation has only an error.
 
     A command that was killed has printed nothing.
     """
     try:
         result = json.loads(answer)
     except ValueError:
-        return OperationResult(words, error=error)
+        return OperationResult(command, error=error)
     if "nodes" not in result:
-        return OperationResult(words, error=result["error"])
+        return OperationResult(command, error=result["error"])
     nodes = tuple(NodeResult(**node) for node in result["nodes"])
     return OperationResult(result["operation"], nodes, result["elapsed"], result["error"], result["dry_run"])

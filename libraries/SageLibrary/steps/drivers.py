@@ -1,4 +1,4 @@
-"""What a Ray driver on the head needs to find the cluster."""
+"""The Python, environment and GCS address for a Ray driver on the head."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from sage_cluster.nodes.spec import head_node
 from SageLibrary.context import Context
 
 WITHOUT_TOKEN = {"RAY_AUTH_MODE": "disabled"}
-"""Ray's programs want a token by themselves since 2.61."""
+"""Disables authentication, which Ray's programs expect by default since 2.61."""
 
 
 def driver_python(context: Context) -> str:
@@ -19,7 +19,7 @@ def driver_python(context: Context) -> str:
 
 
 def driver_environ(context: Context) -> dict[str, str]:
-    """Environment variables of a driver: the cluster's authentication token, or that there is none."""
+    """A driver's environment variables, which give the cluster's token or disable authentication."""
     if not context.cluster.config.get("cluster.auth_token_path"):
         return dict(WITHOUT_TOKEN)
     return context.cluster.head.client_environ()

@@ -30,7 +30,7 @@ def need_fault(context: Context, kind: FaultKind) -> None:
 
 
 def need_faults(context: Context, faults: Faults) -> None:
-    """Raise SkipExecution unless all of them can be injected."""
+    """Raise SkipExecution unless the lab supports all these faults."""
     for name in faults.names:
         if name != ROLLING_RESTART:
             need_fault(context, FaultKind(name))
@@ -47,34 +47,34 @@ def inject_into(
 
 
 def hold_fault(began: float, lasting: timedelta) -> None:
-    """Return when a fault that began then (seconds, monotonic) has lasted long enough."""
+    """Sleep until ``lasting`` has passed since the monotonic time ``began``."""
     time.sleep(max(0.0, began + lasting.total_seconds() - time.monotonic()))
 
 
 def disturb(
     context: Context, faults: Faults, target: Target, lasting: timedelta, options: Options
 ) -> list[recording.Fault]:
-    """Inject the faults of a row at once, let them last, and heal them. Returns where and when each happened.
+    """Inject a row's faults in parallel, and heal them after ``lasting``. Returns their targets and times.
 
     A rolling restart lasts as long as it takes. Raises SkipExecution, or AssertionError when the restart fails.
     """
     need_faults(context, faults)
-    own = options_by_fault(faults.names, options)
+    options_of = options_by_fault(faults.names, options)
     planned = [(name, part.nodes(context.lab.nodes)) for name, part in faults.paired_with(target)]
     for _, nodes in planned:
         context.announce_fault(nodes)
     injected: list[Fault] = []
 
     def begin(name: str, nodes: list[str]) -> None:
-        injected.append(inject_on(context, FaultKind(name), nodes, lasting, own[name]))
+        injected.append(inject_on(context, FaultKind(name), nodes, lasting, options_of[name]))
 
     with ThreadPoolExecutor() as pool:
-        restarts = [pool.submit(_restart_rolling, context, nodes) for name, nodes in planned if name not in own]
+        restarts = [pool.submit(_restart_rolling, context, nodes) for name, nodes in planned if name not in options_of]
         try:
-            # Faults of one node follow each other: each has to see its own effect.
-            nodes_hit = [node for name, nodes in planned if name in own for node in nodes]
+            # Faults on the same node are injected in turn, because each must verify its own effect.
+            nodes_hit = [node for name, nodes in planned if name in options_of for node in nodes]
             with ThreadPoolExecutor(None if len(nodes_hit) == len(set(nodes_hit)) else 1) as injecting:
-                for future in [injecting.submit(begin, name, nodes) for name, nodes in planned if name in own]:
+                for future in [injecting.submit(begin, name, nodes) for name, nodes in planned if name in options_of]:
                     future.result()
             if injected:
                 hold_fault(max(min(fault.injected_at.values()) for fault in injected), lasting)
@@ -84,11 +84,11 @@ def disturb(
             elif injected:
                 injected[0].heal()
         healed = time.monotonic()
-        happened = [
+        records = [
             recording.Fault(one.id, one.kind.value, one.targets, min(one.injected_at.values()), healed=healed)
             for one in injected
         ]
-        return [*happened, *(restart.result() for restart in restarts)]
+        return [*records, *(restart.result() for restart in restarts)]
 
 
 def inject_on(context: Context, kind: FaultKind, nodes: Sequence[str], lasting: timedelta, options: Options) -> Fault:
@@ -97,7 +97,7 @@ def inject_on(context: Context, kind: FaultKind, nodes: Sequence[str], lasting: 
         "gcs port": context.cluster.config.get("head.head_port"),
         "temp dir": context.ray_directory(nodes[0]),
     }
-    values = {one.name: of_cluster[one.of_cluster] for one in kind_of(kind).options if one.of_cluster}
+    values = {option.name: of_cluster[option.of_cluster] for option in kind_of(kind).options if option.of_cluster}
     values |= options_by_fault([kind.value], options)[kind.value]
     return inject(context.lab, kind, *nodes, duration=lasting.total_seconds() or None, **values)
 

@@ -16,7 +16,7 @@ HEALTHY = timedelta(seconds=120)
 
 
 def query_status(context: Context) -> ClusterStatus:
-    """The managers' status, recorded in the timeline. Raises AssertionError when it calls a configured node unknown."""
+    """Query the status and record it in the timeline. Raises AssertionError if a configured node is "unknown"."""
     context.last_status = status = context.cluster.status_cluster()
     for node in status.nodes:
         context.timeline.record(node.name, node.state.value)
@@ -53,7 +53,7 @@ def supervised_states(context: Context) -> dict[str, str]:
 
 
 def await_seen_running(context: Context, within: timedelta = HEALTHY) -> None:
-    """Raise AssertionError unless the supervisor, or without one the status, calls every node running in time."""
+    """Wait until the supervisor sees all nodes running; without one, use the status. Raises AssertionError."""
     if not context.is_supervised:
         await_state_of_all(context, NodeState.RUNNING, within)
         return

@@ -12,7 +12,7 @@ def configured_workers(context: Context) -> list[str]:
 
 
 def configure_workers(context: Context, *workers: str) -> None:
-    """Write into the configuration that the workers are these; what runs stays as it is."""
+    """Make these the only workers in the configuration. Starts and stops nothing."""
     config = context.cluster.config
     wanted = [(worker.host, worker.port) for worker in parse_workers(",".join(workers))]
     for host, port in config.get_workers_ssh_hosts():

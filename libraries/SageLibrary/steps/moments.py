@@ -1,4 +1,4 @@
-"""An operation that runs beside the suite, and the moment in it at which something is to happen."""
+"""Times a fault relative to a background operation."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from SageLibrary.steps.background import BackgroundOperations
 from SageLibrary.waiting import POLL_SECONDS, scaled
 
 LONGEST_SECONDS = 60.0
-END = timedelta(minutes=3)
-COUNT = "cat {directory}/session_latest/logs/*.* 2>/dev/null | grep -cF -- {text} || true"
+OPERATION_TIMEOUT = timedelta(minutes=3)
+COUNT_COMMAND = "cat {directory}/session_latest/logs/*.* 2>/dev/null | grep -cF -- {text} || true"
 
 
 class Moments:
-    """Finds the moment."""
+    """Waits for the moment of a fault: a delay, a node's phase, or a text in a log."""
 
     def __init__(self, context: Context) -> None:
         self.context = context
@@ -29,20 +29,20 @@ class Moments:
 
     @contextmanager
     def during(self, operation: str, when: Moment) -> Iterator[float]:
-        """Begin ``sage-cluster`` with these words, if any, and go on at the moment: so many seconds later.
+        """Start the ``sage-cluster`` operation, if any, wait for the moment, and yield the elapsed seconds.
 
-        The operation is let end afterwards. InconclusiveError when the moment does not come.
+        Afterwards, wait for the operation to end. Raises InconclusiveError if the moment never comes.
         """
-        written = self._written(when.log)
+        line_count = self._count_log_lines(when.log)
         began, deadline = time.monotonic(), Deadline(scaled(LONGEST_SECONDS))
 
         def has_come() -> bool:
-            nonlocal written
+            nonlocal line_count
             if when.progress:
                 return when.progress in self._operations.messages()
-            if when.log:  # more than at the last look, since an operation may remove old logs
-                before, written = written, self._written(when.log)
-                return written > before
+            if when.log:  # compare with the last poll, since an operation may remove old logs
+                before, line_count = line_count, self._count_log_lines(when.log)
+                return line_count > before
             return time.monotonic() - began >= when.seconds
 
         if operation:
@@ -52,17 +52,17 @@ class Moments:
                 raise InconclusiveError(f"'{when}' did not come within {scaled(LONGEST_SECONDS):.0f} s")
             yield time.monotonic() - began
             if operation:
-                self._operations.await_end(END)
+                self._operations.await_end(OPERATION_TIMEOUT)
         finally:
             self._operations.kill_all()
 
-    def _written(self, text: str) -> int:
-        """How many lines with this text Ray's logs have on all nodes."""
+    def _count_log_lines(self, text: str) -> int:
+        """Count the lines with this text in Ray's logs on all nodes."""
         if not text:
             return 0
         count = 0
         for node in self.context.lab.nodes:
             directory = shlex.quote(self.context.ray_directory(node.name))
-            command = COUNT.format(directory=directory, text=shlex.quote(text))
+            command = COUNT_COMMAND.format(directory=directory, text=shlex.quote(text))
             count += int(self.context.lab.run(node.name, ["sh", "-c", command]).stdout or 0)
         return count

@@ -1,4 +1,4 @@
-"""Operations of the managers whose results the expectations judge."""
+"""Runs cluster operations and stores their results for later checks."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from SageLibrary.context import Context
 
 
 def keep_result(context: Context, result: OperationResult) -> OperationResult:
-    """Log the result of an operation, and let the expectations that follow judge it."""
+    """Log the result of an operation, and store it for later checks."""
     context.last_result = result
     logger.info(json.dumps(result.to_dict(), indent=2, default=str))
     return result
 
 
 def ensure_running(context: Context) -> None:
-    """Start what does not run. Raises AssertionError when that fails."""
+    """Start all nodes that are not running. Raises AssertionError if the start fails."""
     if not context.is_supervised and context.cluster.status_cluster().healthy:
         return
     result = keep_result(context, context.cluster.start_cluster())

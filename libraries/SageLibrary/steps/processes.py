@@ -8,9 +8,9 @@ from sage_lab import Lab
 from sage_lab.faults import cluster_processes
 from SageLibrary.waiting import becomes
 
-END = timedelta(seconds=5)
+EXIT_TIMEOUT = timedelta(seconds=5)
 
 
 def no_process_should_be_left(lab: Lab, node: str) -> None:
-    """No process of the cluster's user is left on a node; one that was killed takes a moment to end."""
-    becomes(f"Ray's processes on {node}", lambda: cluster_processes(lab, node), [], END)
+    """Wait until the node has no process of the cluster's user; killed processes take a moment to exit."""
+    becomes(f"Ray's processes on {node}", lambda: cluster_processes(lab, node), [], EXIT_TIMEOUT)

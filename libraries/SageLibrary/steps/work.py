@@ -1,4 +1,4 @@
-"""Work that runs on the cluster while something disturbs it."""
+"""Runs workloads on the cluster during faults."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import RunningWork
 
 BEFORE_SECONDS = 2.0
-"""So long the work runs undisturbed, for its usual rate."""
+"""How long a workload runs before the fault, to measure its normal rate."""
 PLACEMENT_SECONDS = 10.0
 """How long a fault waits for work to reach its target."""
 
@@ -55,7 +55,7 @@ class Work:
         self._moments = Moments(context)
         self._running: Running | None = None
         self._began = 0.0
-        self._more: list[Event] = []
+        self._extra_events: list[Event] = []
 
     def begin(self, workload: Workload) -> None:
         """Start the workload. Raises AssertionError when another one runs."""
@@ -67,7 +67,7 @@ class Work:
             raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'Stop Workload'")
         self._running = start()
         self._began = time.monotonic()
-        self._more = []
+        self._extra_events = []
         self._context.fault_observers.append(self._await_work_on)
 
     def _await_work_on(self, nodes: Sequence[str]) -> None:
@@ -77,7 +77,7 @@ class Work:
 
         def is_absent() -> bool:
             for name in nodes:
-                with suppress(NodeStateError):  # an earlier fault has it off or frozen
+                with suppress(NodeStateError):  # an earlier fault has powered the node off or frozen it
                     if has_executed_work(context.lab.node(name), context.ray_directory(name)):
                         self.record(Event(time.monotonic(), history.RAN, name, {}))
                         return False
@@ -94,7 +94,7 @@ class Work:
 
     def record(self, event: Event) -> None:
         """Add an event to the history of the work that runs."""
-        self._more.append(event)
+        self._extra_events.append(event)
 
     def abandon(self) -> None:
         """End the work without judging it."""
@@ -115,39 +115,39 @@ class Work:
         disturb: Callable[[], None],
         await_recovery: Callable[[], None] = lambda: None,
     ) -> Judgement:
-        """Let work run while something disturbs it, and until everything runs again. Returns what became of it."""
-        watched = self._context.is_supervised
-        if watched:
+        """Run a workload during ``disturb`` and until the cluster has recovered. Returns the judgement."""
+        is_supervised = self._context.is_supervised
+        if is_supervised:
             await_seen_running(self._context)
         self.begin_with(partial(self._start, workload) if isinstance(workload, Workload) else workload)
         try:
             time.sleep(scaled(BEFORE_SECONDS))
             self.record(Event(time.monotonic(), history.WARM, "", {}))
             disturb()
-            if watched:
+            if is_supervised:
                 await_state_of_all(self._context, NodeState.RUNNING, HEALTHY)
                 await_healthy(self._context)
             await_recovery()
         finally:
             judgement = self.end(should)
-            if not watched:
+            if not is_supervised:
                 self._context.cluster.start_cluster()
         return judgement
 
     def disturb(self, row: Row, *cells: object) -> None:
-        """Apply a row's faults at its moment. ``cells`` follow the row's duration where it is written again."""
-        with self._moments.during(row.during, row.when) as passed:
-            found = row.target.resolved(self._context.lab.nodes)
-            again = [row.faults, found, f"{row.lasting.total_seconds():g} s", *cells]
-            again += [f"during={row.during}"] if row.during else []
-            again += [f"when={Moment.after(passed)}"] if row.during or row.when != Moment() else []
-            again += [f"{name}={value}" for name, value in row.options.items()]
-            self.record(history.same_again(time.monotonic(), again))
-            happened = disturb(self._context, row.faults, found, row.lasting, row.options)
-        self._more += [history.as_event(one) for one in happened if one.kind == ROLLING_RESTART]
+        """Inject a row's faults at its moment. ``cells`` come after the duration in the row that reproduces it."""
+        with self._moments.during(row.during, row.when) as elapsed:
+            target = row.target.resolved(self._context.lab.nodes)
+            replay = [row.faults, target, f"{row.lasting.total_seconds():g} s", *cells]
+            replay += [f"during={row.during}"] if row.during else []
+            replay += [f"when={Moment.after(elapsed)}"] if row.during or row.when != Moment() else []
+            replay += [f"{name}={value}" for name, value in row.options.items()]
+            self.record(history.same_again(time.monotonic(), replay))
+            records = disturb(self._context, row.faults, target, row.lasting, row.options)
+        self._extra_events += [history.as_event(fault) for fault in records if fault.kind == ROLLING_RESTART]
 
     def _needed_by(self, program: Path) -> list[Path]:
-        """The packages that a workload names in a file beside it. The test is skipped where this Python has none."""
+        """Fetch the wheels in a workload's requirements file. Skips the test if none applies to this Python."""
         requirements = program.with_suffix(".txt")
         if not requirements.exists():
             return []
@@ -165,7 +165,7 @@ class Work:
         events += [history.as_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.results() / "work"
         path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(path, [*events, *self._more, history.asked_for(self._began, should)])
+        history.write(path, [*events, *self._extra_events, history.asked_for(self._began, should)])
         judgement = judge(history.read(path))
         for figures in judgement.figures:
             self._context.timeline.record_work(figures)
