@@ -1,1 +1,1 @@
-"""Many operations, many callers, many hours: a model of what should be true, and a judge of what must not grow."""
+"""Stress and soak testing: random operations, parallel callers, a model of the cluster, and leak detection."""

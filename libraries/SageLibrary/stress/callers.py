@@ -1,4 +1,4 @@
-"""Several callers at the same moment: threads that share one manager, and processes of the command line."""
+"""Parallel callers: threads that share one manager, and `sage-cluster` processes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CALLS = {
     Action.RESTART: ("restart workers", ("worker", "restart")),
     Action.ADD: ("add worker {}", ("scale", "add")),
 }
-"""The operations of callers, by their names in the journal and on the command line: all succeed in any order."""
+"""The journal name and command line of each operation that callers use. All succeed in any order."""
 
 
 @dataclass(frozen=True)
@@ -51,43 +51,46 @@ class End:
 
 @dataclass(frozen=True)
 class Round:
-    """The operations of all callers: the threads, then the processes. ``wait`` in seconds, for the lock."""
+    """One operation for each thread and each process. Callers wait up to ``wait`` seconds for the lock."""
 
     threads: tuple[Operation, ...]
     processes: tuple[Operation, ...]
     wait: float
 
     @classmethod
-    def of(cls, callers: int, model: ClusterModel, chance: random.Random, wait: float) -> Round:
-        """Draw it. The threads have operations of different kinds, as the journal tells them apart by these."""
-        kinds = chance.sample(list(CALLS), k=min((callers + 1) // 2, len(CALLS)))
-        threads = tuple(_drawn(kind, model, chance) for kind in kinds)
-        others = chance.choices(list(CALLS), k=callers - len(threads))
-        return cls(threads, tuple(_drawn(kind, model, chance) for kind in others), wait)
+    def of(cls, callers: int, model: ClusterModel, rng: random.Random, wait: float) -> Round:
+        """Draw a random round. Each thread gets a different kind of operation, so the journal can tell them apart."""
+        kinds = rng.sample(list(CALLS), k=min((callers + 1) // 2, len(CALLS)))
+        threads = tuple(_random_operation(kind, model, rng) for kind in kinds)
+        others = rng.choices(list(CALLS), k=callers - len(threads))
+        return cls(threads, tuple(_random_operation(kind, model, rng) for kind in others), wait)
 
     def settle(self, model: ClusterModel, ends: Sequence[End], operations: Operations) -> list[str]:
-        """Take what was done into the model, in the order of the journal. Returns a line for each wrong end."""
-        wrong = [line for end in ends if (line := self._wrong(end, ends))]
+        """Apply the successful operations to the model in journal order. Returns a line for each problem."""
+        problems = [line for end in ends if (line := self._problem(end, ends))]
         done = {end.key: end.operation for end in ends if end.success}
         for event in last_events(operations, EVENTS):
             if event["event"] == "end" and (operation := done.pop((event["pid"], event["operation"]), None)):
                 model.apply(operation, time.monotonic())
-        return wrong + [f"the journal has no end of {operation}, which succeeded" for operation in done.values()]
+        return problems + [f"the journal has no end of {operation}, which succeeded" for operation in done.values()]
 
-    def _wrong(self, end: End, ends: Sequence[End]) -> str:
-        """Empty when it succeeded, or when callers do not wait and it was refused with the name of another one."""
-        busy = (f"busy with '{name}' by process {pid} on " for pid, name in (one.key for one in ends if one is not end))
+    def _problem(self, end: End, ends: Sequence[End]) -> str:
+        """Describe a caller's failure. Without waiting, a refusal that names another caller is not a failure."""
+        busy = (
+            f"busy with '{name}' by process {pid} on "
+            for pid, name in (other.key for other in ends if other is not end)
+        )
         if end.success or (not self.wait and any(message in end.output for message in busy)):
             return ""
         why = "named none of the others: " if not self.wait and "busy with '" in end.output else ""
         return f"{end.caller}, {end.operation}: {why}{end.output}"
 
 
-def run_round(cluster: ClusterManager, config_path: Path, this: Round) -> list[End]:
-    """Let all callers begin, and return how they ended: the threads, then the processes."""
-    with ThreadPoolExecutor(max_workers=len(this.threads) + len(this.processes)) as pool:
-        processes = pool.map(lambda operation: _by_process(config_path, operation, this.wait), this.processes)
-        return [*pool.map(lambda operation: _by_thread(cluster, operation, this.wait), this.threads), *processes]
+def run_round(cluster: ClusterManager, config_path: Path, plan: Round) -> list[End]:
+    """Run all callers in parallel, and return their outcomes: threads first, then processes."""
+    with ThreadPoolExecutor(max_workers=len(plan.threads) + len(plan.processes)) as pool:
+        processes = pool.map(lambda operation: _by_process(config_path, operation, plan.wait), plan.processes)
+        return [*pool.map(lambda operation: _by_thread(cluster, operation, plan.wait), plan.threads), *processes]
 
 
 def _by_thread(cluster: ClusterManager, operation: Operation, wait: float) -> End:
@@ -113,7 +116,7 @@ def _by_process(config_path: Path, operation: Operation, wait: float) -> End:
     return End("process", process.pid, operation, process.returncode == 0, errors.strip() or answer)
 
 
-def _drawn(action: Action, model: ClusterModel, chance: random.Random) -> Operation:
+def _random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:
     if action is Action.START_ALL:
         return Operation(action)
-    return Operation(action, chance.choice(model.pool if action is Action.ADD else model.configured))
+    return Operation(action, rng.choice(model.pool if action is Action.ADD else model.configured))

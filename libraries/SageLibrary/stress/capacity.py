@@ -14,27 +14,29 @@ from sage_results.recording.verdict import STATUS, InfraError, Outcome
 
 MIB = 1024**2
 WORKER_BYTES = 400 * MIB
-"""A worker's Ray (some 200 MiB), a Ray worker process at work, and its object store of 80 MB."""
+"""Memory per container worker: Ray (about 200 MiB), one busy worker process and an 80 MB object store."""
 FULL_WORKER_BYTES = 768 * MIB
-"""The same with a kernel of its own, which keeps the files that it has read, and gives no memory back."""
+"""Memory per full-machine worker, whose kernel caches files and never returns memory to the host."""
 HEAD_BYTES = 1024 * MIB
-SHARE = 0.5
+MEMORY_SHARE = 0.5
 """The other half of the free memory is for files, for the tests, and for other programs on this machine."""
-LEAST = 10
-MOST = 60
-"""The lab's addresses and the fan-out are not what is tested here; scaling further is the simulation's part."""
+MIN_WORKERS = 10
+MAX_WORKERS = 60
+"""The upper limit. Larger clusters would test the lab's addresses and fan-out; the simulation covers them."""
 
 
 def workers_that_fit() -> int:
-    """How many workers have room in what this machine has free. Raises InfraError below ten."""
+    """The number of workers that fit in this machine's free memory. Raises InfraError below ten."""
     free = psutil.virtual_memory().available
     is_container = (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT) in {CONTAINER, "compose"}
     worker = WORKER_BYTES if is_container else FULL_WORKER_BYTES
-    fits = int((free * SHARE - HEAD_BYTES) // worker)
-    if fits < LEAST:
-        needed = int((LEAST * worker + HEAD_BYTES) / SHARE / MIB)
-        raise InfraError(f"{free // MIB} MiB of memory are free, {LEAST} workers need {needed} MiB; end other programs")
-    return min(fits, MOST)
+    fits = int((free * MEMORY_SHARE - HEAD_BYTES) // worker)
+    if fits < MIN_WORKERS:
+        needed = int((MIN_WORKERS * worker + HEAD_BYTES) / MEMORY_SHARE / MIB)
+        raise InfraError(
+            f"{free // MIB} MiB of memory are free, {MIN_WORKERS} workers need {needed} MiB; end other programs"
+        )
+    return min(fits, MAX_WORKERS)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from sage_lab import Lab
 
 DIRECTORY = "/home/sage/controller"
 CONFIG = f"{DIRECTORY}/config.yaml"
-SECONDS = 60.0
+SHELL_SECONDS = 60.0
 
 
 class Controller:
@@ -34,7 +34,7 @@ class Controller:
     def install(self, package: Package) -> None:
         """Copy the managers' package, the configuration and the lab's key there."""
         ssh = self._config["ssh"]
-        own = {"key_path": f"{DIRECTORY}/key", "known_hosts": f"{DIRECTORY}/known_hosts"}
+        key_files = {"key_path": f"{DIRECTORY}/key", "known_hosts": f"{DIRECTORY}/known_hosts"}
         archive = io.BytesIO()
         with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as tar:
             for file in package.files:
@@ -44,21 +44,21 @@ class Controller:
             tar.add(ssh["key_path"], "key")
             tar.add(ssh["known_hosts"], "known_hosts")
         self._shell("base64 -d | tar xzm", base64.b64encode(archive.getvalue()).decode())
-        self._shell(f"cat > {CONFIG}", yaml.safe_dump({**self._config, "ssh": {**ssh, **own}}))
+        self._shell(f"cat > {CONFIG}", yaml.safe_dump({**self._config, "ssh": {**ssh, **key_files}}))
 
     def remove(self) -> None:
-        """Stop its cluster, and remove its files."""
+        """Stop the cluster, and remove the controller's files."""
         self.kill()
-        self._shell(f"PYTHONPATH={DIRECTORY}/site timeout {SECONDS - 10:g} {self._program} stop --force || true")
+        self._shell(f"PYTHONPATH={DIRECTORY}/site timeout {SHELL_SECONDS - 10:g} {self._program} stop --force || true")
         self._shell(f"rm -rf {DIRECTORY}")
 
     @property
     def head(self) -> str:
-        """The head that its configuration names."""
+        """The head in this controller's configuration."""
         return str(yaml.safe_load(self._shell(f"cat {CONFIG}"))["head"]["host"])
 
     def begin(self, command: str, wait: float) -> None:
-        """Begin an operation, which waits for another controller's for this many seconds."""
+        """Start an operation that waits up to ``wait`` seconds for another controller's operation."""
         run = f"PYTHONPATH={DIRECTORY}/site {self._program} --json --wait {wait:g} {command}"
         run += " & echo $! > pid; wait; rm pid"
         self._shell(f"touch pid; setsid sh -c {shlex.quote(run)} < /dev/null > result 2> progress &")
@@ -74,7 +74,7 @@ class Controller:
         return self._shell("cat progress")
 
     def result(self) -> dict[str, Any]:
-        """What the last operation printed; nothing for one that was killed."""
+        """The JSON result of the last operation; empty if it was killed."""
         try:
             return dict(json.loads(self._shell("cat result")))
         except ValueError:
@@ -85,7 +85,7 @@ class Controller:
         self._shell('kill -KILL "$(cat pid 2> /dev/null)" 2> /dev/null || true')
 
     def power_cycle(self) -> None:
-        """End its operation and its supervisor at once."""
+        """Power the node off and on, which kills both its operation and its supervisor."""
         self.machine.power_off()
         self.machine.power_on()
         self._shell("rm -f pid")
@@ -95,7 +95,7 @@ class Controller:
 
     def _shell(self, line: str, stdin: str | None = None) -> str:
         argv = ["sh", "-c", f"mkdir -p {DIRECTORY}; cd {DIRECTORY}; {line}"]
-        done = self._lab.run(self.node, argv, user="sage", timeout=SECONDS, stdin=stdin)
+        done = self._lab.run(self.node, argv, user="sage", timeout=SHELL_SECONDS, stdin=stdin)
         if done.returncode:
             raise AssertionError(
                 f"'{line}' on {self.node} ended with status {done.returncode}, should be 0: {done.stderr}"

@@ -12,27 +12,27 @@ from SageLibrary.stress.model import Operation
 from SageLibrary.stress.performer import Outcome, perform
 
 WAIT_SECONDS = 180.0
-"""How long it waits for the cluster's lock: the supervisor's repairs are operations too."""
+"""How long the manager waits for the cluster's lock, which the supervisor holds during repairs."""
 ANSWER_SECONDS = 600.0
 END_SECONDS = 15.0
 
 
 class LongManager:
-    """The other end of it. Leaving its context ends the process."""
+    """A handle for the manager process. Leaving the ``with`` block ends the process."""
 
     def __init__(self, config_path: Path) -> None:
         spawning = get_context("spawn")
-        self._connection, its_own = spawning.Pipe()
-        self._process = spawning.Process(target=_serve, args=(config_path, its_own), daemon=True)
+        self._connection, child_end = spawning.Pipe()
+        self._process = spawning.Process(target=_serve, args=(config_path, child_end), daemon=True)
         self._process.start()
-        its_own.close()  # so that each side notices the other's end
+        child_end.close()  # so that each side gets EOF when the other exits
 
     @property
     def pid(self) -> int:
         return self._process.pid or 0
 
     def perform(self, operation: Operation) -> Outcome:
-        """Let it do one operation. Raises AssertionError when it is gone, or does not answer in time."""
+        """Run one operation in the manager process. Raises AssertionError if the process has died or times out."""
         try:
             self._connection.send(operation)
             if self._connection.poll(ANSWER_SECONDS):

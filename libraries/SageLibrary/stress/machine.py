@@ -10,28 +10,28 @@ from SageLibrary.stress.model import ClusterModel, Operation
 from SageLibrary.stress.performer import Outcome, RealCluster
 
 Report = Callable[[int, Operation, Outcome, float, list[str]], None]
-"""Called after each operation with its number from 1 on, outcome, seconds with the comparison, and differences."""
+"""A callback after each operation: its number (from 1), outcome, duration including the check, and differences."""
 
 
 class DifferenceError(AssertionError):
-    """The cluster is not what the model says after an operation."""
+    """The cluster differs from the model after an operation."""
 
 
 def operate(system: RealCluster, model: ClusterModel, count: int, seed: int, report: Report) -> None:
-    """Do so many operations that follow from the seed. Raises DifferenceError at the first difference."""
-    chance = random.Random(seed)  # noqa: S311 - to be repeated, not to be secret
+    """Run ``count`` random operations drawn from the seed. Raises DifferenceError at the first difference."""
+    rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
     for number in range(1, count + 1):
-        operation = chance.choice(model.operations())
+        operation = rng.choice(model.operations())
         began = time.monotonic()
-        right = model.apply(operation, began)
+        should_succeed = model.apply(operation, began)
         outcome = system.perform(operation)
-        wrong = []
-        if outcome.success != right:
-            wrong.append(f"it {_ended(outcome.success)}, should have {_ended(right)}: {outcome.error}")
-        wrong += system.differences(model)
-        report(number, operation, outcome, time.monotonic() - began, wrong)
-        if wrong:
-            raise DifferenceError(f"after operation {number}, {operation}:\n" + "\n".join(wrong))
+        problems = []
+        if outcome.success != should_succeed:
+            problems.append(f"it {_ended(outcome.success)}, should have {_ended(should_succeed)}: {outcome.error}")
+        problems += system.differences(model)
+        report(number, operation, outcome, time.monotonic() - began, problems)
+        if problems:
+            raise DifferenceError(f"after operation {number}, {operation}:\n" + "\n".join(problems))
 
 
 def _ended(success: bool) -> str:

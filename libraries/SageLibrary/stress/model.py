@@ -42,9 +42,9 @@ class Operation:
 class ClusterModel:
     """The state that a cluster should be in, beginning with nothing running.
 
-    ``pool`` are all nodes that may be workers, ``configured`` those of the file, in its order. ``failed`` are workers
-    whose raylet was killed and that were not started, stopped or removed since. ``ghosts`` are killed raylets that Ray
-    may not have noticed yet: the worker's name, and the second (on the caller's clock) from which it must have.
+    ``pool`` has all nodes that can be workers, and ``configured`` the workers in the file, in order. ``failed`` has the
+    workers whose raylet was killed and that were not started, stopped or removed since. ``ghosts`` maps each killed
+    worker to the time, on the caller's clock, by which Ray must have noticed its death.
     """
 
     pool: tuple[str, ...]
@@ -56,16 +56,18 @@ class ClusterModel:
     ghosts: dict[str, float] = field(default_factory=dict)
 
     def operations(self) -> list[Operation]:
-        """Everything that an operator might do now, sensible or not. What concerns one worker makes up the most."""
-        often = [Operation(Action.STATUS)] * len(self.pool) + [Operation(Action.START_ALL)]
-        if not self.head:  # a stopped cluster is soon left: little can happen to it
-            often += [Operation(Action.START_ALL)] * 2 * len(self.pool)
+        """All operations that an operator might run now, sensible or not. Most affect a single worker."""
+        frequent = [Operation(Action.STATUS)] * len(self.pool) + [Operation(Action.START_ALL)]
+        if not self.head:  # favour a start, since little can happen to a stopped cluster
+            frequent += [Operation(Action.START_ALL)] * 2 * len(self.pool)
         rare = [Operation(Action.STOP_ALL), Operation(Action.RESTART_ALL)]
         settings = [Operation(Action.CONFIGURE, value=value) for value in INTERVALS]
-        return often + rare + settings + [Operation(action, worker) for action in ON_A_WORKER for worker in self.pool]
+        return (
+            frequent + rare + settings + [Operation(action, worker) for action in ON_A_WORKER for worker in self.pool]
+        )
 
     def apply(self, operation: Operation, now: float) -> bool:
-        """Take the operation's effect in. Returns whether it succeeds; one that is refused changes nothing.
+        """Update the model, and return whether the operation should succeed. A refused operation changes nothing.
 
         ``now``: seconds of a monotonic clock.
         """
@@ -129,7 +131,7 @@ class ClusterModel:
         return True
 
     def _remove(self, worker: str) -> bool:
-        if not self._stop(worker):  # what runs is always configured
+        if not self._stop(worker):  # a running worker is always configured
             return False
         self.configured.remove(worker)
         return True

@@ -1,4 +1,4 @@
-"""What a cluster is, seen from three sides: the managers' status, Ray's own view, and the nodes' process tables."""
+"""The actual state of a cluster, from three sources: the managers' status, Ray, and the nodes' process tables."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ SERVERS = ("gcs_server", "raylet")
 
 @dataclass(frozen=True)
 class Observed:
-    """One look at everything.
+    """A snapshot of the cluster.
 
-    ``configured`` and ``interval`` as the file has them, ``states`` as the status has them, by name; ``alive`` the
-    names that Ray itself calls ALIVE, none when there is no Ray; ``processes`` the programs of the cluster's user on
-    each node and how often each runs.
+    ``configured`` and ``interval`` come from the configuration file, and ``states`` from the status. ``alive`` has the
+    nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the programs of the cluster's user
+    on each node.
     """
 
     configured: tuple[str, ...]
@@ -36,7 +36,7 @@ class Observed:
 
 
 def observe(lab: Lab, cluster: ClusterManager, pool: Sequence[str], alive: frozenset[str]) -> Observed:
-    """Look now. ``alive`` is Ray's answer. Raises SageError, LabError, OSError."""
+    """Take a snapshot. ``alive`` has the nodes that Ray lists as ALIVE. Raises SageError, LabError, OSError."""
     status = cluster.status_cluster()
     nodes = [HEAD, *pool]
     with ThreadPoolExecutor(max_workers=len(nodes)) as threads:
@@ -53,7 +53,7 @@ def observe(lab: Lab, cluster: ClusterManager, pool: Sequence[str], alive: froze
 
 
 def differences(model: ClusterModel, seen: Observed, now: float) -> list[str]:
-    """A line for each thing that is not as the model says; none when all is. ``now`` is on the model's clock."""
+    """Describe each difference between the snapshot and the model. ``now`` is on the model's clock."""
     return [*_configuration(model, seen), *_status(model, seen, now), *_ray(model, seen, now), *_processes(model, seen)]
 
 
@@ -67,10 +67,10 @@ def _configuration(model: ClusterModel, seen: Observed) -> Iterator[str]:
 def _status(model: ClusterModel, seen: Observed, now: float) -> Iterator[str]:
     yield from (f"the status warns: {warning}" for warning in seen.warnings)
     for node in (HEAD, *model.configured):
-        right = _states(model, node)
+        expected = _states(model, node)
         state = seen.states.get(node)
-        if state not in right:
-            yield f"the status called {node} {state}, should be {' or '.join(right)}"
+        if state not in expected:
+            yield f"the status called {node} {state}, should be {' or '.join(expected)}"
     unknown = set(seen.unknown_nodes) - _ghosts(model, now)
     if unknown:
         yield f"the status named unknown nodes {sorted(unknown)}, should name none"
@@ -83,20 +83,20 @@ def _states(model: ClusterModel, node: str) -> tuple[NodeState, ...]:
 
 
 def _ray(model: ClusterModel, seen: Observed, now: float) -> Iterator[str]:
-    right = {HEAD, *model.running} if model.head else set()
-    if missing := right - seen.alive:
+    expected = {HEAD, *model.running} if model.head else set()
+    if missing := expected - seen.alive:
         yield f"Ray did not call {sorted(missing)} ALIVE, should do so"
-    if wrong := seen.alive - right - _ghosts(model, now):
-        yield f"Ray called {sorted(wrong)} ALIVE, should not do so"
+    if unexpected := seen.alive - expected - _ghosts(model, now):
+        yield f"Ray called {sorted(unexpected)} ALIVE, should not do so"
 
 
 def _processes(model: ClusterModel, seen: Observed) -> Iterator[str]:
     for node, programs in seen.processes.items():
         servers = {program: programs[program] for program in SERVERS if programs[program]}
-        right = dict.fromkeys(SERVERS if node == HEAD else SERVERS[1:], 1) if _runs(model, node) else {}
-        if servers != right:
-            yield f"Ray's servers on {node} were {servers}, should be {right}"
-        if not right and node not in model.failed and programs:
+        expected = dict.fromkeys(SERVERS if node == HEAD else SERVERS[1:], 1) if _runs(model, node) else {}
+        if servers != expected:
+            yield f"Ray's servers on {node} were {servers}, should be {expected}"
+        if not expected and node not in model.failed and programs:
             yield f"the processes left on {node} were {dict(programs)}, should be none"
 
 

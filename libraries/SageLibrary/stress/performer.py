@@ -1,4 +1,4 @@
-"""Does the operations of the model with the real managers, and compares what came of them."""
+"""Runs the model's operations with the real managers, and compares the cluster with the model."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from SageLibrary.stress.observed import INTERVAL, differences, observe
 from SageLibrary.waiting import POLL_SECONDS, scaled
 
 SETTLE_SECONDS = 10.0
-"""How long a difference may last: a process that was killed takes a moment to end, and Ray's list to be read."""
+"""How long a difference may last, since killed processes and Ray's node list take a moment to catch up."""
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,7 @@ class Outcome:
 
 
 def perform(cluster: ClusterManager, operation: Operation, wait: float = 0.0) -> Outcome:
-    """Do it. A refusal is an outcome like any other. ``wait``: seconds to wait for another operation to end."""
+    """Run an operation, waiting up to ``wait`` seconds for the lock. A refusal is returned as a failed outcome."""
     config, workers, worker = cluster.config, cluster.workers, operation.worker
     calls: dict[Action, Callable[[], object]] = {
         Action.START_ALL: lambda: cluster.start_cluster(wait=wait),
@@ -52,7 +52,7 @@ def perform(cluster: ClusterManager, operation: Operation, wait: float = 0.0) ->
 
 
 class RealCluster:
-    """The cluster on the nodes of a lab: operations by the managers, observations by all."""
+    """A lab's cluster, operated through the managers and observed through the status, Ray and the nodes."""
 
     def __init__(self, lab: Lab, cluster: ClusterManager, alive: Callable[[], frozenset[str]]) -> None:
         """``alive`` returns the nodes that Ray calls ALIVE."""
@@ -66,9 +66,9 @@ class RealCluster:
     def differences(self, model: ClusterModel) -> list[str]:
         """The lasting differences from the model."""
         deadline = Deadline(scaled(SETTLE_SECONDS))
-        return wait_while(lambda: self._look(model, time.monotonic()), deadline, every=POLL_SECONDS)
+        return wait_while(lambda: self._compare(model, time.monotonic()), deadline, every=POLL_SECONDS)
 
-    def _look(self, model: ClusterModel, now: float) -> list[str]:
+    def _compare(self, model: ClusterModel, now: float) -> list[str]:
         try:
             alive = self._alive() if model.head else frozenset()
             return differences(model, observe(self._lab, self._cluster, model.pool, alive), now)

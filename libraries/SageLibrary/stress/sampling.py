@@ -1,6 +1,6 @@
-"""What must not grow, of the controller's processes and of all nodes together: measured, and judged.
+"""Samples the resource use of the controller's processes and of the nodes, and detects leaks.
 
-It is judged by the slope over many samples, as two points prove nothing among noise.
+Growth is measured as the slope over many samples, because two noisy points prove nothing.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from sage_lab import Lab
 from sage_results.recording.verdict import InconclusiveError
 
 WARM_UP = 0.25
-"""The share of the samples that are not judged: caches and pools fill at first."""
-FEWEST = 6
-"""The least number of samples for a meaningful slope."""
+"""The fraction of early samples to ignore, because caches and pools fill at first."""
+MIN_SAMPLES = 6
+"""The minimum number of samples for a meaningful slope."""
 MIB = 1024.0**2
 
 Samples = Sequence[tuple[float, Mapping[str, float]]]
-"""The second on a monotonic clock, and what was measured then, by name."""
+"""Pairs of a monotonic time and the values measured then, by name."""
 
 
 @dataclass(frozen=True)
 class Allowance:
-    """How much something may rise over a whole run: a number, or a share of its first value, whichever is more."""
+    """The growth allowed over a run: an absolute amount or a share of the first value, whichever is larger."""
 
     least: float
     share: float = 0.0
@@ -50,39 +50,41 @@ NODES = {
     "files on the nodes": Allowance(5.0, 0.05),
     "past sessions with logs beyond those that are kept": Allowance(0.0),
 }
-"""The logs of a node's newest past sessions are kept: until there are this many, their number may rise."""
-LOOK_SECONDS = 30.0
-LOOK = """
+"""Allowances for the nodes. Logs of past sessions count only beyond the number that a node keeps."""
+COUNT_SECONDS = 30.0
+COUNT_SCRIPT = """
 ls -d /proc/[0-9]* | wc -l
 find /tmp $(mountpoint -q /tmp/ray && echo /tmp/ray) /var/tmp /dev/shm /run /home /var/lib \\
     -xdev -type f -not -path '*/logs/*' 2>/dev/null | wc -l
 """
-"""A full machine has a disk of its own for Ray's files, which ``-xdev`` leaves out."""
-LOOK_AT_LOGS = "find {log_dir} -mindepth 2 -maxdepth 2 -name 'session_*' 2>/dev/null | wc -l"
-"""Run as the cluster's user, in whose home directory ``~`` may lie."""
+"""Counts processes and files. /tmp/ray is a separate disk on a full machine, which ``-xdev`` would skip."""
+COUNT_LOGS = "find {log_dir} -mindepth 2 -maxdepth 2 -name 'session_*' 2>/dev/null | wc -l"
+"""Counts kept session logs. Runs as the cluster's user, because ``log_dir`` may start with ``~``."""
 
 
 def allowances(processes: Iterable[str]) -> dict[str, Allowance]:
-    """What may rise how much, for the controller's processes of these names."""
-    return {f"{what} of the {name}": most for name in processes for what, most in CONTROLLER.items()} | NODES
+    """The allowance for each metric of the nodes and of the named controller processes."""
+    return {
+        f"{metric} of the {name}": allowance for name in processes for metric, allowance in CONTROLLER.items()
+    } | NODES
 
 
 def sample(lab: Lab, processes: Mapping[str, psutil.Process], log_dir: str) -> dict[str, float]:
-    """One value for each allowance. ``processes`` by their names, ``log_dir`` is where nodes keep the logs of the past.
+    """Measure every metric once. ``processes`` is keyed by name; ``log_dir`` has the nodes' past session logs.
 
     Raises LabError; AssertionError when a process is gone.
     """
-    found: dict[str, float] = {}
+    metrics: dict[str, float] = {}
     for name, process in processes.items():
         try:
             values = _of_process(process)
         except psutil.NoSuchProcess as error:
             raise AssertionError(f"the {name}, process {process.pid}, was gone, should run on") from error
-        found |= {f"{what} of the {name}": float(value) for what, value in zip(CONTROLLER, values, strict=True)}
+        metrics |= {f"{metric} of the {name}": float(value) for metric, value in zip(CONTROLLER, values, strict=True)}
     names = [node.name for node in lab.nodes]
     with ThreadPoolExecutor(max_workers=len(names)) as threads:
-        looks = list(threads.map(lambda name: _look(lab, name, log_dir), names))
-    return found | dict(zip(NODES, map(sum, zip(*looks, strict=True)), strict=True))
+        per_node = list(threads.map(lambda name: _sample_node(lab, name, log_dir), names))
+    return metrics | dict(zip(NODES, map(sum, zip(*per_node, strict=True)), strict=True))
 
 
 def _of_process(process: psutil.Process) -> tuple[float, ...]:
@@ -91,16 +93,16 @@ def _of_process(process: psutil.Process) -> tuple[float, ...]:
         return process.num_threads(), process.num_fds(), connections, memory
 
 
-def _look(lab: Lab, node: str, log_dir: str) -> list[float]:
-    done = lab.run(node, ["sh", "-c", LOOK], timeout=LOOK_SECONDS)
-    quoted = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # the shell knows where a home directory is
-    past = lab.run(node, ["sh", "-c", LOOK_AT_LOGS.format(log_dir=quoted)], user="sage", timeout=LOOK_SECONDS)
+def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
+    done = lab.run(node, ["sh", "-c", COUNT_SCRIPT], timeout=COUNT_SECONDS)
+    quoted = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # lets the shell expand the tilde
+    past = lab.run(node, ["sh", "-c", COUNT_LOGS.format(log_dir=quoted)], user="sage", timeout=COUNT_SECONDS)
     return [*map(float, done.stdout.split()), max(0.0, float(past.stdout) - KEPT_LOGS)]
 
 
 @dataclass(frozen=True)
 class Growth:
-    """How one thing went, without the warm-up. ``rise`` is slope times duration, ``allowed`` the most it may be."""
+    """The trend of one metric after the warm-up. ``rise`` is slope times duration; ``allowed`` is its limit."""
 
     name: str
     first: float
@@ -112,27 +114,27 @@ class Growth:
 
     @property
     def grew(self) -> bool:
-        """Whether it rose by more than noise explains."""
+        """Whether the metric rose by more than noise explains."""
         return self.rise > self.allowed
 
 
 def judge(samples: Samples, allowances: Mapping[str, Allowance]) -> list[Growth]:
-    """The growth of each thing that has an allowance, in that order. Raises InconclusiveError, KeyError."""
+    """The growth of each metric that has an allowance, in that order. Raises InconclusiveError, KeyError."""
     judged = samples[int(len(samples) * WARM_UP) :]
-    if len(judged) < FEWEST:
+    if len(judged) < MIN_SAMPLES:
         raise InconclusiveError(
-            f"the samples after the warm-up were {len(judged)}, should be {FEWEST} or more: soak longer"
+            f"the samples after the warm-up were {len(judged)}, should be {MIN_SAMPLES} or more: soak longer"
         )
-    found = []
+    growths = []
     for name, allowance in allowances.items():
         points = [(at, values[name]) for at, values in judged]
         values = [value for _, value in points]
         rise = slope(points) * (points[-1][0] - points[0][0])
         allowed = allowance.of(values[0])
-        found.append(Growth(name, values[0], values[-1], min(values), max(values), rise, allowed))
-    return found
+        growths.append(Growth(name, values[0], values[-1], min(values), max(values), rise, allowed))
+    return growths
 
 
 def slope(points: Sequence[tuple[float, float]]) -> float:
-    """The median of the slopes between all pairs of points (Theil and Sen): a few odd values do not move it."""
+    """The median of the slopes between all pairs of points (Theil and Sen): a few outliers do not move it."""
     return median((y - b) / (x - a) for (a, b), (x, y) in combinations(points, 2) if x > a)

@@ -1,4 +1,4 @@
-"""Where chance begins: a number that gives the same again."""
+"""Random seeds that make a run reproducible."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from robot.api import logger
 
 
 def the_seed(given: str = "") -> int:
-    """The seed that is given, or a new one. The log and the console show how to repeat it."""
+    """Return the given seed, or a new one, and show it in the log and on the console."""
     seed = int(given) if given else secrets.randbelow(2**32)
     logger.info(f"seed {seed}; the same seed gives the same again", also_console=True)
     return seed

@@ -19,15 +19,15 @@ CONTROLLERS = ("worker-4", "worker-5")
 JOB = "sleep 86400."
 LEASE_SECONDS = 6.0
 LATEST_DISTURBANCE_SECONDS = 8.0
-OPERATION = timedelta(minutes=5)
-SETTLING = timedelta(minutes=2)
-AT_WORK = re.compile(r": (starting|stopping)")
-"""In the progress of an operation that holds the lease."""
+OPERATION_TIMEOUT = timedelta(minutes=5)
+SETTLE_TIMEOUT = timedelta(minutes=2)
+HOLDS_LEASE = re.compile(r": (starting|stopping)")
+"""Matches progress messages that an operation prints only once it holds the lease."""
 
 
 @dataclass
 class TeamModel:
-    """``stopped`` are the nodes on which a stop has succeeded since the last start was begun.
+    """The expected state. ``stopped`` has the nodes that were stopped since the last start began.
 
     ``jobs`` has the command of the job that each controller has declared.
     """
@@ -42,13 +42,13 @@ class TeamModel:
             self.stopped.clear()
 
     def end(self, command: str, nodes: Sequence[str]) -> None:
-        """The operation has succeeded on these nodes."""
+        """Record that the operation succeeded on these nodes."""
         if "stop" in command:
             self.stopped |= set(nodes)
 
 
 class TeamRun:
-    """The steps follow from ``rng``. After each, everything is healed and the model's promises are checked."""
+    """A run of random steps drawn from ``rng``. After each step, all faults are healed and the model is checked."""
 
     def __init__(self, lab: Lab, controllers: Sequence[Controller], rng: random.Random) -> None:
         self._lab = lab
@@ -57,17 +57,17 @@ class TeamRun:
         self._model = TeamModel()
 
     def step(self) -> str:
-        """Do one, and describe it. Raises AssertionError when a stop or a change is undone, or two heads stay up."""
+        """Run and describe one step. Raises AssertionError if a stop or change is undone, or two heads stay up."""
         first, second = self._rng.sample(list(self._controllers), 2)
         if not self._running("gcs_server"):
             self._operate(first, "start")
         steps: list[Callable[[Controller, Controller], str]] = [self._overtake] * 3
-        steps += [self._stop_during_a_repair] * 2 + [self._stop_behind_a_cut, self._move_from_a_lost_head]
+        steps += [self._stop_during_a_repair] * 2 + [self._stop_during_a_partition, self._move_from_a_lost_head]
         steps += [self._scale, self._change_work] * 2
         return f"{self._rng.choice(steps)(first, second)}; {self._settle()}"
 
     def finish(self) -> None:
-        """Whatever happened, one start makes the cluster whole, and one stop ends it. Raises AssertionError."""
+        """Check that one start restores the whole cluster and one stop ends it. Raises AssertionError."""
         for command, wanted in (("start", self._model.members), ("stop", set())):
             outcome = self._operate(self._controllers[0], command)
             if not self._controllers[0].result().get("success") or self._running("raylet") - {*HEADS} != wanted:
@@ -106,7 +106,7 @@ class TeamRun:
             return sorted(self._running("raylet") - {*HEADS}), sorted(line for line in sleeping if line.startswith(JOB))
 
         expected = sorted(self._model.members), sorted(self._model.jobs.values())
-        wait_until("the workers and jobs", observed, lambda seen: seen == expected, SETTLING, str(expected))
+        wait_until("the workers and jobs", observed, lambda seen: seen == expected, SETTLE_TIMEOUT, str(expected))
 
     def _succeed(self, controller: Controller, command: str) -> str:
         outcome = self._operate(controller, command)
@@ -120,9 +120,9 @@ class TeamRun:
         self._begin(first, command)
         wait_until(
             f"{first.node} at work",
-            lambda: bool(AT_WORK.search(first.progress())) or not first.is_busy(),
+            lambda: bool(HOLDS_LEASE.search(first.progress())) or not first.is_busy(),
             bool,
-            OPERATION,
+            OPERATION_TIMEOUT,
             "True",
         )
         delay = self._rng.uniform(0, scaled(LATEST_DISTURBANCE_SECONDS))
@@ -144,8 +144,8 @@ class TeamRun:
         cut = f", {first.node} cut off" if is_cut else ""
         return f"Ray killed on {victim}; after {delay:.1f} s{cut}; {self._operate(second, 'stop')}"
 
-    def _stop_behind_a_cut(self, first: Controller, second: Controller) -> str:
-        """A supervisor misses a stop, which in turn misses a node."""
+    def _stop_during_a_partition(self, first: Controller, second: Controller) -> str:
+        """Stop the cluster while the other controller's supervisor and one node are unplugged."""
         self._operate(first, "start")
         node = self._rng.choice([self._model.head, *WORKERS])
         first.machine.unplug()
@@ -162,16 +162,16 @@ class TeamRun:
 
     def _begin(self, controller: Controller, command: str) -> None:
         self._model.begin(command)
-        controller.begin(command, scaled(OPERATION) / 2)
+        controller.begin(command, scaled(OPERATION_TIMEOUT) / 2)
 
     def _operate(self, controller: Controller, command: str) -> str:
-        """Run an operation to its end. A controller that is told of a move follows it first, as an operator would."""
+        """Run an operation to its end. If the head has moved, follow the error's advice first, as an operator would."""
         for _ in range(len(HEADS) + 1):
             self._begin(controller, command)
             self._await_end(controller)
             if not (moved := re.search(r"head move (\S+)$", controller.result().get("fix", ""))):
                 break
-            controller.begin(f"head move {moved[1]}", scaled(OPERATION) / 2)
+            controller.begin(f"head move {moved[1]}", scaled(OPERATION_TIMEOUT) / 2)
             self._await_end(controller)
         result = controller.result()
         if not result.get("nodes"):
@@ -181,7 +181,7 @@ class TeamRun:
         return f"{controller.node}: {command} {'succeeded' if result.get('success') else 'failed'}"
 
     def _await_end(self, controller: Controller) -> None:
-        wait_until(f"{controller.node} busy", controller.is_busy, lambda busy: not busy, OPERATION, "False")
+        wait_until(f"{controller.node} busy", controller.is_busy, lambda busy: not busy, OPERATION_TIMEOUT, "False")
 
     def _settle(self) -> str:
         for name in (*HEADS, *WORKERS, *CONTROLLERS):
@@ -194,11 +194,15 @@ class TeamRun:
             stays("the stopped nodes that run Ray", undone, [], timedelta(0))
             return not any(controller.is_busy() for controller in self._controllers)
 
-        wait_until("all operations ended", is_quiet, bool, OPERATION, "True")
+        wait_until("all operations ended", is_quiet, bool, OPERATION_TIMEOUT, "True")
         if self._model.stopped:  # long enough for any lease to run out, and for a repair to begin
             stays("the stopped nodes that run Ray", undone, [], timedelta(seconds=scaled(2.5 * LEASE_SECONDS)))
         heads = wait_until(
-            "the heads", lambda: sorted(self._running("gcs_server")), lambda up: len(up) <= 1, SETTLING, "one at most"
+            "the heads",
+            lambda: sorted(self._running("gcs_server")),
+            lambda up: len(up) <= 1,
+            SETTLE_TIMEOUT,
+            "one at most",
         )
         return f"heads up: {', '.join(heads) or 'none'}"
 
@@ -207,4 +211,4 @@ class TeamRun:
         states = {
             name: self._lab.run(name, ["ps", "-C", programs, "-o", "state="]).stdout for name in (*HEADS, *WORKERS)
         }
-        return {name for name, found in states.items() if set(found.split()) - {"Z"}}
+        return {name for name, output in states.items() if set(output.split()) - {"Z"}}
