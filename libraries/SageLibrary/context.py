@@ -19,15 +19,15 @@ from sage_lab import Lab
 from SageLibrary.cleanups import Cleanups
 from SageLibrary.managers.by_command import ManagersByCommand
 from SageLibrary.managers.choice import chosen, cluster_manager
-from SageLibrary.observers.host_stall import Pulse
+from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.observers.log_search import LogOffsets
-from SageLibrary.observers.process_table import Looks, look
+from SageLibrary.observers.process_table import Snapshot, snapshot
 from SageLibrary.observers.ray_watch import RayWatch, query_dashboard
 from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
-from SageLibrary.odd_configuration import DOCUMENTED, make_odd
+from SageLibrary.odd_configuration import DOCUMENTED, randomize_config
 from SageLibrary.waiting import set_slowdown
-from SageLibrary.wheels import stay_outside
+from SageLibrary.wheels import keep_host_thread
 
 
 class Context:
@@ -55,7 +55,7 @@ class Context:
         self.requested_packages: dict[tuple[str, ...], list[str]] = {}
         """Maps the deployed requirements to the requirements that applications asked for."""
         self._cluster: ClusterManager | None = None
-        self._pulse: Pulse | None = None
+        self._pulse: StallMonitor | None = None
         self._ray_watch: RayWatch | None = None
         self._configuration = self._original = self._config_before_run = b""
 
@@ -117,12 +117,12 @@ class Context:
     def use(
         self, lab: Lab, configuration: str = DOCUMENTED, ray_environment: str = "", workers: int | None = None
     ) -> None:
-        """Attach this lab and enter its network. ``configuration`` is the seed for `make_odd`.
+        """Attach this lab and enter its network. ``configuration`` is the seed for `randomize_config`.
 
         ``ray_environment`` is a variable, ``NAME=value``, with which Ray is started on all nodes. Of a lab with more
         than ``workers`` workers, the others are left out of the cluster.
         """
-        stay_outside()
+        keep_host_thread()
         lab.enter()
         self._lab = lab
         set_slowdown(lab.slowdown)
@@ -130,7 +130,7 @@ class Context:
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._config_before_run = lab.config_path.read_bytes()
         self._cluster = cluster_manager(lab.config_path, self.timeline.record)
-        make_odd(self._cluster.config, configuration)
+        randomize_config(self._cluster.config, configuration)
         if workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)
@@ -145,7 +145,7 @@ class Context:
             query = partial(query_dashboard, lab, self._cluster.config)
             self._ray_watch = RayWatch(query, names, self.timeline.ray.append)
             self._ray_watch.start()
-        self._pulse = Pulse(lab.starved_seconds)
+        self._pulse = StallMonitor(lab.starved_seconds)
         self._pulse.start()
 
     def allow_files(self) -> None:
@@ -158,9 +158,9 @@ class Context:
         for observer in self.fault_observers:
             observer(nodes)
 
-    def look(self) -> Looks:
+    def snapshot(self) -> Snapshot:
         """Read Ray's current processes from the process table of each node."""
-        return look(self.lab, {node.name: self.ray_directory(node.name) for node in self.lab.nodes})
+        return snapshot(self.lab, {node.name: self.ray_directory(node.name) for node in self.lab.nodes})
 
     def ray_directory(self, node: str) -> str:
         """Ray's directory on a node: as configured, but before Ray 2.55 always at the head's path."""
@@ -171,7 +171,7 @@ class Context:
         return str(self.cluster.config.get(f"{section}.temp_dir")).replace("{name}", node)
 
     @property
-    def pulse(self) -> Pulse:
+    def pulse(self) -> StallMonitor:
         """Measures whether this machine stalled. AssertionError when no lab is in use."""
         if self._pulse is None:
             raise AssertionError("there is no lab yet, so nothing is watched")

@@ -31,24 +31,24 @@ def is_kept(*, failed: bool) -> bool:
     return when() == ALWAYS or (failed and when() == ON_FAIL)
 
 
-def worth_a_look(failures: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
+def suspect_nodes(failures: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
     """The nodes named in the failure messages. Falls back to the nodes that are not running, then to all."""
     named = {node for node in nodes for text in failures if re.search(rf"(?<![\w-]){re.escape(node)}(?![\w-])", text)}
     unhealthy = {node for node in nodes if states.get(node, "running") != "running"}
     return [node for node in nodes if node in (named or unhealthy or nodes)]
 
 
-def how_to_log_in(lab: str, nodes: Sequence[str]) -> str:
+def login_commands(lab: str, nodes: Sequence[str]) -> str:
     """Commands to log in to these nodes of a lab, ready to be pasted into any shell."""
     return "\n".join(f"    {_program()} ssh --name {lab} {node}" for node in nodes)
 
 
-def how_to_look(lab: str, nodes: Sequence[str]) -> str:
+def inspection_commands(lab: str, nodes: Sequence[str]) -> str:
     """Commands to log in to these nodes and to take the lab down."""
-    return f"{how_to_log_in(lab, nodes)}\n    {how_to_end(lab)}"
+    return f"{login_commands(lab, nodes)}\n    {down_command(lab)}"
 
 
-def how_to_end(lab: str) -> str:
+def down_command(lab: str) -> str:
     """The command to take this lab down. It names the lab, so it works in any shell."""
     return f"{_program()} down --name {lab}"
 

@@ -60,7 +60,7 @@ from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
 from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.listeners.verdict import VerdictListener
-from SageLibrary.warnings_log import warnings_go_to_the_log
+from SageLibrary.warnings_log import log_warnings
 from SageLibrary.work.promise import Promise
 
 INSTANT_SECONDS = 0.2
@@ -103,7 +103,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
     }
 
     def __init__(self) -> None:
-        warnings_go_to_the_log()
+        log_warnings()
         self.context = context = Context()
         self.ROBOT_LIBRARY_LISTENER = [
             TimeoutListener(context),

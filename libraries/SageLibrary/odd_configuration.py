@@ -22,7 +22,7 @@ METRICS_PORT = "--metrics-export-port=9123"
 """A test value for the head's `ray_args`: no configuration key sets it, and the raylet's command line shows it."""
 
 
-def make_odd(config: ConfigManager, chosen: str = "") -> None:
+def randomize_config(config: ConfigManager, chosen: str = "") -> None:
     """Set random ports, directories and sizes in the configuration.
 
     ``chosen`` is the seed of an earlier run, `DOCUMENTED` to change nothing, or empty for a new seed.
@@ -31,7 +31,7 @@ def make_odd(config: ConfigManager, chosen: str = "") -> None:
         return  # a kept lab or a running cluster, which would not be found with other directories
     seed = int(chosen) if chosen else secrets.randbelow(10_000)
     logger.info(f"configuration {seed}; for the same again: --variable CONFIGURATION:{seed}", also_console=True)
-    settings = odd_values(seed)
+    settings = random_settings(seed)
     if config.get("head.dashboard") is False:  # such a lab has no Ray Client server either
         del settings["head"]["ray_client_server_port"]
     for section, values in settings.items():
@@ -39,7 +39,7 @@ def make_odd(config: ConfigManager, chosen: str = "") -> None:
     config.set("head.ray_args", [*config.get("head.ray_args"), METRICS_PORT])
 
 
-def odd_values(seed: int) -> dict[str, dict[str, object]]:
+def random_settings(seed: int) -> dict[str, dict[str, object]]:
     """The random settings for a seed, by configuration section."""
     rng = random.Random(seed)  # noqa: S311 - no secret
     head_port, dashboard_port, client_port = rng.sample([port for port in PORTS if port != SERVE_PORT], 3)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from sage_cluster import ConfigManager
 
-WAITS = (
+TIMEOUT_KEYS = (
     "ssh.connect_timeout",
     "ssh.command_timeout",
     "cluster.start_timeout",
@@ -50,16 +50,20 @@ HEAD_TIMEOUTS = {
 """How many seconds the head waits for its dashboard and for Serve's proxies by default (Ray 2.60)."""
 
 
-def be_patient(config_path: Path, slowdown: float) -> None:
+def scale_timeouts(config_path: Path, slowdown: float) -> None:
     """Multiply the timeouts in this configuration file by ``slowdown``.
 
     `sage_lab` calls it for a lab that it has built (entry point ``sage_lab.slow_nodes``). Raises ConfigError.
     """
     config = ConfigManager(config_path)
-    for key in WAITS:
+    for key in TIMEOUT_KEYS:
         config.set(key, round(float(config.get(key)) * slowdown, 1))
     for section, defaults in (
         ("head", HEAD_TIMEOUTS | NODE_TIMEOUTS | NODE_PERIODS),
         ("worker", NODE_TIMEOUTS | NODE_PERIODS),
     ):
         config.set(f"{section}.env", {name: str(round(value * slowdown)) for name, value in defaults.items()})
+
+
+be_patient = scale_timeouts
+"""The former name, which the entry points of existing installations still use."""

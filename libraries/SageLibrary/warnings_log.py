@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 
-def warnings_go_to_the_log() -> None:
+def log_warnings() -> None:
     """Write warnings, such as those of a configuration file, to the log, and not into the console's lines."""
     logging.captureWarnings(True)
     logger = logging.getLogger("py.warnings")

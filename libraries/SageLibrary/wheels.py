@@ -19,7 +19,7 @@ MARKER_FILE = "fetched.txt"
 _outside = ThreadPoolExecutor(max_workers=1)
 
 
-def stay_outside() -> None:
+def keep_host_thread() -> None:
     """Start a thread that stays in the host's network. Without root, a thread that enters a lab cannot leave it."""
     _outside.submit(int).result()
     tools.launch = lambda argv, **options: outside(lambda: subprocess.run(argv, check=False, **options))

@@ -66,7 +66,7 @@ class Component:
 
     def raylets(self) -> dict[str, tuple[str, ...]]:
         """The Ray node IDs of the raylets on each node; empty for a node that is off or frozen."""
-        return {name: node.raylets if node else () for name, node in self.context.look().items()}
+        return {name: node.raylets if node else () for name, node in self.context.snapshot().items()}
 
     def run_on(
         self, node: str, argv: Sequence[str], user: str = "root", timeout: float = 30.0, stdin: str | None = None

@@ -36,7 +36,7 @@ from sage_lab.machine.user_namespace import is_root
 from SageLibrary.arguments.node_name import Host
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import chosen, cluster_manager, config_manager
-from SageLibrary.patience import WAITS
+from SageLibrary.patience import TIMEOUT_KEYS
 from SageLibrary.steps.commands import should_end_with
 from SageLibrary.steps.members import configure_workers, configured_workers
 from SageLibrary.waiting import as_text, scaled
@@ -71,7 +71,7 @@ class ConfigurationKeywords(Component):
             raise unknown_key(key)
         content = parse_value(key, value)
         # Suites give timeouts for slowdown 1, so scale them as the lab scaled the defaults.
-        if key in WAITS and isinstance(content, int | float):  # the configuration rejects other types
+        if key in TIMEOUT_KEYS and isinstance(content, int | float):  # the configuration rejects other types
             content = round(scaled(content), 1)
         self.context.cluster.config.set(key, content)
 

@@ -17,7 +17,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on
 from SageLibrary.steps.work import Work
 from SageLibrary.stress.schedule import Planned, Schedule, draw, shrink
-from SageLibrary.stress.seed import the_seed
+from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import breaks
 from SageLibrary.work.promise import Promise
 
@@ -41,7 +41,7 @@ class ExplorationKeywords(Component):
 
         | Work Should Survive Random Faults | 30 minutes | 4711 | lose nothing | fail as documented |
         """
-        seed_value = the_seed(seed)
+        seed_value = choose_seed(seed)
         rng = random.Random(seed_value)  # noqa: S311 - must be reproducible, not secret
         workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
         history_file = self.context.results() / HISTORY_FILE

@@ -106,7 +106,7 @@ class LabKeywords(Component):
                 if not self.context.owns_lab:
                     logger.info(f"lab {lab.name} stays up: this run did not build it")
                 elif keep_lab.when() == keep_lab.ALWAYS:
-                    end = keep_lab.how_to_end(lab.name)
+                    end = keep_lab.down_command(lab.name)
                     logger.warn(f"KEEP_LAB is set: lab {lab.name} stays up; take it down with: {end}")
                 else:
                     lab.down()
@@ -198,14 +198,14 @@ class LabKeywords(Component):
     def _leave_as_it_is(self) -> None:
         lab = self.context.lab
         states = self.context.timeline.states()
-        nodes = keep_lab.worth_a_look(self.context.failures, [node.name for node in lab.nodes], states)
+        nodes = keep_lab.suspect_nodes(self.context.failures, [node.name for node in lab.nodes], states)
         try:
             self.context.end_supervision()
         finally:
             self.context.leave(cluster_runs=True)
             logger.warn(
                 f"a test failed, so lab {lab.name} stays up. Look into it, then take it down:\n"
-                f"{keep_lab.how_to_look(lab.name, nodes)}"
+                f"{keep_lab.inspection_commands(lab.name, nodes)}"
             )
 
     def _stop_cluster(self) -> None:

@@ -24,7 +24,7 @@ from SageLibrary.stress.long_manager import LongManager
 from SageLibrary.stress.model import Action, Operation
 from SageLibrary.stress.sampling import Growth, allowances, judge, sample
 from SageLibrary.stress.schedule import RandomFault, next_fault
-from SageLibrary.stress.seed import the_seed
+from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import becomes
 
@@ -46,7 +46,7 @@ class SoakKeywords(Component):
         | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """
         workers = configured_workers(self.context)
-        rng = random.Random(the_seed(seed))  # noqa: S311 - must be reproducible, not secret
+        rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
         samples: list[tuple[float, dict[str, float]]] = []
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
         rows: list[Row] = []

@@ -22,7 +22,7 @@ from SageLibrary.stress.machine import operate
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import INTERVAL
 from SageLibrary.stress.performer import Outcome, RealCluster
-from SageLibrary.stress.seed import the_seed
+from SageLibrary.stress.seed import choose_seed
 from SageLibrary.stress.team import CONTROLLERS, LEASE_SECONDS, WORKERS, TeamRun
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import scaled
@@ -63,7 +63,7 @@ class StressKeywords(Component):
             logger.console(f"  {step:3} {operation}: {ended}, {seconds:.1f} s")
 
         try:
-            operate(self._real_cluster(), self._stopped_cluster_model(), number, the_seed(seed), report)
+            operate(self._real_cluster(), self._stopped_cluster_model(), number, choose_seed(seed), report)
         finally:
             logger.info(table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
 
@@ -79,7 +79,7 @@ class StressKeywords(Component):
         model = self._stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
         system = self._real_cluster()
-        rng = random.Random(the_seed(seed))  # noqa: S311 - must be reproducible, not secret
+        rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
         rows: list[Row] = []
         try:
             for number in range(1, rounds + 1):
@@ -116,7 +116,7 @@ class StressKeywords(Component):
         directory = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # a cluster apart from the suite's
         config |= {role: config.get(role, {}) | directory for role in ("head", "worker")}
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
-        run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated
+        run, rows = TeamRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - to be repeated
         platform = next(iter(self.context.deployment.platforms()))
         package = own_package(platform, self.context.cluster.config.load().deploy)
         try:

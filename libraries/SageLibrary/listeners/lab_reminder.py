@@ -5,7 +5,7 @@ from __future__ import annotations
 from robot.api import logger
 
 from SageLibrary.context import Context
-from SageLibrary.keep_lab import how_to_end
+from SageLibrary.keep_lab import down_command
 
 
 class LabReminder:
@@ -19,7 +19,7 @@ class LabReminder:
     def close(self) -> None:
         """Print the reminder if this run's lab is still up."""
         if self._context.has_lab and self._context.owns_lab:
-            down = how_to_end(self._context.lab.name)
+            down = down_command(self._context.lab.name)
             logger.console(
                 f"The lab stays up: no suite said 'Leave The Lab' in its teardown. Take it down with: {down}"
             )

@@ -9,12 +9,12 @@ from sage_cluster import ClusterStatus, OperationResult
 from sage_cluster.coordination.membership import Membership
 from SageLibrary.managers.choice import last_events
 from SageLibrary.observers.operation_check import (
-    wrong_beside_configuration,
-    wrong_in_journal,
-    wrong_in_status,
-    wrong_on_nodes,
+    journal_mismatches,
+    local_state_mismatches,
+    node_mismatches,
+    status_mismatches,
 )
-from SageLibrary.observers.process_table import Looks
+from SageLibrary.observers.process_table import Snapshot
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -29,7 +29,7 @@ class OperationCheck:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._seen: Looks | None = None
+        self._seen: Snapshot | None = None
         self._seen_at = self._began = 0.0
         self._wanted: frozenset[str] = frozenset()
         self._result: OperationResult | None = None
@@ -69,9 +69,9 @@ class OperationCheck:
         problems, self._problems = self._problems, []
         return problems
 
-    def _take_snapshot(self) -> Looks:
+    def _take_snapshot(self) -> Snapshot:
         self._seen_at = time.monotonic()
-        self._seen = self._context.look()
+        self._seen = self._context.snapshot()
         return self._seen
 
     def _judge_operation(self, result: OperationResult, broke: bool) -> None:
@@ -84,16 +84,16 @@ class OperationCheck:
             events = [e for e in last_events(self._context.operations, EVENTS) if e["monotonic"] >= self._seen_at]
             if any(event["event"] in EXTERNAL_CHANGES for event in events):
                 before = None
-            problems += wrong_in_journal(result, [e for e in events if e["monotonic"] >= self._began], seconds)
-            problems += wrong_beside_configuration(result, self._context.cluster.config, self._wanted)
+            problems += journal_mismatches(result, [e for e in events if e["monotonic"] >= self._began], seconds)
+            problems += local_state_mismatches(result, self._context.cluster.config, self._wanted)
         if not broke:
-            problems += wrong_on_nodes(result, before, self._take_snapshot())
+            problems += node_mismatches(result, before, self._take_snapshot())
         self._problems += [f"after '{result.operation}' {problem}" for problem in problems]
 
     def _judge_status(self, status: ClusterStatus) -> None:
         """Report a status only if it contradicts both the old and a new snapshot, and a second status does too."""
-        if self._seen is not None and not list(wrong_in_status(status, self._seen)):
+        if self._seen is not None and not list(status_mismatches(status, self._seen)):
             return
-        if list(wrong_in_status(status, self._take_snapshot())):
+        if list(status_mismatches(status, self._take_snapshot())):
             second_status = self._context.cluster.status_cluster()
-            self._problems += wrong_in_status(second_status, self._take_snapshot())
+            self._problems += status_mismatches(second_status, self._take_snapshot())

@@ -31,10 +31,10 @@ class PauseListener:
         logins = ""
         if self._context.has_lab:
             lab = self._context.lab
-            nodes = keep_lab.worth_a_look(
+            nodes = keep_lab.suspect_nodes(
                 [result.message], [node.name for node in lab.nodes], self._context.timeline.states()
             )
-            logins = f"\n{keep_lab.how_to_log_in(lab.name, nodes)}"
+            logins = f"\n{keep_lab.login_commands(lab.name, nodes)}"
         with self._supervisor_held():
             name = result.name if result.type in result.KEYWORD_TYPES else result.type.partition("/")[0]
             logger.warn(f"'{name}' failed: {result.message}\nEverything stays as it is; Enter goes on.{logins}")

@@ -14,7 +14,7 @@ STALL_SECONDS = 0.5
 """A wake-up that is later than this is a stall of the whole machine."""
 
 
-class Pulse(threading.Thread):
+class StallMonitor(threading.Thread):
     """A thread that wakes every 0.1 s and records how late it was.
 
     ``starved_seconds`` is the lab's growing total of time spent waiting for CPUs.

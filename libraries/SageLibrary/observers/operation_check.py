@@ -15,7 +15,7 @@ from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, Op
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import lock_of
-from SageLibrary.observers.process_table import Looks, RayOnNode
+from SageLibrary.observers.process_table import RayOnNode, Snapshot
 from SageLibrary.waiting import POLL_SECONDS
 
 HEAD_INDEX = {"start cluster": 0, "stop cluster": -1}
@@ -41,7 +41,7 @@ SEEN_AS: Mapping[NodeState, Callable[[RayOnNode], bool]] = {
 """For each reported state, a check that the node's processes agree with it."""
 
 
-def wrong_on_nodes(result: OperationResult, before: Looks | None, after: Looks) -> Iterator[str]:
+def node_mismatches(result: OperationResult, before: Snapshot | None, after: Snapshot) -> Iterator[str]:
     """Yield mismatches between a result and the nodes. ``before`` is None if something else may have changed them."""
     names = [node.name for node in result.nodes]
     if result.operation in HEAD_INDEX and names and names[HEAD_INDEX[result.operation]] != "head":
@@ -55,7 +55,7 @@ def wrong_on_nodes(result: OperationResult, before: Looks | None, after: Looks) 
         yield f"it was called a success, though it failed on {failed}"
     for node in result.nodes:
         if node.success and (now := after.get(node.name)):
-            yield from _node_mismatches(node, before.get(node.name) if before else None, now)
+            yield from _mismatches_on(node, before.get(node.name) if before else None, now)
             if result.operation.startswith("restart") and node.details.get("already_running"):
                 yield f"{node.name} was not restarted, though the operation succeeded there"
             if node.details.get("restart_needed") and not now.raylets:
@@ -78,7 +78,7 @@ def _is_outdated(node: NodeResult) -> bool:
     return node.phase == "deployed" and not node.details.get("unchanged")
 
 
-def _node_mismatches(node: NodeResult, old: RayOnNode | None, now: RayOnNode) -> Iterator[str]:
+def _mismatches_on(node: NodeResult, old: RayOnNode | None, now: RayOnNode) -> Iterator[str]:
     has_leftovers = now.runs or now.directories or now.files
     if node.phase in {"stopped", "removed"} and has_leftovers and "note" not in node.details:
         yield f"{node.name} had {now}, should have nothing of Ray"
@@ -100,7 +100,7 @@ def _node_mismatches(node: NodeResult, old: RayOnNode | None, now: RayOnNode) ->
             yield f"{node.name} was started in {node.elapsed:.3f} s, should be {MIN_START_SECONDS:g} s at least"
 
 
-def wrong_in_journal(result: OperationResult, events: Sequence[Mapping[str, Any]], seconds: float) -> Iterator[str]:
+def journal_mismatches(result: OperationResult, events: Sequence[Mapping[str, Any]], seconds: float) -> Iterator[str]:
     """Yield mismatches between a result and the journal events of its operation, which began ``seconds`` ago."""
     own_events = [event for event in events if event.get("operation") == result.operation]
     if result.dry_run and not own_events:  # it was read-only
@@ -120,7 +120,7 @@ def wrong_in_journal(result: OperationResult, events: Sequence[Mapping[str, Any]
         yield f"it reported {result.elapsed:.1f} s, should be between {longest:.1f} and {seconds:.1f} s"
 
 
-def wrong_in_status(status: ClusterStatus, seen: Looks) -> Iterator[str]:
+def status_mismatches(status: ClusterStatus, seen: Snapshot) -> Iterator[str]:
     """Yield mismatches between a status and the processes on the nodes."""
     for node in status.nodes:
         if node.name not in seen:
@@ -133,7 +133,7 @@ def wrong_in_status(status: ClusterStatus, seen: Looks) -> Iterator[str]:
             yield f"the status called {node.name} {node.state.value}, but there ran {now}"
 
 
-def wrong_beside_configuration(result: OperationResult, config: ConfigManager, before: frozenset[str]) -> list[str]:
+def local_state_mismatches(result: OperationResult, config: ConfigManager, before: frozenset[str]) -> list[str]:
     """List mismatches between a result and the managers' local state: wanted nodes, supervisors and files.
 
     ``before`` has the nodes that were wanted when the operation began.
@@ -163,7 +163,7 @@ def _local_state_mismatches(result: OperationResult, config: ConfigManager, befo
         yield f"the supervisors were the processes {supervisors}, should be {low if low == high else 'one at most'}"
     if attached := [pid for pid in supervisors if not _leads_a_session(pid)]:
         yield f"the supervisors that end with the terminal they were started from were {attached}, should be none"
-    if scratch := scratch_beside(config.path):
+    if scratch := leftover_files(config.path):
         yield f"the files left beside the configuration were {scratch}, should be none"
 
 
@@ -182,7 +182,7 @@ def supervisors_of(config_path: Path) -> list[int]:
     ]
 
 
-def scratch_beside(config_path: Path) -> list[str]:
+def leftover_files(config_path: Path) -> list[str]:
     """Leftover temporary files: named after the configuration file, but not among the managers' state files."""
     kept = {config_path, *StatePaths.beside(config_path).files()}
     names = {path.name for path in kept | {lock_of(path) for path in kept}}

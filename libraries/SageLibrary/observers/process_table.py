@@ -62,11 +62,11 @@ class RayOnNode:
         )
 
 
-Looks = Mapping[str, RayOnNode | None]
+Snapshot = Mapping[str, RayOnNode | None]
 """Ray's state by node name; None for a node that is off or frozen."""
 
 
-def look(lab: Lab, temp_dirs: Mapping[str, str]) -> Looks:
+def snapshot(lab: Lab, temp_dirs: Mapping[str, str]) -> Snapshot:
     """Inspect all nodes in parallel. ``temp_dirs`` has Ray's directory for each node."""
 
     def on_node(name: str) -> RayOnNode | None:

@@ -31,7 +31,7 @@ CALLS = {
 
 
 @dataclass(frozen=True)
-class End:
+class CallResult:
     """How a caller ended: its name, process, operation, whether it succeeded, and its output if it failed."""
 
     caller: str
@@ -65,7 +65,7 @@ class Round:
         others = rng.choices(list(CALLS), k=callers - len(threads))
         return cls(threads, tuple(_random_operation(kind, model, rng) for kind in others), wait)
 
-    def settle(self, model: ClusterModel, ends: Sequence[End], operations: Operations) -> list[str]:
+    def settle(self, model: ClusterModel, ends: Sequence[CallResult], operations: Operations) -> list[str]:
         """Apply the successful operations to the model in journal order. Returns a line for each problem."""
         problems = [line for end in ends if (line := self._problem(end, ends))]
         done = {end.key: end.operation for end in ends if end.success}
@@ -74,7 +74,7 @@ class Round:
                 model.apply(operation, time.monotonic())
         return problems + [f"the journal has no end of {operation}, which succeeded" for operation in done.values()]
 
-    def _problem(self, end: End, ends: Sequence[End]) -> str:
+    def _problem(self, end: CallResult, ends: Sequence[CallResult]) -> str:
         """Describe a caller's failure. Without waiting, a refusal that names another caller is not a failure."""
         busy = (
             f"busy with '{name}' by process {pid} on "
@@ -86,19 +86,19 @@ class Round:
         return f"{end.caller}, {end.operation}: {why}{end.output}"
 
 
-def run_round(cluster: ClusterManager, config_path: Path, plan: Round) -> list[End]:
+def run_round(cluster: ClusterManager, config_path: Path, plan: Round) -> list[CallResult]:
     """Run all callers in parallel, and return their outcomes: threads first, then processes."""
     with ThreadPoolExecutor(max_workers=len(plan.threads) + len(plan.processes)) as pool:
         processes = pool.map(lambda operation: _by_process(config_path, operation, plan.wait), plan.processes)
         return [*pool.map(lambda operation: _by_thread(cluster, operation, plan.wait), plan.threads), *processes]
 
 
-def _by_thread(cluster: ClusterManager, operation: Operation, wait: float) -> End:
+def _by_thread(cluster: ClusterManager, operation: Operation, wait: float) -> CallResult:
     outcome = perform(cluster, operation, wait)
-    return End("thread", os.getpid(), operation, outcome.success, outcome.error)
+    return CallResult("thread", os.getpid(), operation, outcome.success, outcome.error)
 
 
-def _by_process(config_path: Path, operation: Operation, wait: float) -> End:
+def _by_process(config_path: Path, operation: Operation, wait: float) -> CallResult:
     argv = [*CALLS[operation.action][1], *filter(None, (operation.worker,))]
     process = subprocess.Popen(
         [sys.executable, "-m", "sage_cluster.cli", "--config", str(config_path), "--json", f"--wait={wait}", *argv],
@@ -113,7 +113,7 @@ def _by_process(config_path: Path, operation: Operation, wait: float) -> End:
         process.kill()
         answer, errors = process.communicate()
         errors = f"it did not end within {END_SECONDS:g} s: {errors}"
-    return End("process", process.pid, operation, process.returncode == 0, errors.strip() or answer)
+    return CallResult("process", process.pid, operation, process.returncode == 0, errors.strip() or answer)
 
 
 def _random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:

@@ -46,12 +46,12 @@ def test_what_it_may_not_say(monkeypatch: pytest.MonkeyPatch) -> None:
     ],
 )
 def test_the_nodes_that_are_worth_a_look(failures: list[str], states: dict[str, str], nodes: list[str]) -> None:
-    assert keep_lab.worth_a_look(failures, NODES, states) == nodes
+    assert keep_lab.suspect_nodes(failures, NODES, states) == nodes
 
 
 def test_the_commands_are_for_any_shell(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SAGE_LAB_HOME", "/a b")
-    text = keep_lab.how_to_look("lab-x", ["head"])
+    text = keep_lab.inspection_commands("lab-x", ["head"])
     assert "sage-lab ssh --name lab-x head" in text
     line = text.splitlines()[1].replace("sage-lab", "printenv SAGE_LAB_HOME #")
     assert subprocess.run(line, shell=True, capture_output=True, text=True, check=True).stdout == "/a b\n"

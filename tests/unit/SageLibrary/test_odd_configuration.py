@@ -9,7 +9,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.membership import Membership
-from SageLibrary.odd_configuration import DOCUMENTED, make_odd, odd_values
+from SageLibrary.odd_configuration import DOCUMENTED, random_settings, randomize_config
 
 
 @pytest.fixture
@@ -21,34 +21,34 @@ def config(tmp_path: Path) -> ConfigManager:
 
 def test_each_number_gives_a_configuration_that_loads_and_again_the_same() -> None:
     for seed in range(50):
-        values = odd_values(seed)
-        assert values == odd_values(seed)
+        values = random_settings(seed)
+        assert values == random_settings(seed)
         assert Config.model_validate(values).head.head_port != Config().head.head_port
-    assert len({str(odd_values(seed)) for seed in range(50)}) == 50
+    assert len({str(random_settings(seed)) for seed in range(50)}) == 50
 
 
 def test_the_documented_one_and_that_of_a_kept_lab_or_a_running_cluster_stay(config: ConfigManager) -> None:
     before = config.path.read_text()
-    make_odd(config, DOCUMENTED)
+    randomize_config(config, DOCUMENTED)
     assert config.path.read_text() == before
     Membership(config.path).want(["head"])
-    make_odd(config)
+    randomize_config(config)
     assert config.path.read_text() == before, "the cluster that runs would be lost"
     Membership(config.path).unwant_all()
-    make_odd(config)
+    randomize_config(config)
     odd = config.path.read_text()
     assert odd != before
-    make_odd(config)
+    randomize_config(config)
     assert config.path.read_text() == odd
 
 
 def test_without_a_dashboard_ray_gets_no_port_for_its_client(config: ConfigManager) -> None:
     """Under emulation it is installed without both, and `ray start` would refuse the port."""
     config.set("head.dashboard", False)
-    make_odd(config)
+    randomize_config(config)
     assert "ray_client_server_port" not in config.path.read_text()
 
 
 def test_workers_get_a_temp_dir_of_their_own(config):
-    make_odd(config, "2177")
+    randomize_config(config, "2177")
     assert config.get("worker.temp_dir") != config.get("head.temp_dir")

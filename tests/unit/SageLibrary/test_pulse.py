@@ -9,8 +9,8 @@ import time
 
 PROGRAM = """
 import sys
-from SageLibrary.observers.host_stall import Pulse
-pulse = Pulse()
+from SageLibrary.observers.host_stall import StallMonitor
+pulse = StallMonitor()
 pulse.start()
 pulse.begin()
 print("ready", flush=True)

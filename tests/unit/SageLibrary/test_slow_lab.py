@@ -20,7 +20,7 @@ from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
-from SageLibrary.odd_configuration import odd_values
+from SageLibrary.odd_configuration import random_settings
 from SageLibrary.waiting import set_slowdown
 from tests.support.gcs import serving_gcs
 
@@ -72,7 +72,7 @@ def test_managers_wait_longer_also_where_a_suite_says_how_long(key: str, here: f
 
 
 def test_a_command_on_a_node_has_longer_also_in_the_odd_configuration() -> None:
-    assert odd_values(1)["ssh"] == {"command_timeout": 9}
+    assert random_settings(1)["ssh"] == {"command_timeout": 9}
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import ApplicationError, InfraError, Outcome, WrongResultError, meaning_of
 from SageLibrary.blame import excused
-from SageLibrary.observers.host_stall import Pulse
+from SageLibrary.observers.host_stall import StallMonitor
 
 LATE = [
     "the state of worker-1 was 'stopped', should be 'running' within 60 s; seen: 'stopped' from 0.0 s on",
@@ -39,7 +39,7 @@ def test_starvation_excuses_no_wrong_result(error):
 
 def test_only_starvation_since_the_moment_counts():
     total = [7.0]
-    pulse = Pulse(lambda: total[0])
+    pulse = StallMonitor(lambda: total[0])
     moment = time.monotonic()
     total[0] += 3
     assert pulse.lost_since(moment) == 3

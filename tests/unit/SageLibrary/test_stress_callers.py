@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.operations.operations import Operations
-from SageLibrary.stress.callers import CALLS, End, Round
+from SageLibrary.stress.callers import CALLS, CallResult, Round
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 
 WORKERS = ("worker-1", "worker-2")
@@ -40,7 +40,7 @@ def test_what_was_done_counts_in_the_journals_order(
     names = {1: "start workers", 2: "stop workers"}
     ended(operations, monkeypatch, *((pid, names[pid]) for pid in order))
     model = running()
-    ends = [End("process", 1, START, True, ""), End("process", 2, STOP, True, "")]
+    ends = [CallResult("process", 1, START, True, ""), CallResult("process", 2, STOP, True, "")]
     assert Round((), (START, STOP), 600.0).settle(model, ends, operations) == []
     assert ("worker-1" in model.running) == (order == (2, 1))
 
@@ -60,14 +60,14 @@ def test_only_a_refusal_that_names_another_caller_is_right(
     message: str, wait: float, wrong: str, operations: Operations, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ended(operations, monkeypatch, (1, "start workers"))
-    ends = [End("process", 1, START, True, ""), End("process", 2, STOP, False, message)]
+    ends = [CallResult("process", 1, START, True, ""), CallResult("process", 2, STOP, False, message)]
     lines = Round((), (START, STOP), wait).settle(running(), ends, operations)
     assert len(lines) == bool(wrong)
     assert wrong in "".join(lines)
 
 
 def test_a_success_that_the_journal_does_not_know_is_reported(operations: Operations) -> None:
-    lines = Round((START,), (), 0.0).settle(running(), [End("thread", 1, START, True, "")], operations)
+    lines = Round((START,), (), 0.0).settle(running(), [CallResult("thread", 1, START, True, "")], operations)
     assert lines == ["the journal has no end of start worker-1, which succeeded"]
 
 
