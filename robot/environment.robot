@@ -22,10 +22,10 @@ ${SHOP}            ${OUTPUT DIR}/managed-shop
 *** Test Cases ***
 Two Lines Make A Cluster Of Bare Nodes
     [Tags]    smoke
-    Given Command Should End With    1    start    cluster.python_version
+    Given Command Should Exit With    1    start    cluster.python_version
     When The Versions Are    3.13    2.61
     Then Every Node Should Be    stopped
-    When The Cluster Is Started
+    When Start The Cluster
     Then The Operation Should Succeed
     And Nodes Should Run    3.13    2.61    @{NODES}
     And A Task Should Run On Nodes    @{NODES}
@@ -37,8 +37,8 @@ Repairs And New Workers Get The Environment That Runs
     Then The Operation Should Succeed
     And Fault Should Be Repaired    raylet killed    worker-1
     And Nodes Should Run    3.10    2.55    @{NODES}    new-worker
-    And Command Should End With    0    status    the cluster uses Python 3.10
-    And Command Should End With    0    --wait 60 scale remove new-worker
+    And Command Should Exit With    0    status    the cluster uses Python 3.10
+    And Command Should Exit With    0    --wait 60 scale remove new-worker
 
 A Broken Upgrade Is Undone, And A Good One Keeps The Service
     Given The Shop Is Declared    import ray; assert ray.__version__ < "2.56", "made for an older Ray"
@@ -56,7 +56,7 @@ A Broken Upgrade Is Undone, And A Good One Keeps The Service
 
 An Upgrade That Is Cut Short Stops Nothing And Can Be Repeated
     Given The Cluster Runs With    3.10    2.55
-    ${raylet}=    The Raylet Of    worker-2
+    ${raylet}=    Get Raylet Identity    worker-2
     And The Versions Are    3.13    2.61
     When Inject Fault    disk full    worker-1
     And Restart The Cluster
@@ -65,9 +65,9 @@ An Upgrade That Is Cut Short Stops Nothing And Can Be Repeated
     And A Restart Loses The Link To    worker-1
     Then The Operation Should Fail    worker-1    nothing was stopped
     When Begin Operation    --wait    60    restart
-    And Operation Should Say    worker-1: unpacking
+    And Operation Should Print    worker-1: unpacking
     And Interrupt The Operation
-    Then Raylet Should Be The One Before    worker-2    ${raylet}
+    Then Raylet Should Be Unchanged    worker-2    ${raylet}
     When Restart The Cluster
     Then The Operation Should Succeed
     And Nodes Should Run    3.13    2.61    @{NODES}
@@ -76,8 +76,8 @@ SAGE Is Deployed And Runs A Pipeline
     [Documentation]    The second requirement is older than the version that came with Ray.
     Given Configure    deploy.requirements    ["isage>=0.3.2,<0.4", "requests==2.32.3"]
     When The Cluster Runs With    3.11    2.61
-    ${answers}=    Run Job    sage_on_every_node.py
-    Then Job Should Answer On Nodes    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
+    ${answers}=    Run Driver Script    sage_on_every_node.py
+    Then Each Node Should Have Answered    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
 
 
 *** Keywords ***
@@ -88,7 +88,7 @@ Bring The Lab Up With A Stopped Cluster
 
 Stop And Restore Everything
     [Documentation]    The cluster is stopped while the nodes still have their Python.
-    End Every Operation
+    Kill Background Operations
     Heal Every Fault
     Plug In    worker-1
     The Cluster Is Stopped
@@ -116,7 +116,7 @@ A Restart Loses The Link To
     [Arguments]    ${node}
     Inject Fault    limited bandwidth    ${node}
     Begin Operation    --wait    60    restart
-    Operation Should Say    ${node}: sending
+    Operation Should Print    ${node}: sending
     Unplug    ${node}
     Operation Should End    within=2 minutes
     Plug In    ${node}

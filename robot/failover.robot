@@ -6,7 +6,7 @@ Resource          ../resources/team/steps.resource
 Suite Setup       Bring The Lab Up
 Suite Teardown    Leave The Lab
 Test Setup        Start A Cluster With Alerts
-Test Teardown     End The Team's Story
+Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
 Test Tags         failover    orchestration    destructive
@@ -22,15 +22,15 @@ A Task Is Retried Soon After A Power Cut
     Given A Job Has A Task On    worker-1    task_retries=3
     When Cut The Power    worker-1
     And Restore The Power    worker-1
-    Then Work Should Be    0    SUCCEEDED    within=90 s
+    Then Declared Work Should Have State    0    SUCCEEDED    within=90 s
     And Events Should Have Been    work
 
 A Job That Lost A Worker Is Retried When The Worker Is Back
     Given A Job Has A Task On    worker-1    job_retries=1
     When Simulate Failure    worker-1
-    Then Work Should Be    0    SUCCEEDED
-    And Runs Of Job Should Be    etl    head    2
-    And Command Should End With    0    status    last error: ray.exceptions
+    Then Declared Work Should Have State    0    SUCCEEDED
+    And Job Run Count Should Be    etl    head    2
+    And Command Should Exit With    0    status    last error: ray.exceptions
     And Events Should Have Been    work    job_failed
     And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
 
@@ -38,28 +38,28 @@ A Job Without Retries Stays Failed And Is Reported
     Given A Job Has A Task On    worker-1
     When Simulate Failure    worker-1
     Then Events Should Have Been    work    job_failed    job_given_up
-    And Worker Should Be Back Without Help    worker-1    within=60 s
-    And Command Should End With    1    status    FAILED
-    And Runs Of Job Should Be    etl    head    1
+    And Worker Should Recover Automatically    worker-1    within=60 s
+    And Command Should Exit With    1    status    FAILED
+    And Job Run Count Should Be    etl    head    1
 
 The Retry Limit Holds Across Supervisors And Head Repairs
     Given Declare The Job    sleep 8; echo out of range; exit 3    2
     And The Colleague Runs    --wait 60 start
-    And Runs Of Job Should Be    etl    head    2
+    And Job Run Count Should Be    etl    head    2
     When Kill The Supervisor
     Then Events Should Have Been    work    job_failed    job_failed    job_failed    job_given_up
     When Inject Fault    gcs killed    the head
     Then Wait Until Keyword Succeeds    2 min    1 s    The Colleague Runs    journal    work restored
-    And Command Should End With    1    status    FAILED    out of range
-    And Runs Of Job Should Be    etl    head    3
+    And Command Should Exit With    1    status    FAILED    out of range
+    And Job Run Count Should Be    etl    head    3
 
 A Sick Worker Takes No Work Until Its Check Passes
     Given Workers Have A Health Check
     When Run On Node    worker-1    echo disk errors > ${SICK}
     Then Supervisor Should Record    worker-1    drained    within=60 s
     And Supervisor Should Record    worker-1    quarantined    disk errors
-    And Command Should End With    1    status    quarantined    disk errors
-    And Command Should End With    1    start --dry-run    disk errors
+    And Command Should Exit With    1    status    quarantined    disk errors
+    And Command Should Exit With    1    start --dry-run    disk errors
     When Inject Fault    gcs killed    the head
     Then Supervisor Should Record    worker-2    repaired    within=90 s
     And Node Should Stay Without Ray    worker-1    3 s
@@ -68,21 +68,21 @@ A Sick Worker Takes No Work Until Its Check Passes
     And A Task Should Run On Nodes    @{NODES}
 
 A Check That Fails On Most Nodes Drains None
-    ${raylet}=    The Raylet Of    worker-2
+    ${raylet}=    Get Raylet Identity    worker-2
     When Configure    worker.health_check    {command: no-such-program, interval: 1}
     Then Events Should Have Been    worker-2    unhealthy
     When Simulate Failure    worker-1
     Then Supervisor Should Record    worker-1    repaired    within=60 s
-    And Raylet Should Be The One Before    worker-2    ${raylet}
+    And Raylet Should Be Unchanged    worker-2    ${raylet}
 
 A Worker That Loses Its GPU Is Drained
     Given Configure    worker.num_gpus    1
     And Configure    worker.health_check    {interval: 1}
     When Inject Fault    gpu lost    worker-2
     Then Supervisor Should Record    worker-2    drained    within=60 s
-    And Command Should End With    1    --wait 60 worker start worker-2    GPU is lost
+    And Command Should Exit With    1    --wait 60 worker start worker-2    GPU is lost
     When Heal Every Fault
-    Then Worker Should Be Back Without Help    worker-2    within=60 s
+    Then Worker Should Recover Automatically    worker-2    within=60 s
 
 
 *** Keywords ***
@@ -96,7 +96,7 @@ Start A Cluster With Alerts
     Configure    recovery.metrics_port    9265
     Configure    cluster.keepalive    10
     The Team's Cluster Runs
-    Note The Moment
+    Start Counting Repairs
 
 Workers Have A Health Check
     [Documentation]    The check fails while a file exists, and prints its content.
@@ -109,7 +109,7 @@ Declare The Job
     Configure
     ...    work.jobs.etl
     ...    {entrypoint: "${entrypoint}", retries: ${retries}, runtime_env: {working_dir: "${CURDIR}/../resources/jobs"}}
-    Command Should End With    0    reconcile
+    Command Should Exit With    0    reconcile
 
 A Job Has A Task On
     [Documentation]    Declares a job with one task of 10 s, and waits until that runs on the worker.

@@ -28,11 +28,12 @@ from SageLibrary.arguments.workload import Workload
 from SageLibrary.blame import excused, judged
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
+from SageLibrary.keyword_aliases import add_aliases
 from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.keywords.cluster import ClusterKeywords
 from SageLibrary.keywords.command_line import CommandLineKeywords
-from SageLibrary.keywords.configuration import ConfigurationKeywords
+from SageLibrary.keywords.configuration import ConfigFileKeywords, ConfigurationKeywords
 from SageLibrary.keywords.connection import ConnectionKeywords, SshLoginKeywords, SshProblem
 from SageLibrary.keywords.deployment import DeploymentKeywords
 from SageLibrary.keywords.expectations import ExpectationKeywords
@@ -59,11 +60,11 @@ from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
 from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.listeners.verdict import VerdictListener
-from SageLibrary.warnings_log import warnings_go_to_the_log
+from SageLibrary.warnings_log import log_warnings
 from SageLibrary.work.promise import Promise
 
 INSTANT_SECONDS = 0.2
-"""A keyword that fails sooner has not waited for anything itself."""
+"""A keyword that fails within this time did not wait itself; it only checked the previous operation."""
 
 
 class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
@@ -102,7 +103,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
     }
 
     def __init__(self) -> None:
-        warnings_go_to_the_log()
+        log_warnings()
         self.context = context = Context()
         self.ROBOT_LIBRARY_LISTENER = [
             TimeoutListener(context),
@@ -133,6 +134,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 SupervisorKeywords(context),
                 BackgroundKeywords(context),
                 CommandLineKeywords(context),
+                ConfigFileKeywords(context),
                 ConnectionKeywords(context),
                 SshLoginKeywords(context),
                 DeploymentKeywords(context),
@@ -143,6 +145,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 FormerKeywords(context),
             ]
         )
+        add_aliases(self)
         self._by_plain_name = {plain(name): method for name, method in self.keywords.items()}
         self._operation_began = 0.0
 
@@ -172,7 +175,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         check_arguments(self._by_plain_name[plain(name)], args, kwargs)
 
     def _excused(self, error: Exception, began: float) -> Exception:
-        """The error, or an InfraError where starvation explains it; a keyword may judge the operation before it."""
+        """Convert the error to InfraError if CPU starvation during the keyword or its operation explains it."""
         if not self.context.has_lab:
             return error
         now = time.monotonic()
@@ -182,7 +185,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
 
 
 def _in_the_suites_language(error: Exception) -> Exception:
-    """A failure in the suite's language, by `in_its_language` of its translated library, if any."""
+    """Translate a failure with `in_its_language`, if the suite has imported a translated library."""
     try:
         libraries: dict[str, object] = BuiltIn().get_library_instance(all=True)  # type: ignore[assignment]  # of all
     except RobotNotRunningError:

@@ -1,11 +1,11 @@
-"""Python's warnings in Robot's log: a test that wants a bad configuration wants its warnings too."""
+"""Sends Python's warnings to Robot's log, because tests of bad configurations cause them on purpose."""
 
 from __future__ import annotations
 
 import logging
 
 
-def warnings_go_to_the_log() -> None:
+def log_warnings() -> None:
     """Write warnings, such as those of a configuration file, to the log, and not into the console's lines."""
     logging.captureWarnings(True)
     logger = logging.getLogger("py.warnings")

@@ -36,25 +36,24 @@ from sage_lab.machine.user_namespace import is_root
 from SageLibrary.arguments.node_name import Host
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import chosen, cluster_manager, config_manager
-from SageLibrary.patience import WAITS
+from SageLibrary.patience import TIMEOUT_KEYS
 from SageLibrary.steps.commands import should_end_with
 from SageLibrary.steps.members import configure_workers, configured_workers
 from SageLibrary.waiting import as_text, scaled
 
 FILE_OWNER = 65534 if is_root() else -1
-"""Not root, where root runs the suite: a file that root rewrites has to keep its owner. Nobody else can change it."""
+"""A non-root owner, to check that root preserves ownership. -1 for other users, who cannot change it."""
 FILE_MODE = 0o640
 """Not a default mode, so that a rewritten file shows whether its mode was kept."""
 NEW_FILE_MODE = 0o600
-ASK_SECONDS = 20.0
-AWAY_SECONDS = 0.5
+PROMPT_SECONDS = 20.0
+FILE_MISSING_SECONDS = 0.5
 
 
 class ConfigurationKeywords(Component):
     """Configuration.
 
-    Keywords with the argument ``text`` or ``before`` work on a new file and need no lab; ``\\n`` in the text starts a
-    new line. The keys are listed in ``docs/configuration.md``.
+    The keys are listed in ``docs/configuration.md``.
     """
 
     @keyword
@@ -71,34 +70,34 @@ class ConfigurationKeywords(Component):
         if not is_known(key):
             raise unknown_key(key)
         content = parse_value(key, value)
-        # As the lab did with the usual ones: suites say what is right for nodes with slowdown 1.
-        if key in WAITS and isinstance(content, int | float):  # the configuration refuses any other
+        # Suites give timeouts for slowdown 1, so scale them as the lab scaled the defaults.
+        if key in TIMEOUT_KEYS and isinstance(content, int | float):  # the configuration rejects other types
             content = round(scaled(content), 1)
         self.context.cluster.config.set(key, content)
 
     @keyword
-    def the_configured(self, key: str) -> Any:  # noqa: ANN401 - a value of the file
+    def get_setting(self, key: str) -> Any:  # noqa: ANN401 - a value of the file
         """Returns the value of a key in the cluster's configuration, or its default. Fails if the key is unknown.
 
-        | ${port}= | The Configured | head.head_port |
+        | ${port}= | Get Setting | head.head_port |
         """
         if not is_known(key):
             raise unknown_key(key)
         return self.context.cluster.config.get(key)
 
     @keyword
-    def keep_the_configuration(self) -> None:
+    def save_the_configuration(self) -> None:
         """Saves the current configuration as the one that `Restore The Configuration` returns to.
 
         Fails if no lab is up.
 
-        | Keep The Configuration |
+        | Save The Configuration |
         """
         self.context.keep_configuration()
 
     @keyword
     def restore_the_configuration(self) -> None:
-        """Resets the configuration file to its content at the last `Keep The Configuration` or `Bring The Lab Up`.
+        """Resets the configuration file to its content at the last `Save The Configuration` or `Bring The Lab Up`.
 
         Restarts nothing. Fails if no lab is up.
 
@@ -107,27 +106,27 @@ class ConfigurationKeywords(Component):
         self.context.restore_configuration()
 
     @keyword
-    def write_into_the_configuration(self, worker: Host) -> None:
+    def add_worker_to_the_configuration(self, worker: Host) -> None:
         """Adds a worker to the configuration file as a text editor would, without starting it.
 
         The file is missing for half a second, as with editors that replace it. Fails if the worker is already listed.
 
-        | Write Into The Configuration | new-worker |
+        | Add Worker To The Configuration | new-worker |
         """
         config = self.context.cluster.config
         if not config.add_worker_ssh_host(str(worker), 22):
             raise AssertionError(f"{worker} was in the configuration already, should be new")
-        away = config.path.rename(f"{config.path}~")
-        time.sleep(AWAY_SECONDS)
-        away.rename(config.path)
+        backup = config.path.rename(f"{config.path}~")
+        time.sleep(FILE_MISSING_SECONDS)
+        backup.rename(config.path)
 
     @keyword
-    def only_these_are_configured(self, *workers: str) -> None:
+    def set_configured_workers(self, *workers: str) -> None:
         """Makes these the only workers in the configuration file. Starts and stops nothing.
 
         Fails if a worker is not a valid ``host`` or ``host:port``.
 
-        | Only These Are Configured | worker-1 | new-worker |
+        | Set Configured Workers | worker-1 | new-worker |
         """
         configure_workers(self.context, *workers)
 
@@ -137,28 +136,35 @@ class ConfigurationKeywords(Component):
 
         | The Configured Workers Should Be | worker-1 | worker-2 |
         """
-        found = self.the_configured_workers()
-        if found != list(workers):
-            raise AssertionError(f"the configured workers were {as_text(found)}, should be {as_text(workers)}")
+        actual = self.get_configured_workers()
+        if actual != list(workers):
+            raise AssertionError(f"the configured workers were {as_text(actual)}, should be {as_text(workers)}")
 
     @keyword
-    def the_configured_workers(self) -> list[str]:
+    def get_configured_workers(self) -> list[str]:
         """Returns the names of the workers in the configuration file. Fails if the file is invalid.
 
-        | @{workers}= | The Configured Workers |
+        | @{workers}= | Get Configured Workers |
         """
         return configured_workers(self.context)
 
     @keyword
-    def keep_workers_in_the_configuration(self, most: int) -> None:
+    def limit_configured_workers(self, most: int) -> None:
         """Removes all but the first ``most`` workers from the configuration file. Stops nothing.
 
         Does not fail if there are fewer workers.
 
-        | Keep Workers In The Configuration | 10 |
+        | Limit Configured Workers | 10 |
         """
-        for name in self.the_configured_workers()[most:]:
+        for name in self.get_configured_workers()[most:]:
             self.context.cluster.config.remove_worker_ssh_host(name)
+
+
+class ConfigFileKeywords(Component):
+    """Configuration files.
+
+    These keywords work on a new file and need no lab. In the file's text, ``\\n`` starts a new line.
+    """
 
     @keyword
     def workers_should_load_as(self, text: str, expected: str) -> None:
@@ -180,7 +186,7 @@ class ConfigurationKeywords(Component):
         | File Should Be Refused | head: {head_port: 70000} | head.head_port | 1 to 65535 |
         """
         manager = self._file(text)
-        with _refused("the file was loaded", str(manager.path), *parts):
+        with _expect_config_error("the file was loaded", str(manager.path), *parts):
             manager.load()
 
     @keyword
@@ -223,36 +229,36 @@ class ConfigurationKeywords(Component):
         """
         manager = self._file("head:\n  host: head # keep me\n")
         before = manager.path.read_bytes()
-        with _refused(f"{key}: {value} was accepted", key, *parts):
+        with _expect_config_error(f"{key}: {value} was accepted", key, *parts):
             manager.set(key, int(value) if value.lstrip("-").isdigit() else value)
         if manager.path.read_bytes() != before:
             raise AssertionError(f"the file changed to '{manager.path.read_text()}', should stay as it was")
 
     @keyword
-    def setting_should_give(self, before: str, key: str, value: str, after: str) -> None:
+    def setting_a_key_should_give(self, before: str, key: str, value: str, after: str) -> None:
         """Fails unless setting the key changes a configuration file from ``before`` to exactly ``after``.
 
         ``value`` is read as YAML; with an empty ``key`` it is the whole configuration. The file must keep its mode and
         owner.
 
-        | Setting Should Give | head: {host: a} | head.host | b | head: {host: b} |
+        | Setting A Key Should Give | head: {host: a} | head.host | b | head: {host: b} |
         """
         manager = self._file(before)
         content = parse_value(key, value)
         if key:
-            manager.get(key)  # who knows the former value has to notice the change
+            manager.get(key)  # fills the cache, which the change must invalidate
             manager.set(key, content)
-            if (found := manager.get(key)) != content:
-                raise AssertionError(f"{key} was '{found}', should be '{content}'")
+            if (actual := manager.get(key)) != content:
+                raise AssertionError(f"{key} was '{actual}', should be '{content}'")
         else:
             manager.save_config(content)
         self._compare(manager.path, after)
 
     @keyword
-    def writers_at_once_should_lose_nothing(self, writers: int) -> None:
+    def parallel_writes_should_lose_nothing(self, writers: int) -> None:
         """Lets ``writers`` threads each add a worker to one configuration file. Fails if a worker is missing.
 
-        | Writers At Once Should Lose Nothing | 8 |
+        | Parallel Writes Should Lose Nothing | 8 |
         """
         manager = self._file("head: {host: head}\nworkers_ssh_hosts: ''\n")
         threads = [
@@ -263,19 +269,19 @@ class ConfigurationKeywords(Component):
             thread.start()
         for thread in threads:
             thread.join()
-        found = {host for host, _ in manager.get_workers_ssh_hosts()}
-        if found != {f"w{number}" for number in range(writers)}:
-            raise AssertionError(f"the workers were {as_text(sorted(found))}, should be {writers}")
+        actual = {host for host, _ in manager.get_workers_ssh_hosts()}
+        if actual != {f"w{number}" for number in range(writers)}:
+            raise AssertionError(f"the workers were {as_text(sorted(actual))}, should be {writers}")
 
     @keyword
-    def command_on_file_should_end_with(self, text: str, status: int, command: str, *parts: str) -> None:
-        """Like `Command Should End With`, but on a configuration file with this ``text``. Needs no lab.
+    def command_with_config_should_exit_with(self, text: str, status: int, command: str, *parts: str) -> None:
+        """Like `Command Should Exit With`, but on a configuration file with this ``text``. Needs no lab.
 
         Also fails if the file's mode changes, or if others can read a new file. An empty ``text`` means that there is
         no file yet. If ``command`` contains ``FILE``, that stands for the file with the text, and the configuration is
         new.
 
-        | Command On File Should End With | head: {host: a} | 0 | config get head.num_cpus | null |
+        | Command With Config Should Exit With | head: {host: a} | 0 | config get head.num_cpus | null |
         """
         path = self._file(text).path
         is_new = not text or "FILE" in command
@@ -286,45 +292,45 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {should:o}")
 
     @keyword
-    def command_should_wait(self, command: str, text: str = "") -> None:
+    def command_should_wait_while_cluster_is_busy(self, command: str, text: str = "") -> None:
         """Fails unless the ``sage-cluster`` command with ``--wait`` waits while the cluster is busy. Needs no lab.
 
         Checks this with an operation on this machine and with one on another machine that shares the configuration
         directory. ``text`` is appended to the configuration file.
 
-        | Command Should Wait | head restart |
+        | Command Should Wait While Cluster Is Busy | head restart |
         """
         path = self._file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         parts = ("waiting for 'another operation'", "the cluster is busy")
         operations = Operations(path)
         with operations.exclusive("another operation", dry_run=True):
             should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts)
-            there = {**(operations.current() or {}), "host": "another-machine"}
+            remote_holder = {**(operations.current() or {}), "host": "another-machine"}
             with ThreadPoolExecutor() as threads:  # another thread of this program is another caller
                 refused = type(threads.submit(operations.run, command, tuple).exception())
         if refused is not ClusterBusyError:
             raise AssertionError(f"another thread's answer was {refused.__name__}, should be that the cluster is busy")
-        StatePaths.beside(path).operation_lock.write_text(json.dumps(there))
+        StatePaths.beside(path).operation_lock.write_text(json.dumps(remote_holder))
         should_end_with(self.context, path, 1, f"{command} --wait 0.1", *parts, "on another-machine")
 
     @keyword
-    def terminal_should_ask(self, text: str, command: str, *parts: str) -> None:
+    def command_should_prompt(self, text: str, command: str, *parts: str) -> None:
         """Runs a ``sage-cluster`` command in a terminal, on a configuration file with this ``text``.
 
         Fails unless it shows all ``parts`` within 20 seconds. The prompt is never answered.
 
-        | Terminal Should Ask | head: {host: a} | stop | Stop the cluster |
+        | Command Should Prompt | head: {host: a} | stop | Stop the cluster |
         """
         path = self._file(text).path
-        StatePaths.beside(path).wanted.write_text("{")  # it was cut off: that must not block any command
+        StatePaths.beside(path).wanted.write_text("{")  # a truncated file must not block any command
         argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(path), *shlex.split(command)]
-        terminal, own = pty.openpty()
-        process = subprocess.Popen(argv, stdin=own, stdout=own, stderr=own, start_new_session=True)
-        os.close(own)
-        end = threading.Timer(ASK_SECONDS, process.kill)
+        terminal, child_end = pty.openpty()
+        process = subprocess.Popen(argv, stdin=child_end, stdout=child_end, stderr=child_end, start_new_session=True)
+        os.close(child_end)
+        end = threading.Timer(PROMPT_SECONDS, process.kill)
         end.start()
         shown = ""
-        with suppress(OSError):  # it ended
+        with suppress(OSError):  # the command has exited
             while any(part not in shown for part in parts):
                 shown += os.read(terminal, 4096).decode(errors="replace")
         end.cancel()
@@ -335,15 +341,15 @@ class ConfigurationKeywords(Component):
             raise AssertionError(f"'{command}' showed '{shown}' at a terminal, should ask '{as_text(missing)}'")
 
     @keyword
-    def what_an_editor_saves_meanwhile_should_stay(self) -> None:
+    def concurrent_edit_should_not_be_lost(self) -> None:
         """Sets a key while a text editor saves the same configuration file. Fails if either change is lost.
 
-        | What An Editor Saves Meanwhile Should Stay |
+        | Concurrent Edit Should Not Be Lost |
         """
         manager = self._file("head: {host: a}\n")
 
         class SavedMeanwhile(dict[str, str]):
-            """A value that is looked at after the file was read and before it is written."""
+            """A value that simulates the editor's save between the manager's read and write of the file."""
 
             def items(self) -> Any:  # noqa: ANN401 - as dict has it
                 if "editor" not in manager.path.read_text():
@@ -351,10 +357,10 @@ class ConfigurationKeywords(Component):
                 return super().items()
 
         manager.set("head.env", SavedMeanwhile(NAME="value"))
-        manager.get("head.env").clear()  # an answer is the caller's own
-        found = manager.get("head.env"), manager.get("ssh.user")
-        if found != (should := ({"NAME": "value"}, "editor")):
-            raise AssertionError(f"the two values were {found}, should be {should}")
+        manager.get("head.env").clear()  # changing a returned value must not change the configuration
+        actual = manager.get("head.env"), manager.get("ssh.user")
+        if actual != (should := ({"NAME": "value"}, "editor")):
+            raise AssertionError(f"the two values were {actual}, should be {should}")
 
     @keyword
     def imported_file_should_give(self, text: str, expected: str) -> None:
@@ -363,20 +369,20 @@ class ConfigurationKeywords(Component):
         | Imported File Should Give | pool: {hosts: [a, b]} | {head: {host: a}, workers_ssh_hosts: [{host: b}]} |
         """
         source = self._file(text).path
-        made = config_manager(source.with_name(f"new-{source.name}")).import_config(source)
-        found, should = yaml.safe_load(made.read_text()), yaml.safe_load(expected)
-        # A table need not name what every new file has.
+        imported = config_manager(source.with_name(f"new-{source.name}")).import_config(source)
+        actual, should = yaml.safe_load(imported.read_text()), yaml.safe_load(expected)
+        # Rows may omit the keys that every new file has.
         complete = {**STAMP, **should, "cluster": NEW_CLUSTER | should.get("cluster", {})}
-        if found not in (should, {**STAMP, **should}, complete):
-            raise AssertionError(f"the configuration was {found}, should be {should}")
+        if actual not in (should, {**STAMP, **should}, complete):
+            raise AssertionError(f"the configuration was {actual}, should be {should}")
 
     @keyword
-    def file_should_be_found(self, *paths: str) -> None:
+    def first_config_file_should_be_used(self, *paths: str) -> None:
         """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
 
         If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 
-        | File Should Be Found | .sage/config.yaml | .sage/cluster.yaml |
+        | First Config File Should Be Used | .sage/config.yaml | .sage/cluster.yaml |
         """
         home = self._file("").path.with_suffix(".home")
         for path in paths:
@@ -384,9 +390,9 @@ class ConfigurationKeywords(Component):
             (home / path).write_text("head: {host: a}\n")
         should = str(home / paths[0])
         environ = {"HOME": str(home), "SAGE_CONFIG": None if paths[0].startswith(".sage/") else should}
-        found = CliRunner(env=environ).invoke(main, ["config", "path"]).stdout.strip()
-        if found != should:
-            raise AssertionError(f"the configuration was '{found}', should be '{should}'")
+        actual = CliRunner(env=environ).invoke(main, ["config", "path"]).stdout.strip()
+        if actual != should:
+            raise AssertionError(f"the configuration was '{actual}', should be '{should}'")
 
     @keyword
     def call_should_be_refused(self, command: str, value: str, *parts: str) -> None:
@@ -429,7 +435,7 @@ class ConfigurationKeywords(Component):
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
         state = StatePaths.beside(path)
         Journal(path).record("earlier")
-        state.journal.replace(state.older_journal)  # as when it has become large
+        state.journal.replace(state.older_journal)  # simulates a rotation
         Journal(path.with_suffix(".yml")).record("on another cluster")  # whose file has nearly the same name
         Journal(path).record("later", time="then")
         logger.info(f"{path}:\n{text}")
@@ -446,8 +452,8 @@ class ConfigurationKeywords(Component):
 
 
 @contextmanager
-def _refused(otherwise: str, *parts: str) -> Iterator[None]:
-    """What is done here is refused with an error that contains each of the parts."""
+def _expect_config_error(otherwise: str, *parts: str) -> Iterator[None]:
+    """Expect the block to raise a ConfigError that contains all ``parts``."""
     try:
         yield
     except ConfigError as error:

@@ -19,7 +19,7 @@ from SageLibrary.steps.health import HEALTHY, await_healthy, supervised_states, 
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import as_text, becomes, wait_until
 
-NOTICED = timedelta(seconds=5)
+DETECTION_TIMEOUT = timedelta(seconds=5)
 
 
 class SupervisorKeywords(Component):
@@ -31,13 +31,13 @@ class SupervisorKeywords(Component):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._moment = time.monotonic()
+        self._counting_since = time.monotonic()
 
     @keyword
-    def the_supervisor(self) -> int:
+    def get_supervisor_pid(self) -> int:
         """Returns the process ID of the supervisor. Fails if none is running.
 
-        | ${pid}= | The Supervisor |
+        | ${pid}= | Get Supervisor Pid |
         """
         return supervisor_pid(self.context)
 
@@ -51,12 +51,12 @@ class SupervisorKeywords(Component):
         becomes("a supervisor", self.context.supervision.is_running, False, timedelta(seconds=5))
 
     @keyword(tags=breaks("supervisor stopped"))
-    def supervisor_should_bear_a_pause(self, lasting: timedelta) -> None:
+    def supervisor_should_tolerate_being_suspended(self, lasting: timedelta) -> None:
         """Suspends the supervisor for the time ``lasting``, as when a laptop sleeps.
 
         Fails unless it notices the pause, raises no alarm about any node, and all nodes run afterwards.
 
-        | Supervisor Should Bear A Pause | 5 s |
+        | Supervisor Should Tolerate Being Suspended | 5 s |
         """
         began = time.monotonic()
         self._signal(signal.SIGSTOP)
@@ -64,17 +64,19 @@ class SupervisorKeywords(Component):
             time.sleep(lasting.total_seconds())
         finally:
             self._signal(signal.SIGCONT)
-        wait_until("the pauses noticed", lambda: len(self.events("paused", since=began)), bool, NOTICED, "one")
+        wait_until(
+            "the pauses noticed", lambda: len(self.events("paused", since=began)), bool, DETECTION_TIMEOUT, "one"
+        )
         self.everything_should_run()
         alarms = [f"{event['node']}: {event['reason']}" for event in self.events("observed", since=began)]
         if alarms:
             raise AssertionError(f"the alarms after the pause were {as_text(alarms)}, should be none")
 
     @keyword
-    def end_the_supervisor(self) -> None:
+    def stop_the_supervisor(self) -> None:
         """Stops the supervisor and leaves the cluster running. Does not fail if no supervisor is running.
 
-        | End The Supervisor |
+        | Stop The Supervisor |
         """
         self.context.supervision.end()
 
@@ -93,18 +95,18 @@ class SupervisorKeywords(Component):
         )
 
     @keyword
-    def note_the_moment(self) -> None:
+    def start_counting_repairs(self) -> None:
         """Marks the time from which the supervisor's repairs and events are counted. Never fails.
 
         Used by `Nothing Should Have Been Repaired`, `Repairs Should Have Been At Most` and `Supervisor Should Record`.
 
-        | Note The Moment |
+        | Start Counting Repairs |
         """
-        self._moment = time.monotonic()
+        self._counting_since = time.monotonic()
 
     @keyword
     def nothing_should_have_been_repaired(self) -> None:
-        """Fails if the supervisor has decided on a repair since `Note The Moment`.
+        """Fails if the supervisor has decided on a repair since `Start Counting Repairs`.
 
         | Nothing Should Have Been Repaired |
         """
@@ -112,19 +114,21 @@ class SupervisorKeywords(Component):
 
     @keyword
     def repairs_should_have_been_at_most(self, count: int) -> None:
-        """Fails if the supervisor has decided on more than ``count`` repairs since `Note The Moment`.
+        """Fails if the supervisor has decided on more than ``count`` repairs since `Start Counting Repairs`.
 
         | Repairs Should Have Been At Most | 2 |
         """
-        decided = self.events("decided", since=self._moment)
+        decided = self.events("decided", since=self._counting_since)
         repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in decided]
         logger.info(f"repairs: {repairs}")
         if len(repairs) > count:
             raise AssertionError(f"the repairs were {as_text(repairs)}, should be {count} at most")
 
     @keyword
-    def supervisor_should_record(self, node: NodeName, event: str, text: str = "", within: timedelta = NOTICED) -> None:
-        """Fails unless the journal has this event for the node since `Note The Moment`, or gets it in time.
+    def supervisor_should_record(
+        self, node: NodeName, event: str, text: str = "", within: timedelta = DETECTION_TIMEOUT
+    ) -> None:
+        """Fails unless the journal has this event for the node since `Start Counting Repairs`, or gets it in time.
 
         The event's error or reason must contain ``text``. Skips the test if there is no supervisor.
 
@@ -133,11 +137,11 @@ class SupervisorKeywords(Component):
         self.context.skip_unless_supervised()
 
         def details() -> list[str]:
-            events = [one for one in self.events(event, since=self._moment) if one.get("node") == node]
-            return [one.get("error") or one.get("reason") or event for one in events]
+            events = [entry for entry in self.events(event, since=self._counting_since) if entry.get("node") == node]
+            return [entry.get("error") or entry.get("reason") or event for entry in events]
 
         def has_text(seen: list[str]) -> bool:
-            return any(text in one for one in seen)
+            return any(text in entry for entry in seen)
 
         wait_until(f"the events '{event}' of {node}", details, has_text, within, text or "at least one")
 
@@ -145,19 +149,20 @@ class SupervisorKeywords(Component):
     def everything_should_run(self, within: timedelta = HEALTHY) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``, or if the status disagrees.
 
-        Without a supervisor, waits for the cluster status alone.
+        Without a supervisor, waits for the cluster status alone. `Every Node Should Run` does not wait, but also
+        checks Ray and the nodes' processes.
 
         | Everything Should Run | within=60 s |
         """
         await_healthy(self.context, within)
 
     @keyword
-    def node_should_be_supervised_as(self, node: NodeName, state: Health, within: timedelta) -> None:
+    def supervisor_should_see_node_as(self, node: NodeName, state: Health, within: timedelta) -> None:
         """Fails unless the supervisor sees the node in this state in the time ``within``.
 
         ``state`` is running, suspect, lost, recovering or quarantined.
 
-        | Node Should Be Supervised As | worker-1 | lost | within=6 s |
+        | Supervisor Should See Node As | worker-1 | lost | within=6 s |
         """
         becomes(
             f"the supervisor's view of {node}",
@@ -167,10 +172,10 @@ class SupervisorKeywords(Component):
         )
 
     @keyword
-    def worker_should_be_back_without_help(self, worker: NodeName, within: timedelta) -> None:
+    def worker_should_recover_automatically(self, worker: NodeName, within: timedelta) -> None:
         """Waits, without starting anything, until the worker is running. Fails after ``within``.
 
-        | Worker Should Be Back Without Help | worker-1 | within=60 s |
+        | Worker Should Recover Automatically | worker-1 | within=60 s |
         """
         wait_until(
             f"the active workers (waiting for {worker})",
@@ -181,8 +186,8 @@ class SupervisorKeywords(Component):
         )
 
     def _signal(self, number: signal.Signals) -> None:
-        pid = self.the_supervisor()
-        process = psutil.Process(pid)  # from here on no other one can be meant
+        pid = self.get_supervisor_pid()
+        process = psutil.Process(pid)  # psutil guards against reuse of the pid from here on
         if pid not in supervisors_of(self.context.lab.config_path):
             raise AssertionError(f"process {pid} was another one, should be this cluster's supervisor")
         process.send_signal(number)

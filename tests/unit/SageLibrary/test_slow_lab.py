@@ -20,7 +20,7 @@ from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.observers.ray_watch import NO_ANSWER, alive_nodes
-from SageLibrary.odd_configuration import odd_values
+from SageLibrary.odd_configuration import random_settings
 from SageLibrary.waiting import set_slowdown
 from tests.support.gcs import serving_gcs
 
@@ -72,7 +72,7 @@ def test_managers_wait_longer_also_where_a_suite_says_how_long(key: str, here: f
 
 
 def test_a_command_on_a_node_has_longer_also_in_the_odd_configuration() -> None:
-    assert odd_values(1)["ssh"] == {"command_timeout": 9}
+    assert random_settings(1)["ssh"] == {"command_timeout": 9}
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_a_wrong_value_and_a_misspelt_key_are_refused(tmp_path: Path, key: str, 
 
 def test_a_misspelt_key_has_no_value() -> None:
     with pytest.raises(ConfigError, match=r"perhaps it is head\.head_port"):
-        ConfigurationKeywords(Context()).the_configured("head.head_prot")
+        ConfigurationKeywords(Context()).get_setting("head.head_prot")
 
 
 def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -102,7 +102,9 @@ def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPa
     operations = SimpleNamespace(current=lambda: True, journal=SimpleNamespace(last=lambda _: [begin]))
     context = SimpleNamespace(lab=None, cluster=SimpleNamespace(config=None), operations=operations)
     with pytest.raises(AssertionError, match=r"'restart cluster' ran on, should end within 0\.3 s"):
-        ScalingKeywords(cast("Context", context)).at_most_one_should_be_away("worker-1", within=timedelta(seconds=0.1))
+        ScalingKeywords(cast("Context", context)).at_most_one_worker_should_be_down(
+            "worker-1", within=timedelta(seconds=0.1)
+        )
 
 
 def test_without_a_dashboard_the_gcs_says_who_is_alive():
