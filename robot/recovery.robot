@@ -1,80 +1,80 @@
 *** Settings ***
-Documentation     Stories of recovery: what a team wants to know before it trusts a cluster with its work.
-...               Every story begins with a cluster in which everything runs, unless its setup says otherwise.
+Documentation     Recovery scenarios: the cluster handles failures of nodes, controllers and the supervisor. Every test
+...               begins with all nodes running, unless its setup says otherwise.
 
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
 Suite Teardown    Leave The Lab With A Timeline
 Test Setup        Everything Runs
-Test Teardown     End The Story
+Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
 Test Tags         recovery    orchestration    destructive
 
 
 *** Test Cases ***
-A Failed Worker Is Back Without Help
+Failed Worker Is Repaired Automatically
     [Documentation]    Once the worker has run for a while, earlier repairs do not count any more.
     Given Configure    recovery.stable_after    0.1
     When Simulate Failure    worker-1
-    Then Node Should Be Supervised As    worker-1    recovering    within=5 s
-    And Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Supervisor Should See Node As    worker-1    recovering    within=5 s
+    And Worker Should Recover Automatically    worker-1    within=30 s
     And Supervisor Should Record    worker-1    repaired    within=30 s
-    And Answer In Json Should Have    status    incidents.worker-1.action    start
-    And Node Should Be Supervised As    worker-1    running    within=10 s
+    And Json Output Should Have    status    incidents.worker-1.action    start
+    And Supervisor Should See Node As    worker-1    running    within=10 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Answer In Json Should Have    status    supervisor.worker-1.tried    []
+    ...    Json Output Should Have    status    supervisor.worker-1.tried    []
 
 Repair Count Is Reset Once A Worker Is Stable
     [Documentation]    Only one repair is allowed, so the second failure would otherwise quarantine the worker.
-    Given Repairs Are Given Up After    1
+    Given Limit Repair Attempts To    1
     And Configure    recovery.stable_after    0.1
     And Start Workers    worker-1
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
     And Everything Should Run    within=30 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Answer In Json Should Have    status    supervisor.worker-1.tried    []
+    ...    Json Output Should Have    status    supervisor.worker-1.tried    []
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
 
-A Worker That Fails Again Soon Is Left To A Person
-    [Documentation]    Repairs of one worker are minutes apart here. After an operator's start the next is due at once.
+Second Repair Waits For The Backoff Or An Operator
+    [Documentation]    The backoff between repairs is ten minutes here. An operator's start resets it.
     Given Configure    recovery.backoff    600
     And Configure    recovery.backoff_limit    600
     And Start Workers    worker-1
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
     And Everything Should Run    within=30 s
     When Simulate Failure    worker-1
-    Then Node Should Be Supervised As    worker-1    lost    within=5 s
+    Then Supervisor Should See Node As    worker-1    lost    within=5 s
     And Node Should Stay Without Ray    worker-1    3 s
     When Start Workers    worker-1
     And The Operation Should Succeed
     And Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
 
 A Job Gives The Right Answer Though A Worker Dies
     [Documentation]    Tasks with retries are spread over all workers; one of them loses its raylet half-way.
     ...    The job answers only after a task was retried.
     [Tags]    smoke
-    Given Job Begins    sum_with_retries.py    1
+    Given Start Driver Script    sum_with_retries.py    1
     When Inject Fault    raylet killed    one worker
-    Then Job Should Answer    333283335000
+    Then Driver Script Should Answer    333283335000
 
 A Job Gives The Right Answer Though Two Of Three Workers Die At Once
     Given Scale The Cluster    add    new-worker
     And The Operation Should Succeed
-    And Job Begins    sum_with_retries.py    2
+    And Start Driver Script    sum_with_retries.py    2
     When Inject Fault    raylet killed    two workers
-    Then Job Should Answer    333283335000
+    Then Driver Script Should Answer    333283335000
     And Everything Should Run
-    [Teardown]    End The Story And Remove Worker    new-worker
+    [Teardown]    Clean Up And Remove Worker    new-worker
 
-The Cluster Forms Anew When Its Head Dies
+Cluster Restarts When Its Head Dies
     [Tags]    smoke
-    ${before}=    The Session
+    ${before}=    Get Ray Session
     When Inject Fault    gcs killed    the head
     Then Everything Should Run    within=90 s
     And Session Should Have Changed From    ${before}
@@ -84,8 +84,8 @@ Start Replaces A Worker Of An Earlier Session
     [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
-    And End The Supervisor
-    ${before}=    The Raylet Of    worker-1
+    And Stop The Supervisor
+    ${before}=    Get Raylet Identity    worker-1
     And Restart The Head
     And The Operation Should Succeed
     When Start Workers
@@ -96,59 +96,59 @@ Start Replaces A Worker Of An Earlier Session
 The Head Dies While A Worker Is Repaired
     [Documentation]    The worker cannot start without the head, so the head is repaired first.
     Given Inject Fault    raylet crash loop    worker-1
-    And Node Should Be Supervised As    worker-1    recovering    within=10 s
+    And Supervisor Should See Node As    worker-1    recovering    within=10 s
     When Inject Fault    gcs killed    the head
-    Then Node Should Be Supervised As    head    recovering    within=10 s
+    Then Supervisor Should See Node As    head    recovering    within=10 s
     When Heal Every Fault
     Then Everything Should Run
 
-Workers Outlive A Crash Of The Head Where It Is Asked For
+Workers Survive A Head Crash With The Keep-Workers Setting
     [Documentation]    Ray keeps its tables on the head's disk (alpha in Ray), and the workers wait for the new head. If
     ...    that one cannot read the tables, it starts without them.
     Given Configure    recovery.keep_workers    true
     When Restart The Cluster
     Then The Operation Should Succeed
     And Everything Should Run
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    gcs killed    the head
     Then Everything Should Run    within=90 s
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
     And A Task Should Run On Nodes    @{NODES}
     When Run On Node    head    find ~sage/.sage -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
     And Inject Fault    gcs killed    the head
     Then Supervisor Should Record    head    storage given up    within=2 minutes
     And Everything Should Run    within=2 minutes
 
-A Cut Shorter Than Ray's Patience Restarts Nothing
-    ${before}=    The Raylet Of    worker-1
+Partition Shorter Than Ray's Timeout Restarts Nothing
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
-    Then Node Should Be Supervised As    worker-1    lost    within=6 s
+    Then Supervisor Should See Node As    worker-1    lost    within=6 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
 
-A Cut Longer Than Ray's Patience Ends In A Restart
+Partition Longer Than Ray's Timeout Restarts The Worker
     [Documentation]    Ray calls the worker DEAD after about a minute; its raylet exits when it learns of that.
     [Tags]    slow
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
     Then Node Should Be    worker-1    cut off    within=10 s
     And Node Should Stay    worker-1    cut off    10 s
-    And Node Should Be Supervised As    worker-1    lost    within=1 s
+    And Supervisor Should See Node As    worker-1    lost    within=1 s
     And Node Should Be    worker-1    unreachable    within=90 s
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
     When Heal Every Fault
     Then Everything Should Run    within=1 minute
     And Raylet Should Have Changed From    worker-1    ${before}
     And Repairs Should Have Been At Most    1
 
-A Worker That Ray Gave Up Does Not Run On
+Worker Is Stopped Once Ray Marks It Dead
     [Documentation]    Ray calls the worker DEAD and gives it no work, but its raylet does not know. A start reports the
     ...    worker, and the supervisor ends the raylet as soon as a supervisor runs.
-    Given End The Supervisor
+    Given Stop The Supervisor
     And Inject Fault    port cut    worker-1
-    When Job Begins    give_up_node.py    worker-1
+    When Start Driver Script    give_up_node.py    worker-1
     Then Node Should Be    worker-1    unregistered
     When Start The Cluster
     Then The Operation Should Fail Only On    worker-1
@@ -156,56 +156,56 @@ A Worker That Ray Gave Up Does Not Run On
     When Heal Every Fault
     Then Everything Should Run
 
-A Busy Node Is No Hung Node
+Briefly Unresponsive Node Is Not Restarted
     [Documentation]    Ray's agent on a worker does not answer for some seconds. A restart would end the worker's tasks.
     Fault Should Be Reported    agent stopped    worker-1    6 s    its raylet hangs
 
-A Flapping Worker Is Left To Its Work
-    ${before}=    The Raylet Of    worker-2
-    ${silence}=    The Configured    recovery.suspect_after
-    When Link Flaps    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
+A Flapping Link Does Not Restart The Worker
+    ${before}=    Get Raylet Identity    worker-2
+    ${silence}=    Get Setting    recovery.suspect_after
+    When Flap The Network Link    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
     Then Supervisor Should Record    worker-2    observed
     And Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be The One Before    worker-2    ${before}
+    And Raylet Should Be Unchanged    worker-2    ${before}
 
-A Crash Loop Ends In Quarantine And A Person Lifts It
+Crash Loop Quarantines A Worker Until An Operator Starts It
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
-    Given Repairs Are Given Up After    2
+    Given Limit Repair Attempts To    2
     When Simulate Failure    worker-2
-    Then Worker Should Be Back Without Help    worker-2    within=30 s
+    Then Worker Should Recover Automatically    worker-2    within=30 s
     And Everything Should Run    within=5 s
     When Inject Fault    raylet crash loop    worker-2
-    Then Node Should Be Supervised As    worker-2    recovering    within=10 s
+    Then Supervisor Should See Node As    worker-2    recovering    within=10 s
     When Simulate Failure    worker-1
-    Then Node Should Be Supervised As    worker-1    recovering    within=2 s
-    And Node Should Be Supervised As    worker-2    quarantined    within=2 minutes
-    And Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Supervisor Should See Node As    worker-1    recovering    within=2 s
+    And Supervisor Should See Node As    worker-2    quarantined    within=2 minutes
+    And Worker Should Recover Automatically    worker-1    within=30 s
     And Repairs Should Have Been At Most    3
-    And Command Should End With    1    status    worker-2: quarantined: 2 repairs did not help    \ \ gave up
+    And Command Should Exit With    1    status    worker-2: quarantined: 2 repairs did not help    \ \ gave up
     When Heal Every Fault
     And Configure    cluster.start_timeout    1
     And Start Workers    worker-2
     And The Operation Should Fail Only On    worker-2
     And Configure    cluster.start_timeout    120
-    Then Worker Should Be Back Without Help    worker-2    within=30 s
+    Then Worker Should Recover Automatically    worker-2    within=30 s
 
-A Lost Login Is Reported And Nothing Is Restarted
+SSH Outage Is Reported And Nothing Is Restarted
     [Documentation]    The SSH server of a worker is down, Ray on it is healthy.
-    ${before}=    The Raylet Of    worker-1
+    ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    sshd down    worker-1
     Then Supervisor Should Report    worker-1    sshd does not listen    within=20 s
-    And Node Should Be Supervised As    worker-1    suspect    within=1 s
+    And Supervisor Should See Node As    worker-1    suspect    within=1 s
     When Heal Every Fault
     Then Everything Should Run    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be The One Before    worker-1    ${before}
+    And Raylet Should Be Unchanged    worker-1    ${before}
 
 The Cluster Outlives Its Supervisor
     [Documentation]    An operator starts a worker that died meanwhile. That also starts the supervisor again, which
     ...    repairs the next one. Ray learns of the death from the start, not from its own timeout.
-    ${before}=    The Supervisor
+    ${before}=    Get Supervisor Pid
     ${id}=    Run On Node    worker-2    ps -C raylet -o args= -ww | grep -oP ' --node_id=\\K\\w+'
     When Kill The Supervisor
     Then A Task Should Run On Nodes    @{NODES}
@@ -213,49 +213,50 @@ The Cluster Outlives Its Supervisor
     And Begin Operation    worker    start    worker-2
     And Operation Should End
     Then The Operation Should Succeed
-    And Operation Should Say    the end of the former raylet was reported to Ray
-    And Command Should End With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
+    And Operation Should Print    the end of the former raylet was reported to Ray
+    And Command Should Exit With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
     And Everything Should Run    within=30 s
     And Supervisor Should Have Changed From    ${before}
     When Simulate Failure    worker-1
-    Then Worker Should Be Back Without Help    worker-1    within=30 s
+    Then Worker Should Recover Automatically    worker-1    within=30 s
 
-The Supervisor's Own Trouble Is No Node's
-    [Documentation]    It runs on a laptop that is closed for a while, and then it is killed: all nodes are healthy.
-    ...    Adding workers starts it again, even when some of them cannot join. When its lock file is removed, it exits:
-    ...    there could be two supervisors otherwise.
-    Supervisor Should Bear A Pause    5 s
+Suspended Or Killed Supervisor Raises No False Alarm
+    [Documentation]    The supervisor is suspended, as on a sleeping laptop, and then killed; all nodes stay healthy.
+    ...    Adding workers starts it again, even if some cannot join. It exits when its lock file is removed, because a
+    ...    second supervisor could otherwise start.
+    Supervisor Should Tolerate Being Suspended    5 s
     When Kill The Supervisor
-    Then Command Should End With    0    status    no supervisor    was killed
-    And Answer In Json Should Have    status    supervisor    {}
+    Then Command Should Exit With    0    status    no supervisor    was killed
+    And Json Output Should Have    status    supervisor    {}
     When Scale The Cluster    add    worker-1    no-such-node
     Then The Operation Should Fail    no-such-node
     And Everything Should Run    within=30 s
-    ${supervisor}=    The Supervisor
+    ${supervisor}=    Get Supervisor Pid
     When Evaluate    os.system("rm /proc/${supervisor}/cwd/.*.supervisor")
     Then Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Command Should End With    0    journal    its lock was removed
+    ...    Command Should Exit With    0    journal    its lock was removed
 
-A Supervisor Knows The Passphrase That Was Typed
-    [Documentation]    It is asked for once, at the start, and the supervisor logs in with that key by itself.
-    Given Log In With A Locked Key
-    And End The Supervisor
+Supervisor Reuses The Key Passphrase From The Start Command
+    [Documentation]    The passphrase is entered once, at the start. The supervisor then logs in without asking.
+    Given Use A Key With A Passphrase
+    And Stop The Supervisor
     When Start The Cluster
     Then The Operation Should Succeed
     And Everything Should Run    within=30 s
 
 A Second Supervisor Is Refused
-    [Documentation]    The first one starts with the cluster, or with its head alone.
-    Given End The Supervisor
-    When Command Should End With    0    head start
-    ${before}=    The Supervisor
+    [Documentation]    The first supervisor starts with the cluster, or with its head alone.
+    Given Stop The Supervisor
+    When Command Should Exit With    0    head start
+    ${before}=    Get Supervisor Pid
     And Begin Operation    supervise
     Then Operation Should End
     And The Operation Should Fail    process ${before} supervises this cluster already
     When Configure    recovery.enabled    false
-    Then Wait Until Keyword Succeeds    5 s    0.5 s    Run Keyword And Expect Error    *was gone*    The Supervisor
+    Then Wait Until Keyword Succeeds    5 s    0.5 s
+    ...    Run Keyword And Expect Error    *was gone*    Get Supervisor Pid
 
-What A Person Stopped Stays Stopped
+Worker Stopped By An Operator Stays Stopped
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Inject Fault    gcs killed    the head
@@ -263,28 +264,28 @@ What A Person Stopped Stays Stopped
     And Node Should Be    worker-2    running    within=2 minutes
     And Node Should Stay    worker-1    stopped    3 s
 
-A Person Goes Before A Repair
-    [Documentation]    The supervisor is repairing a worker that does not start; an operator can still stop that worker,
-    ...    however short --wait is. A restart of both workers then fails at that one, and leaves the other stopped. The
-    ...    only repair allowed from then on gives way to the operator once more, and does not count.
+Operator Command Preempts A Repair
+    [Documentation]    The supervisor is repairing a worker that does not start. An operator can still stop that worker,
+    ...    however short --wait is. A rolling restart then fails on that worker and leaves the other one stopped.
+    ...    Another command preempts the next repair, which must not use up the single allowed attempt.
     Given Stop Workers    worker-2
-    And Repairs Are Given Up After    1
+    And Limit Repair Attempts To    1
     And Inject Fault    raylet crash loop    worker-1
-    And Node Should Be Supervised As    worker-1    recovering    within=10 s
-    When Command Should End With    0    worker stop worker-1 --wait 0.01
+    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    When Command Should Exit With    0    worker stop worker-1 --wait 0.01
     Then Node Should Be    worker-1    stopped
-    And Wait Until Keyword Succeeds    30 s    1 s    Ray Itself Should Know Nodes    head
-    When Command Should End With    1    worker restart --rolling    worker-2: not restarted, because worker-1 is away
+    And Wait Until Keyword Succeeds    30 s    1 s    Live Ray Nodes Should Be    head
+    When Command Should Exit With    1    worker restart --rolling    worker-2: not restarted, because worker-1 is away
     And Configure    cluster.start_timeout    120
-    And Node Should Be Supervised As    worker-1    recovering    within=10 s
-    And Command Should End With    0    head start
+    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    And Command Should Exit With    0    head start
     And Heal Every Fault
-    Then Worker Should Be Back Without Help    worker-1    within=1 minute
+    Then Worker Should Recover Automatically    worker-1    within=1 minute
     And Node Should Stay Without Ray    worker-2    3 s
 
-A Worker Joins And Leaves By A Person's Word Alone
+Workers Join And Leave Only On An Operator's Command
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
-    Given Write Into The Configuration    new-worker
+    Given Add Worker To The Configuration    new-worker
     Then Node Should Stay    new-worker    stopped    3 s
     When Scale The Cluster    add    new-worker
     Then The Operation Should Succeed
@@ -298,7 +299,7 @@ A Worker Joins And Leaves By A Person's Word Alone
 A Node That Dies While It Is Added Can Be Added Again
     [Tags]    cgroup
     Given Begin Operation    scale    add    new-worker
-    And Operation Should Say    new-worker: starting
+    And Operation Should Print    new-worker: starting
     And Wait Until Ray Is Being Started On    new-worker
     When Inject Fault    power cut    new-worker
     Then Operation Should End    within=1 minute
@@ -307,12 +308,12 @@ A Node That Dies While It Is Added Can Be Added Again
     When Heal Every Fault
     And Scale The Cluster    add    new-worker
     Then The Operation Should Succeed
-    [Teardown]    End The Story And Remove Worker    new-worker
+    [Teardown]    Clean Up And Remove Worker    new-worker
 
-A Worker Unplugged During The Stop Is Named
-    Given Stopping Takes Long On    worker-2
+Stop Reports A Worker That Is Unplugged Midway
+    Given Make Stopping Slow On    worker-2
     And Begin Operation    stop
-    And Operation Should Say    worker-2: stopping
+    And Operation Should Print    worker-2: stopping
     When Inject Fault    unplugged    worker-2
     Then Operation Should End    within=1 minute
     And The Operation Should Fail Only On    worker-2
@@ -321,11 +322,11 @@ A Worker Unplugged During The Stop Is Named
     And The Cluster Is Stopped
     Then Every Node Should Be Clean
 
-A Worker Without Power During The Start Is Named
+Start Reports A Worker That Loses Power Midway
     [Tags]    cgroup
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
-    And Operation Should Say    worker-2: starting
+    And Operation Should Print    worker-2: starting
     When Inject Fault    power cut    worker-2
     Then Operation Should End    within=1 minute
     And The Operation Should Fail Only On    worker-2
@@ -333,18 +334,18 @@ A Worker Without Power During The Start Is Named
     When Heal Every Fault
     Then Everything Should Run    within=1 minute
 
-A New Controller Carries On With A Stop
+New Controller Completes An Interrupted Stop
     Given Begin Operation    stop
-    And Operation Should Say    worker-1: stopping
+    And Operation Should Print    worker-1: stopping
     When Kill The Operation
     And Begin Operation    status
-    Then Operation Should Say    did not end: start or stop again
+    Then Operation Should Print    did not end: start or stop again
     When Stop The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be Clean
-    And Command Should End With    0    journal --last 50    interrupted
+    And Command Should Exit With    0    journal --last 50    interrupted
 
-A Start That Was Killed Does Not Go On After A Stop
+Stop Ends The Commands Left By An Interrupted Start
     [Documentation]    A command that a controller started on a node outlives the controller. Here a command of
     ...    setup_commands runs there for as long as the start does.
     [Setup]    The Cluster Is Stopped
@@ -356,26 +357,26 @@ A Start That Was Killed Does Not Go On After A Stop
     Then The Operation Should Succeed
     And Wait Until Keyword Succeeds    5 s    0.2 s    Run On Node    head    ! pgrep -u sage -f 'kill -0'
 
-A New Controller Carries On With A Start
+New Controller Completes An Interrupted Start
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
     And Wait Until Ray Is Being Started On    worker-1
     When Kill The Operation
     And Wait Until Keyword Succeeds    20 s    0.2 s    Kill The Supervisor
     And Begin Operation    status
-    Then Operation Should Say    did not end: start or stop again
-    And Operation Should Say    no supervisor, though recovery is on
+    Then Operation Should Print    did not end: start or stop again
+    And Operation Should Print    no supervisor, though recovery is on
     When Begin Operation    start
     Then Operation Should End
     And The Operation Should Succeed
     And Everything Should Run
     And Every Node Should Run
 
-A Supervisor That Hangs In A Repair Keeps Nobody From Stopping
+Hung Supervisor Does Not Block A Stop
     Given Simulate Failure    worker-1
-    And Node Should Be Supervised As    worker-1    recovering    within=5 s
-    ${supervisor}=    The Supervisor
+    And Supervisor Should See Node As    worker-1    recovering    within=5 s
+    ${supervisor}=    Get Supervisor Pid
     When Evaluate    os.kill($supervisor, signal.SIGSTOP)
     And Stop The Cluster
     Then The Operation Should Succeed
-    [Teardown]    Run Keywords    Run Keyword And Ignore Error    Kill The Supervisor    AND    End The Story
+    [Teardown]    Run Keywords    Run Keyword And Ignore Error    Kill The Supervisor    AND    Clean Up After The Test

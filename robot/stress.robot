@@ -1,7 +1,7 @@
 *** Settings ***
 Documentation     Many workers, a hundred operations at random, eight callers at once, a quarter of an hour of faults.
 ...               LAB_WORKERS: how many workers the lab has; 0 means as many as the memory has room for.
-...               SEED: the number of an earlier run repeats what it did. OPERATIONS, ROUNDS, STEPS, SOAK: how much.
+...               SEED: the random seed of a run to repeat. OPERATIONS, ROUNDS, STEPS, SOAK: the length of each test.
 
 Resource          ../resources/stress.resource
 
@@ -22,8 +22,8 @@ ${SOAK}           15m
 
 
 *** Test Cases ***
-As Many Workers As Memory Has Room For
-    ${workers}=    The Configured Workers
+Largest Cluster That Fits In Memory Starts And Stops
+    ${workers}=    Get Configured Workers
     When Start The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be    running
@@ -34,13 +34,13 @@ As Many Workers As Memory Has Room For
 
 Operations At Random
     [Setup]    The Cluster Has Ten Workers And Is Stopped
-    Operations At Random Should Agree With The Model    ${OPERATIONS}    ${SEED}
+    Random Operations Should Agree With The Model    ${OPERATIONS}    ${SEED}
 
-Eight Callers At Once
+Eight Parallel Callers Keep The Cluster Consistent
     [Setup]    The Cluster Has Ten Workers And Runs
-    Callers At Once Should Agree With The Model    8    ${ROUNDS}    ${SEED}
+    Parallel Callers Should Agree With The Model    8    ${ROUNDS}    ${SEED}
 
-Two Controllers, Killed And Cut Off At Random
+Two Controllers Stay Consistent Under Random Faults
     [Documentation]    No stop and no change of the workers or jobs is undone, and no two heads stay up.
     [Setup]    The Cluster Has Ten Workers And Is Stopped
     Two Controllers Should Agree With The Model    ${STEPS}    ${SEED}
@@ -48,4 +48,4 @@ Two Controllers, Killed And Cut Off At Random
 Nothing Grows In A Soak
     [Timeout]    ${{ robot.utils.timestr_to_secs($SOAK) + 3600 }}
     [Setup]    The Cluster Has Ten Workers And Is Supervised
-    Nothing Should Grow In A Soak    ${SOAK}    ${SEED}
+    Soak Test Should Find No Leak    ${SOAK}    ${SEED}

@@ -44,7 +44,7 @@ Restore The Host Names And Leave The Lab
     FOR    ${node}    IN    @{WORKERS}
         Run On Node    ${node}    mv /etc/hosts.kept /etc/hosts
     END
-    Let Nothing Run
+    Ensure The Cluster Is Stopped
     Restore The Configuration
     Leave The Lab
 

@@ -24,7 +24,7 @@ INTERRUPTED = 128 + signal.SIGINT
 class BackgroundKeywords(Component):
     """Background operations.
 
-    Put `End Every Operation` or `End The Story` in the teardown of a test that begins one.
+    Put `Kill Background Operations` or `Clean Up After The Test` in the teardown of a test that begins one.
     """
 
     def __init__(self, context: Context) -> None:
@@ -42,10 +42,10 @@ class BackgroundKeywords(Component):
         self._operations.begin(*words)
 
     @keyword
-    def operation_should_say(self, text: str, within: timedelta = MINUTE) -> None:
+    def operation_should_print(self, text: str, within: timedelta = MINUTE) -> None:
         """Fails unless the operation of the last `Begin Operation` prints ``text`` in the time ``within``.
 
-        | Operation Should Say | worker-1: starting |
+        | Operation Should Print | worker-1: starting |
         """
         operation = self._operations.last()
         ended = "(it ended)"
@@ -56,10 +56,10 @@ class BackgroundKeywords(Component):
             return f"{operation.messages()}{answer}".strip() + end
 
         seen = wait_until(
-            f"the output of '{operation.words}'", output, lambda now: text in now or now.endswith(ended), within, text
+            f"the output of '{operation.command}'", output, lambda now: text in now or now.endswith(ended), within, text
         )
         if text not in seen:
-            raise AssertionError(f"the output of '{operation.words}' was '{seen}', should be '{text}'")
+            raise AssertionError(f"the output of '{operation.command}' was '{seen}', should be '{text}'")
 
     @keyword
     def operation_should_end(self, within: timedelta = MINUTE) -> OperationResult:
@@ -83,17 +83,17 @@ class BackgroundKeywords(Component):
         operation = self._operations.last()
         ended = operation.process.poll()
         if ended is not None:
-            raise InconclusiveError(f"'{operation.words}' had ended with status {ended} before it was killed")
+            raise InconclusiveError(f"'{operation.command}' had ended with status {ended} before it was killed")
         operation.process.kill()
         operation.process.wait()
         self._add_leftovers(operation.process.pid)
-        logger.info(f"'{operation.words}' was killed; its output until then:\n{operation.messages()}")
+        logger.info(f"'{operation.command}' was killed; its output until then:\n{operation.messages()}")
 
     @keyword
     def interrupt_the_operation(self) -> None:
         """Sends Ctrl-C to the operation of the last `Begin Operation`, unless it has already ended.
 
-        Fails unless it exits with status 130 within a minute. Check its last output with `Operation Should Say`.
+        Fails unless it exits with status 130 within a minute. Check its last output with `Operation Should Print`.
 
         | Interrupt The Operation |
         """
@@ -103,18 +103,18 @@ class BackgroundKeywords(Component):
         operation.process.send_signal(signal.SIGINT)
         status = operation.wait(MINUTE)
         if status != INTERRUPTED:
-            raise AssertionError(f"Ctrl-C ended '{operation.words}' with status {status}, should be {INTERRUPTED}")
+            raise AssertionError(f"Ctrl-C ended '{operation.command}' with status {status}, should be {INTERRUPTED}")
 
     @keyword
-    def end_every_operation(self) -> None:
+    def kill_background_operations(self) -> None:
         """Kills all operations of `Begin Operation` that still run, with a warning, for teardowns. Never fails.
 
-        | End Every Operation |
+        | Kill Background Operations |
         """
         self._operations.kill_all()
 
     def _add_leftovers(self, pid: int) -> None:
-        """What a killed operation may leave: half a line in the journal, and a pid that another process has by now."""
+        """Simulate a crash's leftovers: half a journal line, and a lock whose pid another process has reused."""
         state = StatePaths.beside(self.context.lab.config_path)
         with state.journal.open("a", encoding="utf-8") as journal:
             journal.write('{"time": ')

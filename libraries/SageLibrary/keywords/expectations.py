@@ -35,8 +35,8 @@ class ExpectationKeywords(Component):
         result = self.last_result()
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
-        if within is not None and result.elapsed > (most := scaled(within)):
-            raise AssertionError(f"'{result.operation}' took {result.elapsed:.1f} s, should be {most:g} s or less")
+        if within is not None and result.elapsed > (limit := scaled(within)):
+            raise AssertionError(f"'{result.operation}' took {result.elapsed:.1f} s, should be {limit:g} s or less")
 
     @keyword
     def the_operation_should_fail(self, *parts: str) -> None:
@@ -72,38 +72,46 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"the nodes that were started were {as_text(started)}, should be none")
 
     @keyword
-    def workers_should_have_started_at_once(self) -> None:
+    def workers_should_have_started_in_parallel(self) -> None:
         """Fails unless the last operation began to start a second worker before the first one was running.
 
         Passes with fewer than two workers, and with command-based cluster managers, which report no progress.
 
-        | Workers Should Have Started At Once |
+        | Workers Should Have Started In Parallel |
         """
         if self.context.managers_by_command:
             return
         workers = {node.name for node in self.last_result().nodes} - {"head"}
         seen = self._seen_in_last_operation()
-        phases = [one.state for one in seen if one.node in workers and one.state in {"starting", "running"}]
+        phases = [
+            observation.state
+            for observation in seen
+            if observation.node in workers and observation.state in {"starting", "running"}
+        ]
         if len(workers) > 1 and phases[:2] != ["starting", "starting"]:
             raise AssertionError(f"the workers were {phases}, should be two that start before the first one runs")
 
     @keyword
-    def nodes_that_started_at_once_should_be(self, count: int) -> None:
+    def number_of_parallel_starts_should_be(self, count: int) -> None:
         """Fails unless the peak number of nodes starting in parallel in the last operation was exactly ``count``.
 
         Passes with command-based cluster managers, which report no progress.
 
-        | Nodes That Started At Once Should Be | 2 |
+        | Number Of Parallel Starts Should Be | 2 |
         """
         if self.context.managers_by_command:
             return
         starting: set[str] = set()
-        most = 0
-        for one in self._seen_in_last_operation():
-            starting = starting | {one.node} if one.state.startswith("starting") else starting - {one.node}
-            most = max(most, len(starting))
-        if most != count:
-            raise AssertionError(f"the nodes that started at once were {most}, should be {count}")
+        peak = 0
+        for observation in self._seen_in_last_operation():
+            starting = (
+                starting | {observation.node}
+                if observation.state.startswith("starting")
+                else starting - {observation.node}
+            )
+            peak = max(peak, len(starting))
+        if peak != count:
+            raise AssertionError(f"the nodes that started at once were {peak}, should be {count}")
 
     @keyword
     def no_process_should_have_been_killed(self) -> None:
@@ -115,9 +123,9 @@ class ExpectationKeywords(Component):
         """
         for node in self.last_result().nodes:
             killed = len(node.details.get("forced", []))
-            most = 1 if node.name == "head" else 0
-            if killed > most:
-                raise AssertionError(f"the processes killed on {node.name} were {killed}, should be {most} at most")
+            limit = 1 if node.name == "head" else 0
+            if killed > limit:
+                raise AssertionError(f"the processes killed on {node.name} were {killed}, should be {limit} at most")
 
     @keyword
     def node_should_be(self, node: NodeName, state: NodeState, within: timedelta = NOW) -> None:
@@ -156,10 +164,10 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"the active workers were {as_text(active)}, should be {as_text(names)}")
 
     @keyword
-    def the_session(self) -> str:
+    def get_ray_session(self) -> str:
         """Returns the name of the head's Ray session. Does not fail if the head is stopped: the name is then empty.
 
-        | ${session}= | The Session |
+        | ${session}= | Get Ray Session |
         """
         return query_status(self.context).head.session
 
@@ -174,7 +182,7 @@ class ExpectationKeywords(Component):
         if self.context.cluster.config.get("head.dashboard") is False:
             raise SkipExecution("head.dashboard is false, as on emulated machines, where it would take too much CPU")
         answer = self.context.cluster.head.dashboard()
-        session = self.the_session()
+        session = self.get_ray_session()
         if answer["session"] != session:
             raise AssertionError(f"the dashboard's session was '{answer['session']}', should be '{session}'")
         logger.info(f"dashboard at {answer['url']}, Ray {answer['ray_version']}")

@@ -18,7 +18,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.job import SubmittedJob
 from SageLibrary.steps.search import FaultSearch
-from SageLibrary.stress.seed import the_seed
+from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import breaks
 from SageLibrary.work.promise import Promise
 
@@ -64,4 +64,4 @@ class SearchKeywords(Component):
         promises = [(JobPromise if is_job else Promise).parse(text) for text in should]
         base = Row(Faults(NO_FAULT), Target("every node"), timedelta(0), "", AT_ONCE, {}, check, check_during, upgrade)
         search = FaultSearch(self.context, application, base, promises)
-        self.add_to_message(f"random faults: {search.run(lasting, the_seed(seed), faults.names if faults else ())}")
+        self.add_to_message(f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}")

@@ -22,25 +22,25 @@ from SageLibrary.stress.machine import operate
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import INTERVAL
 from SageLibrary.stress.performer import Outcome, RealCluster
-from SageLibrary.stress.seed import the_seed
+from SageLibrary.stress.seed import choose_seed
 from SageLibrary.stress.team import CONTROLLERS, LEASE_SECONDS, WORKERS, TeamRun
 from SageLibrary.tags import breaks
 from SageLibrary.waiting import scaled
 
 ANSWER_SECONDS = 10.0
-"""How long Ray may take to name its nodes: it has much to do here."""
+"""The timeout for Ray's node list, generous because Ray is under load."""
 
 
 class StressKeywords(Component):
     """Stress."""
 
     @keyword
-    def workers_that_fit_in_memory(self, wanted: int = 0) -> int:
+    def get_worker_capacity(self, wanted: int = 0) -> int:
         """Returns how many workers fit in half of this machine's free memory, up to 60, or ``wanted`` if it is not 0.
 
         Without ``wanted``, fails with an infrastructure error if fewer than ten fit.
 
-        | ${count}= | Workers That Fit In Memory |
+        | ${count}= | Get Worker Capacity |
         """
         number = wanted or workers_that_fit()
         why = "as was wanted" if wanted else "as the free memory has room for them"
@@ -48,48 +48,48 @@ class StressKeywords(Component):
         return number
 
     @keyword
-    def operations_at_random_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
+    def random_operations_should_agree_with_the_model(self, number: int, seed: str = "") -> None:
         """Runs ``number`` random operations, beginning with a stopped cluster.
 
         Fails as soon as the cluster status, Ray or a node's processes differ from a model of the expected state.
 
-        | Operations At Random Should Agree With The Model | 50 | seed=4711 |
+        | Random Operations Should Agree With The Model | 50 | seed=4711 |
         """
         rows: list[Row] = []
 
-        def report(step: int, operation: Operation, outcome: Outcome, seconds: float, wrong: list[str]) -> None:
+        def report(step: int, operation: Operation, outcome: Outcome, seconds: float, problems: list[str]) -> None:
             ended = "done" if outcome.success else "refused"
-            rows.append((step, str(operation), ended, f"{seconds:.1f} s", "; ".join(wrong) or "as the model says"))
+            rows.append((step, str(operation), ended, f"{seconds:.1f} s", "; ".join(problems) or "as the model says"))
             logger.console(f"  {step:3} {operation}: {ended}, {seconds:.1f} s")
 
         try:
-            operate(self._real_cluster(), self._model_of_nothing(), number, the_seed(seed), report)
+            operate(self._real_cluster(), self._stopped_cluster_model(), number, choose_seed(seed), report)
         finally:
             logger.info(table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
 
     @keyword
-    def callers_at_once_should_agree_with_the_model(self, callers: int, rounds: int, seed: str = "") -> None:
+    def parallel_callers_should_agree_with_the_model(self, callers: int, rounds: int, seed: str = "") -> None:
         """Lets ``callers`` threads and processes run random operations in parallel on a running cluster.
 
         In odd rounds they do not wait for the lock: each must succeed or be told who holds it. In even rounds all wait
         and must succeed. Fails otherwise, or if the cluster differs from a model of the expected state after a round.
 
-        | Callers At Once Should Agree With The Model | 8 | 4 | seed=4711 |
+        | Parallel Callers Should Agree With The Model | 8 | 4 | seed=4711 |
         """
-        model = self._model_of_nothing()
+        model = self._stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
         system = self._real_cluster()
-        chance = random.Random(the_seed(seed))  # noqa: S311 - to be repeated, not to be secret
+        rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
         rows: list[Row] = []
         try:
             for number in range(1, rounds + 1):
                 wait = 0.0 if number % 2 else 600.0
-                this = Round.of(callers, model, chance, wait)
-                ends = run_round(self.context.cluster, self.context.lab.config_path, this)
+                current_round = Round.of(callers, model, rng, wait)
+                ends = run_round(self.context.cluster, self.context.lab.config_path, current_round)
                 rows += [(number, f"{wait:g} s", end.caller, str(end.operation), end.ended) for end in ends]
-                wrong = this.settle(model, ends, self.context.operations) + system.differences(model)
-                if wrong:
-                    raise AssertionError(f"after round {number}:\n" + "\n".join(wrong))
+                problems = current_round.settle(model, ends, self.context.operations) + system.differences(model)
+                if problems:
+                    raise AssertionError(f"after round {number}:\n" + "\n".join(problems))
         finally:
             logger.info(table(("round", "waits", "caller", "operation", "ended"), rows), html=True)
 
@@ -116,7 +116,7 @@ class StressKeywords(Component):
         directory = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # a cluster apart from the suite's
         config |= {role: config.get(role, {}) | directory for role in ("head", "worker")}
         controllers = [Controller(lab, node, config) for node in CONTROLLERS]
-        run, rows = TeamRun(lab, controllers, random.Random(the_seed(seed))), []  # noqa: S311 - to be repeated
+        run, rows = TeamRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - to be repeated
         platform = next(iter(self.context.deployment.platforms()))
         package = own_package(platform, self.context.cluster.config.load().deploy)
         try:
@@ -136,7 +136,7 @@ class StressKeywords(Component):
         lab, cluster = self.context.lab, self.context.cluster
         return RealCluster(lab, cluster, lambda: alive_nodes(lab, cluster.config, scaled(ANSWER_SECONDS)))
 
-    def _model_of_nothing(self) -> ClusterModel:
+    def _stopped_cluster_model(self) -> ClusterModel:
         config = self.context.cluster.config
         names = [host for host, _ in config.get_workers_ssh_hosts()]
         return ClusterModel((*names, SPARE), names, int(config.get(INTERVAL)))

@@ -1,4 +1,4 @@
-"""Work that runs on the cluster while something disturbs it."""
+"""Runs workloads on the cluster during faults."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import RunningWork
 
 BEFORE_SECONDS = 2.0
-"""So long the work runs undisturbed, for its usual rate."""
+"""How long a workload runs before the fault, to measure its normal rate."""
 PLACEMENT_SECONDS = 10.0
 """How long a fault waits for work to reach its target."""
 
@@ -57,7 +57,7 @@ class Work:
         self._moments = Moments(context)
         self._running: Running | None = None
         self._began = 0.0
-        self._more: list[Event] = []
+        self._extra_events: list[Event] = []
 
     def begin(self, workload: Workload) -> None:
         """Start the workload. Raises AssertionError when another one runs."""
@@ -66,10 +66,10 @@ class Work:
     def begin_with(self, start: Callable[[], Running]) -> None:
         """Start any source of requests. Raises AssertionError when another one runs."""
         if self._running is not None:
-            raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'End The Work'")
+            raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'Stop Workload'")
         self._running = start()
         self._began = time.monotonic()
-        self._more = []
+        self._extra_events = []
         self._context.fault_observers.append(self._await_work_on)
 
     def _await_work_on(self, nodes: Sequence[str]) -> None:
@@ -79,7 +79,7 @@ class Work:
 
         def is_absent() -> bool:
             for name in nodes:
-                with suppress(NodeStateError):  # an earlier fault has it off or frozen
+                with suppress(NodeStateError):  # an earlier fault has powered the node off or frozen it
                     if has_executed_work(context.lab.node(name), context.ray_directory(name)):
                         self.record(Event(time.monotonic(), history.RAN, name, {}))
                         return False
@@ -97,7 +97,7 @@ class Work:
 
     def record(self, event: Event) -> None:
         """Add an event to the history of the work that runs."""
-        self._more.append(event)
+        self._extra_events.append(event)
 
     def abandon(self) -> None:
         """End the work without judging it."""
@@ -106,7 +106,7 @@ class Work:
 
     def _stop(self) -> list[Event]:
         if self._running is None:
-            raise AssertionError("no workload is running; call 'Work Begins' first")
+            raise AssertionError("no workload is running; call 'Start Workload' first")
         running, self._running = self._running, None
         self._context.fault_observers.remove(self._await_work_on)
         return running.end()
@@ -119,40 +119,40 @@ class Work:
         await_recovery: Callable[[], None] = lambda: None,
         afterwards: Callable[[], None] = lambda: None,
     ) -> Judgement:
-        """Let work run while something disturbs it, and until everything runs again. Returns what became of it.
+        """Run a workload during ``disturb`` and until the cluster has recovered. Returns the judgement.
 
         ``afterwards`` is called when the last request has ended.
         """
-        watched = self._context.is_supervised
-        if watched:
+        is_supervised = self._context.is_supervised
+        if is_supervised:
             await_seen_running(self._context)
         self.begin_with(partial(self._start, workload) if isinstance(workload, Workload) else workload)
         try:
             time.sleep(scaled(BEFORE_SECONDS))
             self.record(Event(time.monotonic(), history.WARM, "", {}))
             disturb()
-            if watched:
+            if is_supervised:
                 await_state_of_all(self._context, NodeState.RUNNING, HEALTHY)
                 await_healthy(self._context)
             await_recovery()
-            self._more += self._stop()
+            self._extra_events += self._stop()
             afterwards()
         finally:
             judgement = self.end(should) if self._running else self._judge(should)
-            if not watched:
+            if not is_supervised:
                 self._context.cluster.start_cluster()
         return judgement
 
     def disturb(self, row: Row, *cells: object, meanwhile: Callable[[], object] = lambda: None) -> None:
-        """Apply a row's faults at its moment. ``cells`` follow the row's duration where it is written again."""
-        with self._moments.during(row.during, row.when) as passed:
-            found = row.target.resolved(self._context.lab.nodes)
-            when = Moment.after(passed) if row.during or row.when != Moment() else row.when
-            self.record(history.same_again(time.monotonic(), replace(row, target=found, when=when).cells(*cells)))
+        """Inject a row's faults at its moment. ``cells`` come after the duration in the row that reproduces it."""
+        with self._moments.during(row.during, row.when) as elapsed:
+            target = row.target.resolved(self._context.lab.nodes)
+            when = Moment.after(elapsed) if row.during or row.when != Moment() else row.when
+            self.record(history.same_again(time.monotonic(), replace(row, target=target, when=when).cells(*cells)))
             if row.faults != NO_FAULT:
                 self._await_use_of_dependencies(row)
-            happened = disturb(self._context, row.faults, found, row.lasting, row.options, meanwhile)
-        self._more += [history.as_event(one) for one in happened if one.kind == ROLLING_RESTART]
+            records = disturb(self._context, row.faults, target, row.lasting, row.options, meanwhile)
+        self._extra_events += [history.as_event(fault) for fault in records if fault.kind == ROLLING_RESTART]
 
     def _await_use_of_dependencies(self, row: Row) -> None:
         for _, target in row.faults.paired_with(row.target):
@@ -161,10 +161,10 @@ class Work:
                 watch_use(servers), Deadline(scaled(PLACEMENT_SECONDS)), every=scaled(POLL_SECONDS)
             ):
                 raise unused_error(servers[0])
-            self._more += [Event(time.monotonic(), history.RAN, server.node.name, {}) for server in servers]
+            self._extra_events += [Event(time.monotonic(), history.RAN, server.node.name, {}) for server in servers]
 
     def _needed_by(self, program: Path) -> list[Path]:
-        """The packages that a workload names in a file beside it. The test is skipped where this Python has none."""
+        """Fetch the wheels in a workload's requirements file. Skips the test if none applies to this Python."""
         requirements = program.with_suffix(".txt")
         if not requirements.exists():
             return []
@@ -177,7 +177,7 @@ class Work:
 
     def end(self, should: Sequence[Promise]) -> Judgement:
         """End the work, write its history, and judge it. Raises AssertionError when none runs."""
-        self._more += self._stop()
+        self._extra_events += self._stop()
         return self._judge(should)
 
     def _judge(self, should: Sequence[Promise]) -> Judgement:
@@ -186,7 +186,7 @@ class Work:
         events += [history.as_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.results() / "work"
         path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(path, [*events, *self._more, history.asked_for(self._began, should)])
+        history.write(path, [*events, *self._extra_events, history.asked_for(self._began, should)])
         judgement = judge(history.read(path))
         for figures in judgement.figures:
             self._context.timeline.record_work(figures)

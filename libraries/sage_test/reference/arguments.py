@@ -72,7 +72,7 @@ ARGUMENTS = {
     "ray": "A Ray release, such as 2.55.1.",
     "read_back": "The request that returns a stored write, such as 'GET /orders?id={{unique}}'.",
     "reason": "Text that the supervisor's reason must contain.",
-    "release": "The name of a deployed release, as 'The Release Of' returns it.",
+    "release": "The name of a deployed release, as 'Get Current Release' returns it.",
     "repaired": "The time limit for all nodes to run again, from the end of the fault.",
     "requests": "A CSV file with a weighted request in each row.",
     "requirements": "Packages such as ray[data]; for an application, also requirements files.",

@@ -46,7 +46,7 @@ def suite_text(
     steps = [
         ("Bring The Lab Up",),
         *(("Configure", key, str(value)) for key, value in settings.items()),
-        ("Keep The Configuration",),
+        ("Save The Configuration",),
         *(("Start Dependency", *map(escaped, cells)) for cells in dependencies),
         (start, escaped(application).replace("=", "\\=")),
         *(("...", f"{name}={escaped(value)}") for name, value in arguments.items() if value),
