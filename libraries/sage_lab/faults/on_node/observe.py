@@ -30,6 +30,7 @@ PLACES = (
     "/home/sage/.ssh",
     "/etc/ssh",
     "/etc/ssh/sshd_config.d",
+    "/mnt/shared",
     "/opt",
     "/opt/conda/envs/sage/bin",
     "/",
