@@ -80,6 +80,8 @@ NOT_YET = 1 / 24
 SERVERS = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
 """The servers that `ray start` waits for, by their role, and the log that each creates first."""
 ROLE_NAMES = {"raylet": "raylet", "gcs": "GCS"}
+DASHBOARD_TIMEOUTS = ("RAY_DASHBOARD_STARTUP_TIMEOUT_S", "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT")
+"""By default Ray gives up on a slow head's dashboard after 30 s, however long the start may take."""
 RETRIES = {"RAY_raylet_client_connect_timeout_milliseconds": "100", "RAY_raylet_client_num_connect_attempts": "100"}
 """A raylet connects to its own object store, mostly a moment too early, and tries again for 10 s. By Ray's defaults
 (2.60) it sleeps for a second in between, so each start took that much longer. Tasks inherit this, and try as long."""
@@ -305,6 +307,8 @@ def _free_ports(spec: StartSpec, ending: Collection[int] = ()) -> list[str]:
 def environ_of_ray(spec: StartSpec, environment: RayEnvironment, own: Mapping[str, str]) -> dict[str, str]:
     """The variables that `ray start` gets. The managers' ``own`` take precedence over the user's."""
     environ = RETRIES | (RECONNECT if spec["gcs_storage"] else {}) | {**os.environ, **environment.environ, **own}
+    if spec["role"] == "head":
+        environ = dict.fromkeys(DASHBOARD_TIMEOUTS, str(round(spec["timeout"]))) | environ
     environ |= {
         COOKIE: spec["temp_dir"],
         HEAD: spec["cluster"],

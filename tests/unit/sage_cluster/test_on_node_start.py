@@ -390,3 +390,9 @@ def test_a_dashboard_that_timed_out_is_not_hidden_by_its_log(tmp_path, temp_dir,
     with pytest.raises(RayStartFailedError, match="Failed to start the dashboard") as caught:
         start(head_spec(temp_dir, fake_ray(tmp_path, "echo 'Failed to start the dashboard '; seq 30; exit 1")))
     assert "busy" in caught.value.advice
+
+
+def test_the_dashboard_may_take_as_long_as_the_start(tmp_path, temp_dir):
+    ray = fake_ray(tmp_path, 'echo "waits $RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT"; exit 1')
+    with pytest.raises(RayStartFailedError, match="waits 300"):
+        start({**head_spec(temp_dir, ray), "timeout": 300.0})
