@@ -24,7 +24,7 @@ Training Resumes And Ends With The Same Weights
 
 Training Fails If Gloo Chooses Its Own Address
     [Documentation]    The control: PyTorch ignores an empty variable, and then binds to 127.0.1.1.
-    Run Keyword And Expect Error    *Gloo*
+    Run Keyword And Expect Error    *Gloo*127.0.1.1*
     ...    Submit The Classifier    --max-failures 0    environment=GLOO_SOCKET_IFNAME=
 
 

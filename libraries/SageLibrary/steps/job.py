@@ -179,7 +179,7 @@ class SubmittedJob:
         if injection.delay and not row.during and row.when == Moment() and self._await_work(job, injection):
             injection.was_delayed = True
             poll(partial(job.driver.read, "status"), Deadline(injection.delay), every=scaled(2 * POLL_SECONDS))
-        with Moments(self._context).during(row.during, row.when):
+        with Moments(self._context).during(row.during, row.when, extra_seconds=self.baseline.seconds):
             if target := self._await_work(job, injection):
                 logger.info(f"{STEP}running the job, with the fault on {target}")
                 injection.faults += disturb(self._context, row.faults, target, row.lasting, row.options)

@@ -28,13 +28,14 @@ class Moments:
         self._operations = BackgroundOperations(context)
 
     @contextmanager
-    def during(self, operation: str, when: Moment) -> Iterator[float]:
+    def during(self, operation: str, when: Moment, extra_seconds: float = 0.0) -> Iterator[float]:
         """Start the ``sage-cluster`` operation, if any, wait for the moment, and yield the elapsed seconds.
 
         Afterwards, wait for the operation to end. Raises InconclusiveError if the moment never comes.
         """
         line_count = self._count_log_lines(when.log)
-        began, deadline = time.monotonic(), Deadline(scaled(LONGEST_SECONDS))
+        limit = scaled(LONGEST_SECONDS) + extra_seconds
+        began, deadline = time.monotonic(), Deadline(limit)
 
         def has_come() -> bool:
             nonlocal line_count
@@ -49,7 +50,7 @@ class Moments:
             self._operations.begin(*shlex.split(operation))
         try:
             if not poll(has_come, deadline, every=POLL_SECONDS):
-                raise InconclusiveError(f"'{when}' did not come within {scaled(LONGEST_SECONDS):.0f} s")
+                raise InconclusiveError(f"'{when}' did not come within {limit:.0f} s")
             yield time.monotonic() - began
             if operation:
                 self._operations.await_end(OPERATION_TIMEOUT)

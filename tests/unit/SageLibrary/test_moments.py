@@ -84,3 +84,9 @@ def test_a_moment_that_does_not_come_proves_nothing(found: Moments) -> None:
     ):
         pytest.fail("the fault came")
     assert cast("Operation", found._operations).known[-1] == "ended"
+
+
+def test_a_long_job_extends_the_wait_for_its_log(found, monkeypatch):
+    monkeypatch.setattr("SageLibrary.steps.moments.LONGEST_SECONDS", 0)
+    with found.during("", Moment.parse("log says 'to be draining'"), extra_seconds=60):
+        assert found.context.lab.looks == 4
