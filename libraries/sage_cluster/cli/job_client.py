@@ -56,10 +56,11 @@ class JobClient:
             ]
         if jobs and not jobs[-1].get("submission_id"):
             driver = jobs[-1].get("driver_info") or {}
+            process = printable(f"{driver.get('pid')} on {driver.get('node_ip_address')}")
             raise NodeError(
                 f"job {name} is a driver that was not submitted, so Ray can neither stop it nor show its output",
                 where="head",
-                fix=printable(f"to end it, kill process {driver.get('pid')} on {driver.get('node_ip_address')}"),
+                fix=f"to end it, kill process {process}",
             )
         if not jobs:
             raise NodeError(f"there is no submitted job '{name}'", where="head", fix="see 'sage-cluster job list'")

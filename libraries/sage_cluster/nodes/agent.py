@@ -359,11 +359,14 @@ class RayNodes:
                 "for the node's own, set python_path or ray_command",
             )
         output = printable(done.stderr.strip()[-2000:]) or shown(done.stdout)
+        if advice := limit_advice(output):
+            raise NodeError(
+                f"the node has run out of a resource: {output}", where=node.name, fix=f"{advice}; then try again"
+            )
         raise NodeError(
             f"'{command.__name__}' ended with status {done.returncode} and no answer: {output}",
             where=node.name,
-            fix=limit_advice(output)
-            or f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
+            fix=f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
             f"(ssh {node.target.host} true); set python_path or ray_command in the configuration",
         )
 

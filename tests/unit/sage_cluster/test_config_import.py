@@ -58,7 +58,7 @@ def imported(tmp_path: Path, text: str, pool: str = "") -> tuple[dict[str, objec
 def test_a_file_of_ray_up(tmp_path: Path) -> None:
     config, comments = imported(tmp_path, RAY)
     assert config == {
-        "cluster": {"log_max_size": "1 GB", "log_max_days": 30},
+        "cluster": {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": 10},
         "format_version": 3,
         "head": {
             "host": "10.0.0.1",
@@ -84,7 +84,7 @@ def test_a_pool_of_skypilot(tmp_path: Path) -> None:
         imported(tmp_path, POOLS)
     config, comments = imported(tmp_path, POOLS, "two")
     assert config == {
-        "cluster": {"log_max_size": "1 GB", "log_max_days": 30},
+        "cluster": {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": 10},
         "format_version": 3,
         "head": {"host": "h0"},
         "ssh": {"user": "u", "key_path": "~/.ssh/x"},

@@ -122,7 +122,7 @@ def test_a_malformed_inventory_is_refused(tmp_path: Path, text: str, expected: s
 def test_the_later_format_of_sage(tmp_path: Path) -> None:
     config, written = imported(tmp_path, SAGE)
     assert config == {
-        "cluster": {"log_max_size": "1 GB", "log_max_days": 30},
+        "cluster": {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": 10},
         "format_version": 3,
         "head": {"host": "x", "bind_host": "a", "head_port": 7000, "conda_env": "ml"},
         "worker": {"temp_dir": "/tmp/w"},
