@@ -213,7 +213,7 @@ class SubmittedJob:
             injection.was_delayed = True
             poll(partial(job.driver.read, "status"), Deadline(injection.delay), every=scaled(2 * POLL_SECONDS))
             injection.find(job)  # discards the use of a dependency during the delay
-        with Moments(self._context).during(row.during, row.when):
+        with Moments(self._context).during(row.during, row.when, extra_seconds=self.baseline.seconds):
             if target := self._await_work(job, injection):
                 logger.info(f"{STEP}running the job, with the fault on {target}")
                 injection.faults += disturb(self._context, row.faults, target, row.lasting, row.options, check)
