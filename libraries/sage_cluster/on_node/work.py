@@ -144,7 +144,7 @@ def _failed_change(ray: RestApi, rows: list[WorkRow], runs: list[str], declared:
 
 @contextmanager
 def locked_work(spec: NodeSpec) -> Iterator[dict[str, Any]]:
-    """Yield the stored work under a lock: the call of an interrupted controller may still be running."""
+    """Yield the stored work under a lock, as an interrupted controller's call may still run. Raises WorkError."""
     try:
         with open(f"{cluster_files.make_directory(spec)}/{FILE}.lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)

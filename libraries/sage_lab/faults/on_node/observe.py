@@ -33,6 +33,7 @@ PLACES = (
     "/mnt/shared",
     "/opt",
     "/opt/conda/envs/sage/bin",
+    "/usr/local/bin",
     "/",
     "/tmp",  # noqa: S108 - on the node
     "/var/tmp",  # noqa: S108
