@@ -194,6 +194,7 @@ class ServedApplication:
 
     def _check_baseline(self, should: Sequence[Promise]) -> None:
         if overload := overload_in(self._baseline, self._mix.rate):
+            del self._baseline  # the machine may be less busy at the next row
             raise InconclusiveError(overload)
         judgement = judge(self._baseline)
         for broken in (

@@ -1,0 +1,18 @@
+"""One starved measurement of a service does not decide all later rows."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from sage_results.recording.verdict import InconclusiveError
+from SageLibrary.steps import service
+
+
+def test_an_overloaded_baseline_is_measured_again(monkeypatch):
+    monkeypatch.setattr(service.ServedApplication._baseline, "func", Mock(side_effect=["first", "second"]))
+    monkeypatch.setattr(service, "overload_in", lambda measurement, _: measurement)
+    served = object.__new__(service.ServedApplication)
+    served._mix = Mock()
+    for measurement in ("first", "second"):
+        with pytest.raises(InconclusiveError, match=measurement):
+            served._check_baseline([])
