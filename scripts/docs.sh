@@ -9,6 +9,8 @@ make_page() {   # FILE COMMAND...: a command that fails leaves the page as it wa
 }
 make_page docs/configuration.md sage-cluster config reference
 make_page docs/errors.md python scripts/list_errors.py
+make_page docs/python-api.md python scripts/list_api.py
+make_page docs/state.md python scripts/list_state.py
 make_page docs/packages.svg python scripts/draw_packages.py
 python -m sage_test.reference docs/keywords.md results/keywords.html
 libdoc --quiet SageLibrary.chinese.Chinese results/keywords.zh-CN.html

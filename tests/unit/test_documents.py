@@ -52,6 +52,34 @@ def test_the_picture_of_the_packages_is_current() -> None:
     )
 
 
+def test_the_python_api_is_current() -> None:
+    page = (ROOT / "docs" / "python-api.md").read_text(encoding="utf-8")
+    assert page == _script("list_api").page(), "run 'make docs'"
+    assert "`stop_cluster(*, force" in page, "deprecated positional arguments must stay hidden"
+
+
+def test_the_journal_events_and_state_files_are_current() -> None:
+    state = _script("list_state")
+    descriptions = yaml.safe_load(state.DESCRIPTIONS.read_text(encoding="utf-8"))
+    assert (ROOT / "docs" / "state.md").read_text(encoding="utf-8") == state.page(descriptions), "run 'make docs'"
+
+
+def test_a_journal_event_needs_a_description() -> None:
+    with pytest.raises(ValueError, match="quarantined"):
+        _script("list_state").page({"events": {}})
+
+
+def test_journal_events_are_derived_through_variables() -> None:
+    source = "event = 'up' if ok else 'down'; details = {'error': 1}; journal.record(event, node=1, **details)"
+    assert _script("list_state").events([source]) == {"up": {"node", "error"}, "down": {"node", "error"}}
+
+
+@pytest.mark.parametrize("arguments", ["name", "f'{kind} failed'", "'up', **details()", "'up', **{**details}"])
+def test_a_journal_event_that_cannot_be_derived_is_an_error(arguments: str) -> None:
+    with pytest.raises(ValueError, match="cannot derive"):
+        _script("list_state").events([f"journal.record({arguments})"])
+
+
 def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     fixes = advice["fix"]
     found = [message for package in errors.PACKAGES for message in errors.messages(package)]

@@ -16,6 +16,8 @@ import yaml
 
 from sage_cluster import ConfigManager, NodeState
 from sage_cluster.cli.main import main as sage_cluster
+from sage_cluster.config.schema import RecoveryConfig
+from sage_cluster.supervision.health import STEADY_SECONDS, Health, Repair
 from sage_lab.cli.main import main as sage_lab
 from sage_lab.faults import catalogue
 from sage_lab.inventory import Inventory, ListedMachine
@@ -29,7 +31,7 @@ from SageLibrary.managers.by_command import Description
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
-GENERATED = {"configuration.md", "errors.md", "keywords.md"}
+GENERATED = {"configuration.md", "errors.md", "keywords.md", "python-api.md", "state.md"}
 ALL_PAGES = sorted([*ROOT.glob("*.md"), *DOCS.glob("*.md")])
 PAGES = [page for page in ALL_PAGES if page.name not in {*GENERATED, "CHANGELOG.md"}]
 PROGRAMS = {"sage-cluster": sage_cluster, "sage-lab": sage_lab, "sage-test": sage_test}
@@ -233,6 +235,14 @@ def test_one_table_has_the_verdicts_by_severity():
 
 def test_every_node_state_is_listed():
     assert first_column(section("cluster.md", "Node states"), "state") == {state.value for state in NodeState}
+
+
+def test_every_supervisor_state_and_repair_is_listed():
+    text = section("architecture.md", "The supervisor")
+    assert first_column(text, "state") == set(Health)
+    assert first_column(text, "repair") == set(Repair) - {Repair.NONE}
+    assert set(filter(str.isidentifier, spans(text))) <= {*Health, *Repair, *RecoveryConfig.model_fields, "recovery"}
+    assert f"for {STEADY_SECONDS:g} s" in text
 
 
 def test_the_defaults_of_stress_are_those_of_the_suite():

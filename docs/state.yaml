@@ -1,0 +1,58 @@
+# Descriptions for state.md, which scripts/list_state.py generates. Names separated by commas share a row.
+
+events:
+  begin, end: An operation took or released the cluster's lock.
+  result: The operation's [result](python-api.md#operationresult).
+  interrupted: The previous operation's process died while it held the lock.
+  retry: Ray failed to start, and gets a second attempt.
+  away, back: A rolling restart is stopping a worker, or has started it again.
+  package: A deployment packaged its project.
+  environment rolled back: An [upgrade](environments.md#upgrade-and-roll-back) failed and is being undone.
+  former head stopped: The old head was stopped after `head move`.
+  remote command: A call of `execute_remote_command` failed.
+  simulated failure: A call of `simulate_failure` killed the raylet with this pid.
+  supervisor started, supervisor stopped: Supervision began or ended.
+  standing by, taking over: Another supervisor is active, or this one succeeds it.
+  supervisor error: A part of the supervisor failed; supervision continues.
+  paused: The supervisor's process was suspended, as on a sleeping laptop. Unrelated to `sage-cluster pause`.
+  configuration refused: The file is invalid; repairs wait until it is corrected.
+  watched anew, let go: A node's watch was replaced, or ended because the node is no longer wanted.
+  observed: A node's [state](architecture.md#the-supervisor) changed.
+  decided, repairing: A repair was chosen, or began. `action` is `start`, `fence` or `dashboard`.
+  repaired, repair failed, repair interrupted, kept: >-
+    A repair ended; `kept` means that a worker outlived its head's repair. `action` can also be `rejoin`, for the workers
+    of a repaired head, or `restore`, for background tasks such as restoring declared work.
+  storage given up: The head failed to recover, and starts without its stored GCS tables.
+  given up: The dashboard has used up its restarts.
+  quarantined: A node has used up its repairs, or fails its health check.
+  unhealthy: A node fails its health check, but is not drained.
+  drained, drain failed: The outcome of draining a worker that fails its health check.
+  work restored: Declared work was resubmitted.
+  job failed, job given up: A declared job failed; the second follows if no retry is left.
+  stop completed: The supervisor stopped a head that had missed a stop.
+  event command failed: The `recovery.on_event` command failed for the alert in `action`.
+
+# By attribute of StatePaths.
+controller:
+  journal, older_journal: the journal, and its rotated part
+  wanted: the nodes that the supervisor keeps running
+  intent: this controller's copy of the [intent](architecture.md#several-controllers)
+  definition: its copy of the definition, which [can contain secrets](security.md#the-clusters-record)
+  supervisor_states: each node's state, for `status`
+  supervisor_log: the output of a supervisor that `start` launched
+  operation_lock, supervisor_lock: locks that name the running operation and supervisor
+  config_lock, journal_lock: locks for writing the configuration and the journal
+
+# <module:NAME> is a constant in sage_cluster.on_node.
+session:
+  <authentication:FILE>: Ray's token, with a link in `temp_dir`
+  <gcs_storage:DIRECTORY>/: the head's GCS tables, with `recovery.keep_workers`
+  <sessions:DASHBOARD_COMMAND>: the command and environment for restarting the dashboard
+
+cluster:
+  <record:INTENT>.json, <record:DEFINITION>.json, <record:LEASES>.json, lock: a witness's copy of the cluster's record
+  <stop_mark:PREFIX>VERSION: the stop mark
+  <member_mark:FILE>: marks a worker that an operator has started in this cluster
+  <work:FILE>.json, <work:FILE>.lock, <work_packages:PREFIX>NAME: on the head, the declared work and its uploaded directories
+  <job_runs:FAILURES>.json, <record:FINISHED>KEY: on the head, the declared jobs' failures and successes
+  supervisor/: the SSH key, configuration and program of `supervisor install --on head`

@@ -1,0 +1,125 @@
+"""Print the public Python API as a page in Markdown, from its signatures and docstrings.
+
+Signatures are read from the source, because at run time they also accept deprecated arguments.
+usage: python scripts/list_api.py >docs/python-api.md
+"""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import inspect
+import re
+import sys
+import textwrap
+from collections.abc import Iterator
+from enum import Enum
+from functools import cache
+from itertools import pairwise
+
+PACKAGES = ("sage_cluster", "sage_lab", "sage_lab.faults")
+INTRODUCTION = """\
+# Python API
+
+`make docs` generates this page from the [public names](upgrading.md#what-is-public) of
+[`sage_cluster`](#sage_cluster), [`sage_lab`](#sage_lab) and [`sage_lab.faults`](#sage_labfaults).
+For examples, see [cluster.md](cluster.md#python-api) and the [pytest fixtures](your-project.md#pytest)."""
+
+
+@cache
+def _definitions(module: str) -> dict[str, ast.ClassDef | ast.FunctionDef]:
+    tree = ast.parse(inspect.getsource(sys.modules[module]))
+    return {node.name: node for node in tree.body if isinstance(node, ast.ClassDef | ast.FunctionDef)}
+
+
+def _markdown(docstring: str | None) -> str:
+    return inspect.cleandoc(docstring or "").replace("``", "`").replace("\n::\n", "")
+
+
+def _item(code: str, docstring: str | None = None) -> str:
+    text = textwrap.indent(_markdown(docstring), "  ")
+    return f"- `{code}`<br>\n{text}" if text else f"- `{code}`"
+
+
+def _signature(function: ast.FunctionDef, owner: str = "") -> str:
+    """The call of a function, or the type of a property. ``owner`` is the name of a method's class."""
+    decorators = {ast.unparse(decorator).rpartition(".")[2] for decorator in function.decorator_list}
+    arguments = re.sub(r"^(self|cls)\b(, )?", "", ast.unparse(function.args))
+    result = ast.unparse(function.returns) if function.returns else "None"
+    if function.name == "__init__":
+        return f"{owner}({arguments})"
+    if decorators & {"property", "cached_property"}:
+        return f"{function.name}: {result}"
+    if "contextmanager" in decorators:
+        result = result.replace("Iterator", "ContextManager", 1)
+    prefix = f"{owner}." if decorators & {"classmethod", "staticmethod"} else ""
+    return f"{prefix}{function.name}({arguments}) -> {result}"
+
+
+def _attributes(constructor: ast.FunctionDef) -> list[str]:
+    """The public attributes that a constructor sets."""
+    stored = [
+        node.attr
+        for node in ast.walk(constructor)
+        if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and ast.unparse(node.value) == "self"
+    ]
+    return sorted({name for name in stored if not name.startswith("_")})
+
+
+def _members(cls: type) -> Iterator[tuple[str, str]]:
+    """The name and list item of each field and method, then those of the base classes other than deprecated ones."""
+    for base in cls.__mro__:
+        if not base.__module__.startswith("sage_") or base.__module__.endswith(".compat"):
+            continue
+        for node, following in pairwise([*_definitions(base.__module__)[base.__name__].body, None]):
+            if isinstance(node, ast.AnnAssign):
+                docstring = ast.literal_eval(following.value) if isinstance(following, ast.Expr) else None
+                yield ast.unparse(node.target), _item(ast.unparse(node), docstring)
+            elif isinstance(node, ast.FunctionDef):
+                item = _item(_signature(node, cls.__name__), ast.get_docstring(node))
+                if node.name == "__init__" and (attributes := _attributes(node)):
+                    item += "\n- Attributes: " + ", ".join(f"`{name}`" for name in attributes)
+                yield node.name, item
+
+
+def _class(cls: type) -> Iterator[str]:
+    yield _markdown(cls.__doc__)
+    if issubclass(cls, Enum):
+        yield ", ".join(f"`{member.name}`" for member in cls)
+        return
+    if issubclass(cls, Exception):
+        yield "Subclass of " + " and ".join(f"`{base.__name__}`" for base in cls.__bases__) + "."
+        if cls.__bases__[0].__module__.startswith(PACKAGES):
+            return  # its members are listed with the package's base error
+    items: dict[str, str] = {}
+    for name, item in _members(cls):
+        if name == "__init__" or not name.startswith("_"):
+            items.setdefault(name, item)
+    yield "\n".join(items.values())
+
+
+def _entry(name: str, value: object) -> Iterator[str]:
+    yield f"### {name}"
+    if isinstance(value, type):
+        yield from _class(value)
+    elif callable(value):
+        function = _definitions(value.__module__)[value.__name__]
+        if isinstance(function, ast.FunctionDef):
+            yield f"`{_signature(function)}`"
+        yield _markdown(value.__doc__)
+    else:
+        yield f"`{name} = {value!r}`"
+
+
+def page() -> str:
+    """The whole page."""
+    parts = [INTRODUCTION]
+    for package in map(importlib.import_module, PACKAGES):
+        parts += [f"## {package.__name__}", _markdown(package.__doc__)]
+        for name in sorted(package.__all__, key=lambda name: (name.endswith("Error"), name)):
+            parts += _entry(name, getattr(package, name))
+    return "\n\n".join(filter(None, parts)) + "\n"
+
+
+if __name__ == "__main__":
+    sys.stdout.write(page())

@@ -1,0 +1,157 @@
+"""Print the journal's events and the state files of sage-cluster as a page in Markdown.
+
+Names and keys come from the source, and their descriptions from docs/state.yaml.
+usage: python scripts/list_state.py >docs/state.md
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import sys
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from pkgutil import resolve_name
+
+import yaml
+
+from sage_cluster.model import OperationResult
+from sage_cluster.on_node.state_files import HOME
+from sage_cluster.operations.journal import ROTATE_BYTES
+from sage_cluster.state.paths import StatePaths
+from sage_cluster.state.writing import lock_of
+
+ROOT = Path(__file__).resolve().parents[1]
+DESCRIPTIONS = ROOT / "docs" / "state.yaml"
+CONFIG = Path("/nonexistent/config.yaml")
+PAGE = """\
+# Journal and state files
+
+`make docs` generates this page from the source and [state.yaml](state.yaml).
+
+## Journal events
+
+The journal has one JSON object per line; `sage-cluster journal --json` prints the newest. Each has `event`, `time`
+(UTC, ISO 8601), `monotonic` (seconds), `pid` and `format_version`, and those further keys that apply.
+[Alerts](team.md#alerts-and-metrics) have their own names.
+
+| event | further keys | meaning |
+|---|---|---|
+{events}
+
+## Files on the controller
+
+These are beside a configuration named `config.yaml`. The journal is rotated at {megabytes:g} MB. A damaged state file
+is renamed to `NAME.unreadable`. See [upgrading.md](upgrading.md#stored-files) for format versions.
+
+| file | content |
+|---|---|
+{controller}
+
+## Files on a node
+
+`{home}/HOST-HASH/` serves the running Ray of one `temp_dir`. If the home directory is not writable, these files
+are in `temp_dir`.
+
+| file | content |
+|---|---|
+{session}
+
+`{home}/HOST-HASH-cluster-HASH/` outlives a stop and a reboot.
+
+| file | content |
+|---|---|
+{cluster}
+"""
+
+
+def _strings(value: ast.expr, module: ast.Module) -> list[str]:
+    """The strings that an expression can yield, or a mapping's keys. Raises ValueError for an unknown form."""
+    sources: list[ast.expr] = []
+    match value:
+        case ast.Constant(value=str(text)):
+            return [text]
+        case ast.Dict(keys=keys) if all(keys):
+            return [text for key in keys if key for text in _strings(key, module)]
+        case ast.Call() if ast.unparse(value) == "result.to_dict()":
+            return list(OperationResult("").to_dict())
+        case ast.IfExp():
+            sources = [value.body, value.orelse]
+        case ast.Tuple():
+            sources = value.elts
+        case ast.Name():
+            sources = list(_assigned(value.id, module))
+    if not sources:
+        raise ValueError(f"cannot derive journal events or keys from '{ast.unparse(value)}'; use literals")
+    return [text for source in sources for text in _strings(source, module)]
+
+
+def _assigned(name: str, module: ast.Module) -> Iterator[ast.expr]:
+    for node in ast.walk(module):
+        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name:
+            yield node.value
+        elif isinstance(node, ast.For) and ast.unparse(node.target) == name:
+            yield node.iter
+
+
+def events(sources: Iterable[str]) -> dict[str, set[str]]:
+    """The events that these modules write to the journal, each with its possible keys."""
+    keys_by_event: dict[str, set[str]] = {}
+    for module in (ast.parse(source) for source in sources if "journal.record(" in source):
+        for call in ast.walk(module):
+            if isinstance(call, ast.Call) and ast.unparse(call.func).endswith("journal.record"):
+                keys = [[keyword.arg] if keyword.arg else _strings(keyword.value, module) for keyword in call.keywords]
+                for event in _strings(call.args[0], module):
+                    keys_by_event.setdefault(event, set()).update(*keys)
+    return keys_by_event
+
+
+def _rows(descriptions: dict[str, str], known: Iterable[str]) -> list[tuple[list[str], str]]:
+    """The names and description of each row. Raises ValueError unless exactly the ``known`` names are described."""
+    rows = [(names.split(", "), text) for names, text in descriptions.items()]
+    if differing := {name for names, _ in rows for name in names} ^ set(known):
+        raise ValueError(f"add to docs/state.yaml, or remove from it: {', '.join(sorted(differing))}")
+    return rows
+
+
+def _code(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
+
+
+def _event_table(descriptions: dict[str, str]) -> str:
+    keys = events(path.read_text(encoding="utf-8") for path in (ROOT / "libraries" / "sage_cluster").rglob("*.py"))
+    return "\n".join(
+        f"| {_code(names)} | {_code(sorted({key for name in names for key in keys[name]}))} | {text} |"
+        for names, text in _rows(descriptions, keys)
+    )
+
+
+def _controller_table(descriptions: dict[str, str]) -> str:
+    state = StatePaths.beside(CONFIG)
+    paths = {name: path for name, path in vars(state).items() if path}
+    paths |= {"older_journal": state.older_journal, "config_lock": lock_of(CONFIG)}
+    return "\n".join(
+        f"| {_code(str(paths[name].relative_to(CONFIG.parent)) for name in names)} | {text} |"
+        for names, text in _rows(descriptions, paths)
+    )
+
+
+def _node_table(descriptions: dict[str, str]) -> str:
+    table = "\n".join(f"| {_code(names.split(', '))} | {text} |" for names, text in descriptions.items())
+    return re.sub(r"<(\w+:\w+)>", lambda constant: resolve_name(f"sage_cluster.on_node.{constant[1]}"), table)
+
+
+def page(descriptions: dict[str, dict[str, str]]) -> str:
+    """The whole page. Raises ValueError if the descriptions and the source differ."""
+    return PAGE.format(
+        events=_event_table(descriptions["events"]),
+        controller=_controller_table(descriptions["controller"]),
+        session=_node_table(descriptions["session"]),
+        cluster=_node_table(descriptions["cluster"]),
+        megabytes=ROTATE_BYTES / 1e6,
+        home=HOME,
+    )
+
+
+if __name__ == "__main__":
+    sys.stdout.write(page(yaml.safe_load(DESCRIPTIONS.read_text(encoding="utf-8"))))
