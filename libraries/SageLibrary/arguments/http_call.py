@@ -32,7 +32,7 @@ class HttpCall:
 
     @property
     def encoded_path(self) -> str:
-        """With spaces and other scripts' letters percent-encoded."""
+        """The path with spaces and non-ASCII characters percent-encoded."""
         return quote(self.path, safe="/?&=%:+,;@!$'()*[]")
 
     def __str__(self) -> str:

@@ -18,7 +18,7 @@ from SageLibrary.arguments.vocabulary import nearest
 
 USUAL = re.compile(r"head|worker-[1-9]\d*|new-worker(-[1-9]\d*)?")
 EXAMPLES = ["head", *(f"worker-{number}" for number in range(1, 11)), SPARE]
-MISSPELT = 0.75  # how alike a host and a node's name are, from 0 to 1, when the one is taken for the other
+MISSPELT = 0.75  # minimum similarity, from 0 to 1, for a host to count as a misspelt node name
 
 
 class NodeName(str):
@@ -73,7 +73,7 @@ def is_node(name: str) -> bool:
 
 
 def names() -> list[str]:
-    """Names to choose from; labs with more than ten workers have more."""
+    """Node names for suggestions. Workers beyond the tenth are valid but not listed."""
     return list(dict.fromkeys([*EXAMPLES, *_others()]))
 
 

@@ -14,7 +14,7 @@ __all__ = ["SPARE", "need_nodes", "need_spare", "skip_without"]
 
 
 def need_spare(lab: Lab, given: Iterable[object]) -> None:
-    """Skip the test when what it says names the spare, alone or as host and port, and the lab has none."""
+    """Skip the test when an argument names the spare, alone or as host and port, and the lab has none."""
     need_nodes(lab, [SPARE], given)
 
 

@@ -15,12 +15,12 @@ LISTED = 12  # the most words that an error lists
 
 
 def plain(text: str) -> str:
-    """A word as it is compared, without case, separators and full-width forms. A minus sign stays."""
+    """Normalise case, separators and full-width characters for comparison. A minus sign is kept."""
     return " ".join(re.split(r"(?:[\s_]|(?<!\s)-|-(?![\d.]))+", half_width(text).strip().lower()))
 
 
 def nearest(text: str, words: Iterable[str], *, joined: bool = False) -> str:
-    """A hint at the probably intended word, as the end of a sentence, where there is one.
+    """A suggestion of the closest word, if there is one, phrased as the end of a sentence.
 
     ``joined``: the words are names with hyphens of their own.
     """
@@ -29,7 +29,7 @@ def nearest(text: str, words: Iterable[str], *, joined: bool = False) -> str:
 
 
 def word_of(member: Enum) -> str:
-    """How a member of a set is written in a suite: its value where that is a text, else its name."""
+    """An enum member's spelling in a suite: its value if that is a string, else its name."""
     return plain(member.value if isinstance(member.value, str) else member.name)
 
 
