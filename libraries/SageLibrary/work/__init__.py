@@ -1,1 +1,1 @@
-"""Work that runs while things break: what it did, whether Ray kept its promises, and how long it stalled."""
+"""Workloads that run during faults: their history, whether Ray kept its promises, and how long they stalled."""

@@ -1,4 +1,4 @@
-"""How a workload got through: rates, the longest stall, and what was lost."""
+"""A workload's statistics under faults: rates, the longest stall, and lost requests."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sage_results.recording.work import WorkFigures
 from SageLibrary.work.history import End, History, Request
 
 BACK = 0.9
-"""The rate is back when it is so much of what it was."""
+"""The fraction of its earlier rate at which a workload counts as recovered."""
 
 
 def measure(history: History, work: str) -> WorkFigures:
@@ -54,7 +54,7 @@ def measure(history: History, work: str) -> WorkFigures:
 
 
 def _warm(history: History, work: str) -> float:
-    """When the warm-up was over: at the first answer or when it was declared over, and at the first fault at last."""
+    """The end of the warm-up: the later of the first answer and the declared end, but not after the first fault."""
     first = min((one.ended for one in history.of(work) if one.end is End.ANSWERED), default=None)
     if first is None:
         return history.begun[work]
@@ -64,7 +64,7 @@ def _warm(history: History, work: str) -> float:
 def _stall(requests: Sequence[Request], warm: float, end: float, *, is_service: bool) -> tuple[float, float]:
     """When the longest wait after the warm-up began, and how long it was.
 
-    A request waits for its own answer. After a failure, and in a service, any answer about the same ends the wait.
+    A request waits for its own answer. After a failure, and in a service, any answer with the same key ends the wait.
     """
     answers: dict[str, list[float]] = defaultdict(list)
     for one in sorted(requests, key=lambda one: one.ended):
@@ -83,7 +83,7 @@ def _stall(requests: Sequence[Request], warm: float, end: float, *, is_service: 
 
 
 def _back(rates: Sequence[int], hit: int, before: float | None, injected: float) -> float | None:
-    """The end of the last second with a rate below that of before, counted from the fault; None when it never was."""
+    """Seconds from the fault until the rate had recovered for good; None if it never did, or without a baseline."""
     if before is None:
         return None
     low = [second for second in range(hit, len(rates)) if rates[second] < BACK * before]

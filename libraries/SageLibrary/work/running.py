@@ -1,4 +1,4 @@
-"""Workloads on the head of a lab, from their begin to the events that they leave on all nodes."""
+"""Starts workloads on a lab's head, and collects their events from all nodes."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from SageLibrary.work.on_node.executions import BOOT
 
 ON_NODE = Path(__file__).parent / "on_node"
 END_SECONDS = 90.0
-"""Longer than any request may take."""
+"""Time to wait for the workloads to stop. It exceeds the timeout of any request."""
 SAID = 2000
-"""So many characters of what the driver wrote besides are kept."""
+"""Maximum number of characters kept of the driver's other output."""
 DIARY = 'for place in /var/tmp /dev/shm; do if [ -e "$place/$0" ]; then cat "$place/$0"; rm "$place/$0"; fi; done'
 
 
 class RunningWork:
-    """Workloads that ask the cluster of a lab from now on, at a steady rate."""
+    """Running workloads, which send requests to a lab's cluster at a steady rate."""
 
     def __init__(
         self,
@@ -36,11 +36,10 @@ class RunningWork:
         environ: Mapping[str, str],
         wheels: Sequence[Path] = (),
     ) -> None:
-        """Return when all of them ask. ``python`` is the head's with Ray, ``address`` that of its GCS.
+        """Start the workloads, and return once all are sending requests.
 
-        Ray brings the ``wheels`` to all nodes.
-
-        AssertionError with their driver's output when it ended instead.
+        ``python`` is the head's Python with Ray, and ``address`` is its GCS address. Ray distributes the ``wheels`` to
+        all nodes. Raises AssertionError with the driver's output if the driver exits instead.
         """
         self._lab = lab
         self._run = secrets.token_hex(4)
@@ -49,7 +48,7 @@ class RunningWork:
         self._driver = Driver(lab, python, files, words, environ, len(programs), wheels)
 
     def end(self) -> list[Event]:
-        """Let them ask no more, wait until all is answered, and gather what they and all nodes wrote."""
+        """Stop sending requests, wait for the answers, and collect the events of the driver and all nodes."""
         ended = self._driver.wait(scaled(END_SECONDS))
         asked = by_this_clock(self._lab, "head", ended.output)
         with ThreadPoolExecutor(max_workers=len(self._lab.nodes)) as pool:
@@ -58,7 +57,7 @@ class RunningWork:
         return [*asked, *executed, Event(time.monotonic(), "driver ended", "head", {"said": ended.errors[-SAID:]})]
 
     def _diary(self, node: str) -> list[Event]:
-        """What ran on a node, by this machine's clock and the lab's name for the node."""
+        """A node's execution log, converted to this machine's clock and the lab's name for the node."""
         done = self._lab.run(node, ["sh", "-c", DIARY, f"sage-work-{self._run}"])
         if done.returncode:
             raise InfraError(f"the diary of {node} cannot be read: {done.stderr.strip()}")
@@ -66,9 +65,10 @@ class RunningWork:
 
 
 def by_this_clock(lab: Lab, node: str, text: str) -> list[Event]:
-    """The events of a node; its clock is asked, and one of this machine's kernel is this machine's.
+    """Parse a node's events, and convert their times to this machine's clock.
 
-    Events from before its last boot are placed by the time of day, since its clock began anew with that boot.
+    A node on this machine's kernel shares its clock. Events from before the node's last boot are placed by wall time,
+    because its monotonic clock restarted.
     """
     asked = time.monotonic()
     uptime, _, boot = lab.run(node, ["cat", "/proc/uptime", str(BOOT)]).stdout.split()
