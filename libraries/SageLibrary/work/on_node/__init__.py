@@ -1,1 +1,1 @@
-"""What runs on the nodes; Python's standard library and Ray alone."""
+"""Code that runs on the nodes. It uses only Python's standard library and Ray."""

@@ -1,10 +1,10 @@
-"""Runs workloads on the head until told to end, and writes what becomes of each request: a JSON object a line.
+"""Runs workloads on the head until told to stop, and logs each request's outcome as a line of JSON.
 
 Usage: driver.py GCS_ADDRESS RUN SLOWDOWN WORKLOAD...
 
-Nodes that are slower by SLOWDOWN are asked as much more rarely, and waited for as much longer.
-A workload is a module with ``EVERY_SECONDS`` and ``answer``, and ``begin`` and ``end`` where it has something to
-prepare and to clear away. They lie beside this file, as does ``enough``, which ends them.
+SLOWDOWN multiplies the request intervals and the timeouts. A workload is a module with ``EVERY_SECONDS`` and
+``answer``, and optionally ``begin`` and ``end`` for setup and cleanup. The modules are in this file's directory.
+Creating the file ``enough`` there stops them.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ SLOW_SECONDS = 1.0
 """An answer that takes longer is late, unless its workload has another ``SLOW_SECONDS``."""
 CALM_SECONDS = 2.0
 PATIENCE_SECONDS = 60.0
-"""When it is enough, the work goes on until nothing was late for so long, and no longer than that."""
+"""After the stop request, work continues until nothing was late for CALM_SECONDS, for at most PATIENCE_SECONDS."""
 SAID = 500
-"""So many characters of an error are kept."""
+"""Maximum number of characters kept of an error."""
 HERE = Path(__file__).parent
 
 
 class Request:
-    """One thing that is asked of the cluster."""
+    """One request to the cluster."""
 
     def __init__(self, work: Work, number: int) -> None:
         self.run = work.run
@@ -40,16 +40,17 @@ class Request:
         self._asked = time.monotonic()
 
     def ask(self, expects: object = None, *, key: str = "", again: bool = True) -> None:
-        """It is asked now. ``expects`` is the right answer; ``key`` what it is about, such as an actor.
+        """Record that the request is being sent.
 
-        ``again``: whether Ray may execute it more than once.
+        ``expects`` is the right answer; ``key`` is its subject, such as an actor. ``again``: whether Ray may execute it
+        more than once.
         """
         self._key = key
         self._asked = self._work.waiting[self.id] = time.monotonic()
         self._write("asked", expects=expects, key=key, again=again)
 
     async def perform(self) -> None:
-        """Ask, wait for the answer, and write what came; whoever cancels it does not know what became of it."""
+        """Send the request, await the answer, and log the outcome. A cancelled request's outcome is unknown."""
         self._work.waiting[self.id] = self._asked
         try:
             answer = await self._work.program.answer(self)
@@ -70,7 +71,7 @@ class Request:
 
 
 class Work:
-    """A workload that runs: request after request at a steady rate, whatever became of those before."""
+    """A running workload. It sends requests at a steady rate, regardless of earlier requests' outcomes."""
 
     def __init__(self, run: str, name: str, program: ModuleType, slowdown: float) -> None:
         self.run = run
@@ -78,12 +79,12 @@ class Work:
         self.program = program
         self._slowdown = slowdown
         self.waiting: dict[str, float] = {}
-        """Since when each request waits that has no end yet."""
+        """The start time of each pending request."""
         self.failing: dict[str, float] = {}
-        """What failed when it was asked last, and since when."""
+        """The keys whose last request failed, each with the time since which it has been failing."""
 
     async def go(self) -> None:
-        """From its begin until it is enough, and everything is as usual or will not be."""
+        """Send requests until told to stop, then until the work has recovered or the timeout expires."""
         await self._prepare("begin")
         write("begun", work=self.name)
         began = calm = time.monotonic()
@@ -108,7 +109,7 @@ class Work:
         write("over", work=self.name)
 
     async def _prepare(self, what: str) -> None:
-        """Let the program prepare something, or clear it away, where it has to."""
+        """Call the workload's setup or cleanup hook, if it has one."""
         if prepare := getattr(self.program, what, None):
             await prepare(self.run)
 
@@ -119,9 +120,9 @@ def write(event: str, **details: object) -> None:
 
 
 def is_rays(error: Exception) -> bool:
-    """Whether Ray has this error for what it could not do; what the request's own code raised is none of them."""
+    """Whether the error is a failure of Ray itself, rather than an exception from the request's own code."""
     exceptions: Any = importlib.import_module("ray.exceptions")
-    error = getattr(error, "cause", None) or error  # a task also fails by what Ray could not do for it
+    error = getattr(error, "cause", None) or error  # a task's error may wrap a failure of Ray
     return isinstance(error, exceptions.RayError) and not isinstance(error, exceptions.RayTaskError)
 
 

@@ -1,10 +1,15 @@
-"""Begins, watches and ends a program on a node; a JSON object on standard input says which, and one is the answer.
+"""Starts, watches and stops a program on a node. Reads a JSON request on standard input and prints a JSON answer.
 
-``directory`` is where the program's files lie. To begin: ``files`` by name, ``wheels`` in base64, to be unpacked into
-``packages``, the program's ``argv`` and ``environ``, and how many ``works`` have to have begun; the answer is the
-``problem``. To end: ``seconds`` that it has left; the answer is its ``status``, null when it was killed, and its
-``output``, ``errors`` and ``seconds``, and in base64 the files that match each pattern of ``results``. To ``watch``:
-the seconds to wait for its end, or for more than ``seen`` characters; the answer is ``is_running`` and both outputs.
+Every request has the ``directory`` of the program's files.
+
+A start has ``files`` by name, ``wheels`` in base64 to unpack into ``packages``, the program's ``argv`` and ``environ``,
+and the number of ``works`` to wait for. The answer has the ``problem``.
+
+A stop has the ``seconds`` to wait. The answer has the program's ``status`` (null if it was killed), ``output``,
+``errors`` and ``seconds``, and in base64 the files that match each pattern of ``results``.
+
+A ``watch`` has the seconds to wait for the program to exit or to print more than ``seen`` characters. The answer has
+``is_running`` and both outputs.
 """
 
 from __future__ import annotations
@@ -34,7 +39,7 @@ MAX_RESULT_BYTES = 50_000_000
 
 
 def begin(directory: Path, order: dict[str, Any]) -> dict[str, Any]:
-    """Start the program, and return when all of its workloads ask."""
+    """Start the program, and return when all of its workloads are sending requests."""
     directory.mkdir(mode=0o700)
     for name, text in order["files"].items():
         (directory / name).write_text(text, encoding="utf-8")
@@ -72,7 +77,7 @@ def watch(directory: Path, seconds: float, seen: int | None) -> dict[str, Any]:
 
 
 def end(directory: Path, seconds: float, results: Sequence[str] = ()) -> dict[str, Any]:
-    """Tell the program that it is enough, and wait for its end; kill it with all that it started when time is up."""
+    """Ask the program to stop, and wait for it. On timeout, kill its process group."""
     (directory / "enough").touch()
     ended = watch(directory, seconds, None)
     if ended.pop("is_running"):
@@ -86,7 +91,7 @@ def end(directory: Path, seconds: float, results: Sequence[str] = ()) -> dict[st
 
 
 def _is_running(directory: Path) -> bool:
-    """By its working directory too: after a reboot another process may have its pid."""
+    """Whether the program runs. Its working directory is checked too, as a reboot may lead to pid reuse."""
     try:
         return Path(f"/proc/{int(_read(directory, 'pid'))}/cwd").samefile(directory)
     except (OSError, ValueError):

@@ -1,4 +1,4 @@
-"""The diary of a node: what ran there, written by whatever runs, whether or not its answer ever arrives."""
+"""A node's execution log. The running code writes it, whether or not its answer ever arrives."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 PLACES = ("/var/tmp", "/dev/shm")
-"""The disk outlives a power cut; when it is full, memory takes the diary."""
+"""Log locations: the disk, which survives a power cut, then memory in case the disk is full."""
 TO_THE_DISK = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_DSYNC
-"""With its power, a full machine loses what its kernel has not written to the disk yet."""
+"""Flags for synchronous writes, because a full machine loses unflushed data in a power cut."""
 BOOT = Path("/proc/sys/kernel/random/boot_id")
 HEARTBEAT_SECONDS = 0.1
 
 
 def write(run: str, event: str, **details: object) -> None:
-    """Add a line to this node's diary of a run. OSError when neither the disk nor the memory takes it."""
+    """Append to this node's execution log of a run. Raises OSError if both disk and memory fail."""
     # The monotonic clock begins anew with each boot of a kernel; the time of day goes on.
     times = {"monotonic": time.monotonic(), "wall": time.time(), "boot": BOOT.read_text(encoding="utf-8").strip()}
     record = {**times, "event": event, "node": socket.gethostname(), **details}
@@ -41,7 +41,7 @@ def write(run: str, event: str, **details: object) -> None:
 
 @contextlib.contextmanager
 def executing(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
-    """A request is executed here, and has this many CPUs for itself meanwhile."""
+    """Log the start and end of a request's execution on this node, with the CPUs that it reserves."""
     execution = uuid.uuid4().hex
     write(run, "execution began", request=request, execution=execution, cpus=cpus)
     yield
@@ -49,11 +49,11 @@ def executing(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
 
 
 COUNTER = {"num_cpus": 0, "memory": 1_000_000, "max_restarts": -1}
-"""How Ray is to run a `Counter`: an actor that needs nothing at all it would place anywhere."""
+"""Ray's options for a `Counter`. It requests memory, because Ray places an actor without resources anywhere."""
 
 
 class Counter:
-    """The one that ``key`` names. It counts from nothing each time it is started, and says which one it is."""
+    """The counter actor for ``key``. It restarts from zero, and reports which incarnation it is."""
 
     def __init__(self, run: str, key: str) -> None:
         self._run = run
@@ -67,7 +67,7 @@ class Counter:
 
 
 def live(run: str, key: str) -> str:
-    """This process is the one that ``key`` names, and says so for as long as it lives. Returns its own name."""
+    """Log heartbeats for ``key`` as long as this process lives. Returns the id of this incarnation."""
     incarnation = uuid.uuid4().hex
 
     def say() -> None:
