@@ -47,9 +47,9 @@ if TYPE_CHECKING:
 class ClusterManager:
     """Manages the cluster of one configuration file.
 
-    Results are values: what fails on a node does not raise, it is in that node's result. What concerns the whole
-    raises: ConfigError, ClusterBusyError. Numbers named ``wait`` are seconds to wait for another operation to end.
-    With ``dry_run`` nothing is changed, and the results say what would be done, see `Plans`.
+    A failure on a node is returned in that node's result. Cluster-wide problems raise ConfigError or ClusterBusyError.
+    ``wait`` is the number of seconds to wait for another operation to end. With ``dry_run`` nothing is changed, and the
+    results list the planned steps, see `Plans`.
     """
 
     def __init__(
@@ -78,9 +78,9 @@ class ClusterManager:
 
     @formerly_positional("wait")
     def start_cluster(self, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
-        """Start what does not run yet: the head, then all workers at once, and the supervisor (see ``recovery``).
+        """Start the head, then all workers in parallel, and the supervisor (see ``recovery``), unless already running.
 
-        Returns when Ray calls every node ALIVE and the declared work runs; a worker that fails delays no other.
+        Returns when Ray reports every node ALIVE and the declared work runs. A failing worker delays no other.
         """
         check_options(wait=wait, dry_run=dry_run)
         prepare_work(self._shared)  # a wrong Serve config is reported before anything starts
@@ -90,7 +90,7 @@ class ClusterManager:
 
     @formerly_positional("force", "wait")
     def stop_cluster(self, *, force: bool = False, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
-        """Stop all workers at once, then the head, and verify that no process is left.
+        """Stop all workers in parallel, then the head, and verify that no process is left.
 
         A node that cannot be reached is a failure that names it. ``force`` sends SIGKILL at once.
         The supervisor ends first, even in the middle of a repair: the operator takes precedence.
@@ -99,7 +99,7 @@ class ClusterManager:
         if dry_run:
             return self._planned("stop cluster", self._plans.stop)
         holder = self.operations.current()
-        if holder is not None and kind_of(holder) is Kind.REPAIR:  # one that hangs would not give way
+        if holder is not None and kind_of(holder) is Kind.REPAIR:  # a hung repair would never yield
             _tried("end the supervisor", self.supervision.end)
         return self._operate(_on_cluster("stop", force=force), wait, lambda: self._stop(force))
 
@@ -150,10 +150,10 @@ class ClusterManager:
     def reconcile_cluster(
         self, *, wait: float = 0.0, dry_run: bool = False, from_file: bool = False
     ) -> OperationResult:
-        """Make the cluster match its configuration: start what does not run, drain what it does not name.
+        """Make the cluster match its configuration: start stopped nodes, and drain nodes that are not configured.
 
-        What runs keeps the settings that it was started with; a rolling restart gives workers those of the file.
-        Changes of other operators that the file predates stay in effect, except ``from_file``.
+        Running nodes keep the settings that they were started with; a rolling restart applies the file's settings to
+        workers. Other operators' changes that are newer than the file stay in effect, unless ``from_file`` is set.
         """
         check_options(wait=wait, dry_run=dry_run, from_file=from_file)
         prepare_work(self._shared)
@@ -180,11 +180,11 @@ class ClusterManager:
         return self._operate(_on_cluster("reconcile", from_file=from_file), wait, reconcile)
 
     def status_cluster(self) -> ClusterStatus:
-        """Query every node at once, and Ray on the head; takes no lock and changes nothing."""
+        """Query every node in parallel, and Ray on the head; takes no lock and changes nothing."""
         return ClusterReport(self._context, self.supervision).status()
 
     def pause_cluster(self, *, wait: float = 0.0) -> OperationResult:
-        """Hold the repairs of every supervisor until `resume_cluster`, for maintenance. Operations still work."""
+        """Suspend the repairs of every supervisor until `resume_cluster`, for maintenance. Operations still work."""
         return self._set_paused("pause repairs", now(), wait)
 
     def resume_cluster(self, *, wait: float = 0.0) -> OperationResult:
@@ -223,7 +223,7 @@ class ClusterManager:
         return self._operate(Operation(Kind.MOVE, f"move head to {target.host}", arguments), wait, move)
 
     def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
-        """Set the supervisor up as a systemd service, on this machine or ``on_head``; again to upgrade it.
+        """Install or upgrade the supervisor as a systemd service, on this machine or ``on_head``.
 
         Raises ConfigError where ``recovery.enabled`` is false.
         """
@@ -239,7 +239,7 @@ class ClusterManager:
         def install() -> list[NodeResult | OperationResult]:
             if not on_head:
                 return [*LocalService(self._context).install()]
-            return [*_head_service(self._context).install(), self._end_supervisor()]  # which would keep the lease
+            return [*_head_service(self._context).install(), self._end_supervisor()]  # it would keep the lease
 
         arguments = ("supervisor", "install", *(("--on", "head") if on_head else ()))
         return self.operations.run(Operation(Kind.INSTALL, "install supervisor", arguments), install, wait=wait)
@@ -262,16 +262,16 @@ class ClusterManager:
 
     @formerly_positional("wait")
     def deploy_cluster(self, *, wait: float = 0.0) -> OperationResult:
-        """Deploy the configured project (``deploy.project``) to the head and all workers at once."""
+        """Deploy the configured project (``deploy.project``) to the head and all workers in parallel."""
         return self.deployment.deploy(wait=wait)
 
     @formerly_positional("wait")
     def scale_cluster(self, action: str, address: str, *, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
         """Add or remove the worker "host:port" while the cluster runs. ``action``: "add" or "remove".
 
-        Several are given as "host:port,host:port": they come or go at once, and each has its own result.
-        An added worker gets the configured project first; a removed one is drained first. The configuration changes
-        only when the node joined or left. Raises ValueError for another action.
+        Several are given as "host:port,host:port": they are handled in parallel, and each has its own result. An added
+        worker gets the configured project first; a removed one is drained first. The configuration changes only when
+        the node joined or left. Raises ValueError for another action.
         """
         actions: dict[str, Callable[[str], OperationResult]] = {
             "add": self._add_worker,
@@ -297,19 +297,19 @@ class ClusterManager:
         return self.supervised(result) if self.supervision.died() else result
 
     def supervised(self, result: OperationResult) -> OperationResult:
-        """Begin the supervisor if it is missing and wanted (see ``recovery``), unless all nodes of the result failed.
+        """Start the supervisor if it is needed (see ``recovery``), unless all nodes of the result failed.
 
-        For the parts, which begin none: ``cluster.supervised(cluster.head.start())``. Returns the result given, with
-        the supervisor's error where it did not begin.
+        Use this with the head and worker managers, which start none: ``cluster.supervised(cluster.head.start())``.
+        Returns ``result``, with the supervisor's error added if it failed to start.
         """
         if not _on_any(result):
             return result
         return replace(result, error="\n".join(filter(None, (result.error, self._supervise().error))))
 
     def cluster_info(self) -> dict[str, Any]:
-        """Where things are: configuration file, head, GCS and dashboard addresses, session, versions, workers.
+        """Return the configuration path, head, GCS and dashboard addresses, session, versions and workers.
 
-        Where the dashboard does not answer, ``problem`` says so in its place.
+        If the dashboard does not answer, ``problem`` reports that instead.
         """
         status, config = self.status_cluster(), self._shared.load()
         info: dict[str, Any] = {
@@ -335,7 +335,7 @@ class ClusterManager:
         self._context.close()
 
     def _planned(self, operation: str, plan: Work) -> OperationResult:
-        """Read-only: takes no lock and writes no journal."""
+        """Run a dry run's plan, without taking a lock or writing the journal."""
         self._coordinator.refresh()
         return result_of(operation, plan, dry_run=True)
 
@@ -363,7 +363,7 @@ class ClusterManager:
         return replace(result, nodes=tuple(failed.get(node.name, node) for node in result.nodes))
 
     def _rollout(self, *, restarts: bool = False, check: bool = True) -> Rollout | None:
-        """None for a cluster whose nodes have their own Python and Ray."""
+        """The rollout of the managed environment; None if the nodes have their own Python and Ray."""
         if not self._shared.load().is_managed:
             return None
         from sage_cluster.environment_rollout import Rollout  # noqa: PLC0415 - it loads the deployment
@@ -388,7 +388,7 @@ class ClusterManager:
         return _with_warnings(result, self._shared.warnings()) if self._shared.load().is_managed else result
 
     def _is_former_head(self, host: str) -> bool:
-        """Whether it was replaced and has not returned."""
+        """Whether the host is a replaced head that has not rejoined."""
         if host in self.workers.list_workers():
             return False
         return bool(self._coordinator.intent.value(f"{FORMER_HEAD}{host}"))
@@ -412,7 +412,7 @@ class ClusterManager:
         return self._operate(operation, wait, record)
 
     def _update_service(self, removed: Sequence[RayNode] = ()) -> OperationResult:
-        """Give the supervisor on the head, if there is one, this configuration, and no key to ``removed`` workers."""
+        """Send this configuration to the supervisor on the head, if any, and revoke its key on ``removed`` workers."""
 
         def update() -> None:
             if self._coordinator.intent.value(SERVICE):
@@ -423,7 +423,7 @@ class ClusterManager:
         return _tried("update supervisor", update)
 
     def _end_supervisor(self) -> OperationResult:
-        """A service stays: it repairs only what is wanted."""
+        """Stop the supervisor process. A service keeps running, because it repairs only wanted nodes."""
         return _tried("end the supervisor", lambda: self.supervision.is_service() or self.supervision.end())
 
     def _start_warnings(self) -> list[str]:
@@ -447,7 +447,7 @@ class ClusterManager:
     def _stop_for_restart(self) -> list[OperationResult]:
         wanted = self._context.membership.wanted()
         stopped = self._stop(force=False)
-        self._context.membership.want(wanted)  # what does not start again is left to the supervisor
+        self._context.membership.want(wanted)  # the supervisor repairs nodes that fail to restart
         return stopped
 
     def _start_nodes_and_work(self, *, reconciles: bool) -> list[OperationResult]:
@@ -455,7 +455,7 @@ class ClusterManager:
         supervisors: list[subprocess.Popen[bytes] | None] = []
 
         def begin_supervisor() -> None:
-            # A restart leaves its nodes wanted: where the head does not start, the supervisor tries on.
+            # A restart leaves its nodes wanted, so the supervisor keeps trying if the head fails to start.
             if self._wants_supervisor():
                 supervisors.append(self.supervision.begin())
 
@@ -475,7 +475,7 @@ class ClusterManager:
         return parts
 
     def _wants_supervisor(self) -> bool:
-        """Whether nodes are to run, and to be repaired."""
+        """Whether any node is wanted and recovery is enabled."""
         return bool(self._context.membership.wanted()) and self._shared.load().recovery.enabled
 
     def _supervise(self) -> OperationResult:
@@ -485,7 +485,7 @@ class ClusterManager:
         return _tried("supervise", lambda: self.supervision.await_running(process))
 
     def _stop(self, force: bool) -> list[OperationResult]:
-        """Stop everything; a supervisor that cannot be ended is reported, and finds no wanted node to restart."""
+        """Stop everything. A supervisor that cannot be stopped is reported; no node is wanted, so it restarts none."""
         supervisor = self._end_supervisor()
         self._context.membership.unwant_all()
         workers, head = self.workers.stop_workers(force), self.head.stop(force=force)
@@ -503,7 +503,7 @@ def _head_service(context: ClusterContext) -> HeadService:
 
 
 def _on_any(result: OperationResult) -> bool:
-    """Whether it succeeded on a node: the head runs also where its dashboard does not answer."""
+    """Whether the operation succeeded on any node. A head counts even if its dashboard does not answer."""
     return any(node.success for node in result.nodes)
 
 

@@ -64,7 +64,7 @@ class ClusterReport:
         )
 
     def _lease(self, name: str) -> LeaseState | None:
-        """The lease, live or run out; None when it was released, or its holder is known to have ended."""
+        """The lease, live or expired; None when it was released, or its holder is known to have ended."""
         lease = latest_lease(self._records, name)
         return None if lease is None or lease["is_released"] or has_ended(lease["holder"]) else lease
 
@@ -72,7 +72,7 @@ class ClusterReport:
         return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
 
     def _wanted(self) -> set[str]:
-        """A node that runs in spite of a recorded stop still counts: an earlier release records no start."""
+        """The wanted nodes. A running node counts despite a recorded stop, since earlier releases record no start."""
         running = {node.name for node, probe in self._probes if probe["raylet"]}
         local = {
             name for name in self._context.membership.wanted() if name in running or not self._intent.is_stopped(name)
@@ -87,7 +87,7 @@ class ClusterReport:
         return SupervisedBy(holder["user"], holder["host"], holder["pid"], is_service, age, self._leader["is_live"])
 
     def _views(self) -> dict[str, SupervisorView]:
-        """The leader's view; none that is out of date."""
+        """The leading supervisor's view of each node; empty if it is out of date."""
         if self._leader is None or not self._is_of_another(self._leader):
             return {} if self._leader and not self._leader["is_live"] else self._supervision.states()
         views: dict[str, SupervisorView] = {n: {"state": "running", "reason": "", "tried": []} for n in self._wanted()}
@@ -113,7 +113,10 @@ class ClusterReport:
         return ()
 
     def _warnings(self, stopped: set[str]) -> Iterator[str]:
-        """Problems of the management itself. An operation of this controller may be resolving them."""
+        """Warnings about the cluster's management.
+
+        Most are omitted during a local operation, which may resolve them.
+        """
         operations = self._context.operations
         holder = operations.current()
         if holder and is_here(holder):

@@ -1,4 +1,4 @@
-"""What the first release offered and today's code does differently. Each use warns, and names the replacement."""
+"""Compatibility with the first release's API. Each use warns and names the replacement."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from sage_cli.deprecation import rename, warn
 
 _PORTS = 12
-"""How many fields of NodeStatus stand before ``resources``."""
+"""The number of NodeStatus fields before ``resources``."""
 
 
 def cluster_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
@@ -20,25 +20,25 @@ def cluster_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
 
 
 def part_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
-    """Turn the ``pool``, ``operations`` and ``report`` of a manager of a part of the cluster into its context."""
+    """Turn the ``pool``, ``operations`` and ``report`` arguments of a sub-manager into its context."""
     if kwargs.keys() & {"pool", "operations", "report"}:
         _into_context(args, kwargs)
 
 
 def cluster_status_arguments(_: list[Any], kwargs: dict[str, Any]) -> None:
-    """Two fields of ClusterStatus had other names."""
+    """Accept the former names of two ClusterStatus fields."""
     rename(kwargs, strangers="unknown_nodes", troubles="incidents")
 
 
 def node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
-    """In NodeStatus, ``load`` followed ``ports``."""
+    """Accept NodeStatus's former argument order, in which ``load`` followed ``ports``."""
     if len(args) > _PORTS and not isinstance(args[_PORTS], Mapping):
         warn("passing load to NodeStatus by position", "keyword arguments", depth=2)
         args.insert(_PORTS, {})
 
 
 class CallableJournal:
-    """``operations.journal`` was a method."""
+    """Keeps ``operations.journal`` callable, because it used to be a method."""
 
     def __call__(self, last: int = 100) -> list[dict[str, Any]]:
         """The newest events, oldest first."""
@@ -51,6 +51,6 @@ def _into_context(args: list[Any], kwargs: dict[str, Any]) -> None:
     warn("passing pool, operations or report to a manager", "context=, or the parts of one ClusterManager", depth=3)
     config_manager = args[0] if args else kwargs.get("config_manager")
     options = {name: given for name in ("pool", "report") if (given := kwargs.pop(name, None))}
-    # By name, since the context imports this module.
+    # Resolved by name, since the context imports this module.
     context = resolve_name("sage_cluster.context:ClusterContext").of(config_manager, **options)
     kwargs["context"] = replace(context, operations=kwargs.pop("operations", None) or context.operations)

@@ -25,7 +25,7 @@ from sage_cluster.state.writing import SavedMeanwhileError, identity, locked, re
 
 LOCK_TIMEOUT_SECONDS = 10.0
 DEFAULT_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
-"""The first that is there, else the first; the second is the newer SAGE's."""
+"""The first existing path is used, else the first. The second is the default of newer SAGE releases."""
 NO_TOKEN_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
 FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
 
@@ -36,12 +36,12 @@ Answer = TypeVar("Answer")
 class ConfigManager:
     """One configuration file. Use it from any thread; several managers and processes may use one file.
 
-    ``config_path`` defaults to $SAGE_CONFIG, else ~/.sage/config.yaml, else ~/.sage/cluster.yaml where that alone is
-    there. ``lock_timeout`` is how many seconds an update waits for another writer.
+    ``config_path`` defaults to $SAGE_CONFIG, else ~/.sage/config.yaml, else ~/.sage/cluster.yaml if only that exists.
+    ``lock_timeout`` is how many seconds an update waits for another writer.
 
-    Every method that reads raises ConfigNotFoundError (a FileNotFoundError too) where there is no file, and
-    ConfigError where it cannot be used. A method that raises leaves the file unchanged; ConfigBusyError means
-    that another writer had it.
+    Every method that reads raises ConfigNotFoundError (a FileNotFoundError too) where there is no file, and ConfigError
+    where it cannot be used. A method that raises leaves the file unchanged; ConfigBusyError means that another writer
+    held the lock.
     """
 
     def __init__(
@@ -61,7 +61,7 @@ class ConfigManager:
         return self._path
 
     config_path = path
-    """The same, by the name that it has in SAGE."""
+    """SAGE's name for ``path``."""
 
     @property
     def model(self) -> Config:
@@ -73,7 +73,7 @@ class ConfigManager:
         return self._read()[1]
 
     def validate(self) -> Config:
-        """As ``load()``, but raises ConfigError also for hosts under unknown keys and for harmful setup commands."""
+        """Load the file strictly: also raises ConfigError for hosts under unknown keys and harmful setup commands."""
         document, config = self._read()
         check_strictly(self._path, document, config)
         return config
@@ -116,7 +116,7 @@ class ConfigManager:
         return default
 
     def set(self, key: str, value: Any) -> None:  # noqa: ANN401 - a value of the file
-        """Set the value of a dotted key; sections that are missing are made. Repairs a wrong value, too."""
+        """Set a dotted key, creating missing sections. This can also replace an invalid value."""
         parts = _split(key)
 
         def change(data: Data, _: Document) -> None:
@@ -147,10 +147,10 @@ class ConfigManager:
     def add_worker_ssh_host(
         self, host: str, port: int = SSH_PORT, *, name: str | None = None, user: str | None = None
     ) -> bool:
-        """Add a worker to the list that the file uses, in its form. False when it is there already.
+        """Add a worker to the file's active list, keeping its format. Returns False if it is already listed.
 
-        ``name`` is what it is called already; it is written where it is not the usual one. ``user`` logs in there,
-        where that is not the one of all nodes. Raises ConfigError, also where another node has that name.
+        ``name`` is the worker's existing name, written only if it differs from the default. ``user`` is its SSH user,
+        if that differs from the other nodes'. Raises ConfigError, also if another node has that name.
         """
 
         def change(data: Data, document: Document) -> bool:
@@ -158,7 +158,7 @@ class ConfigManager:
             wanted, unnamed = make_worker(host, port, name=name), make_worker(host, port, user=user)
             if config.configured(wanted) is not wanted:
                 return False
-            config.name_of(wanted)  # or it is another node's
+            config.name_of(wanted)  # raises if the name is taken
             usual = config.worker_names([unnamed])[unnamed.place]
             holder, key = _worker_lists(data)[0]
             new = unnamed if name in (None, usual) else unnamed.model_copy(update={"name": name})
@@ -168,9 +168,9 @@ class ConfigManager:
         return self._update(change)
 
     def remove_worker_ssh_host(self, host: str, port: int = SSH_PORT, *, name: str | None = None) -> bool:
-        """Remove a worker from the list that has it. False when it is not there. The others keep their names.
+        """Remove a worker, keeping the other workers' names. Returns False if it is not listed.
 
-        ``name`` is needed where several are at one place.
+        ``name`` is required if several workers share the host and port.
         """
         worker = self.load().configured(make_worker(host, port, name=name))
         self._keep_names_without(worker)
@@ -184,16 +184,16 @@ class ConfigManager:
                     holder[key] = remove_from(holder[key], worker)
             unread = data.get("workers_ssh_hosts")
             if unread and "workers" in [key for holder, key in lists if not holder.get(key)]:
-                # Else the list that did not count so far would, and its workers be there all at once.
+                # Otherwise the list ignored so far would take effect, and suddenly add its workers.
                 data["workers_ssh_hosts"] = type(unread)()
             return True
 
         return self._update(change)
 
     def save_config(self, config: Mapping[str, Any]) -> None:
-        """Replace the file's content by ``config``; comments stay where keys stay. A missing file is made.
+        """Write ``config`` to the file, creating it if needed. Comments on remaining keys are kept.
 
-        What another writer changed since ``config`` was loaded is undone: use ``set`` for single values.
+        This overwrites other writers' changes since ``config`` was loaded: use ``set`` for single values.
         """
 
         def change(data: Data, _: Document) -> None:
@@ -203,19 +203,19 @@ class ConfigManager:
         self._update(change, make_missing=True)
 
     def create_default_config(self, *, auth: bool = False) -> Path:
-        """Write a first file with comments, for its owner alone; its path. Raises ConfigError when one is there.
+        """Create a commented, owner-only configuration file and return its path. Raises ConfigError if one exists.
 
-        With ``auth`` the cluster requires a token, where its Ray can.
+        With ``auth`` the cluster requires a token, if its Ray supports that.
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
         setting = f"{FALLBACK_LINE}\n  auth_token_path: {new_token_path()}"
         return self._create(text.replace(NO_TOKEN_LINE, setting) if auth else text)
 
     def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
-        """Write a first file equivalent to a cluster file of Ray's launcher, SkyPilot, SAGE or Ansible; its path.
+        """Create the configuration from a file of Ray's launcher, SkyPilot, SAGE or Ansible, and return its path.
 
         Comments list everything that was left out. ``pool`` selects a SkyPilot pool or an Ansible group. Raises
-        ConfigError where the source names no machines, or when something is there already. ``auth`` as in
+        ConfigError if the source names no machines, or the configuration already exists. ``auth`` as in
         `create_default_config`.
         """
         path = Path(source).expanduser()
@@ -228,7 +228,7 @@ class ConfigManager:
             raise
 
     def require_token(self) -> bool:
-        """Let the cluster require a token from its next start on. False when the file says so already."""
+        """Require a token from the cluster's next start. Returns False if the file already does."""
         if self.load().cluster.auth_token_path:
             return False
         self.set("cluster.auth_token_path", new_token_path())
@@ -244,7 +244,7 @@ class ConfigManager:
 
     def _read(self) -> tuple[Document, Config]:
         with self._cache_lock:
-            # The identity before the content: a change in between costs a second reading, never a stale answer.
+            # Stat before reading: a change in between then causes a second read, never a stale result.
             now = identity(self._path)
             if self._cached is None or not now or self._cached[0] != now:
                 text = read_text(self._path)
@@ -255,7 +255,7 @@ class ConfigManager:
             return self._cached[1:]
 
     def _keep_names_without(self, worker: Worker) -> None:
-        """Write down the names of those that would be named otherwise if this worker were not there."""
+        """Write explicit names for the workers whose default name would change once this worker is removed."""
 
         def change(data: Data, document: Document) -> None:
             config = check(self._path, document)
@@ -270,7 +270,7 @@ class ConfigManager:
     def _update(self, change: Callable[[Data, Document], Answer], *, make_missing: bool = False) -> Answer:
         """Apply ``change`` to the file's content, and return what it returns."""
         if not make_missing:
-            # Before the lock, which would make a directory and a lock file beside no configuration.
+            # Fail before locking, which would create a directory and a lock file for a missing configuration.
             read_text(self._path)
         with locked(self._path, self._lock_timeout) as target:
             while True:
@@ -289,7 +289,7 @@ class ConfigManager:
                 try:
                     replace_text(target, new.text, made_from=read)
                 except SavedMeanwhileError:
-                    continue  # the change is made again, in what an editor has just saved
+                    continue  # redo the change on the text that an editor has just saved
                 return answer
 
     def _edited(self, old: Document, wanted: Data) -> Document:
@@ -317,7 +317,7 @@ def _default_path() -> str:
 
 
 def _worker_lists(data: Data) -> list[tuple[Data, str]]:
-    """Where the lists are that count, each as a mapping and its key there; a new worker goes to the first."""
+    """The active worker lists, each as (parent mapping, key). New workers go into the first."""
     ssh = data.get("ssh") or {}
     in_ssh = ssh.get("workers") or (ssh.get("workers") is not None and not data.get("workers_ssh_hosts"))
     groups = (data.get("worker_groups") or {}).values()
@@ -328,20 +328,20 @@ def _worker_lists(data: Data) -> list[tuple[Data, str]]:
 
 
 def _split(key: str) -> list[str]:
-    """The parts of a dotted key, by its name of today."""
+    """Split a dotted key, after translating a former name to the current one."""
     if not all(key.split(".")):
         raise ConfigError(f"the key is {key!r}, expected a dotted name, such as head.head_port")
     return FORMER_KEYS.get(key, key).split(".")
 
 
 def _as_written(place: object, parts: list[str]) -> str:
-    """The last part of a key; its former name where the file has that."""
+    """The last part of a key, under its former name if the file uses that."""
     former = next((old.split(".")[-1] for old, new in FORMER_KEYS.items() if new == ".".join(parts)), None)
     return former if former and isinstance(place, dict) and former in place and parts[-1] not in place else parts[-1]
 
 
 def _place_in(value: object, part: str) -> str | int | None:
-    """Where a part of a dotted key leads in a value: a mapping's key, or a list's index; None when nothing is there."""
+    """The mapping key or list index that one part of a dotted key selects; None if it does not exist."""
     if isinstance(value, list) and part.isdecimal() and int(part) < len(value):
         return int(part)
     return part if isinstance(value, dict) and part in value else None

@@ -29,7 +29,7 @@ class ClusterContext:
     def of(
         cls, config_manager: ConfigManager | None = None, report: Report = log_progress, pool: SshPool | None = None
     ) -> Self:
-        """The context of a configuration, by default of the default file."""
+        """Build the context for a configuration, or for the default file."""
         config = config_manager or ConfigManager()
         coordinator = Coordinator(config, report, pool)
         return cls(coordinator.pool, Operations(config.path, report, coordinator), report)
@@ -55,7 +55,7 @@ class ClusterContext:
         return self.operations.journal
 
     def with_own_connections(self) -> Self:
-        """The same cluster with connections of its own."""
+        """A copy of the context with its own SSH connections."""
         return replace(self, pool=SshPool(lambda: self.config.file.load().ssh))
 
     def close(self) -> None:

@@ -40,12 +40,12 @@ CONTROLLER = "controller"
 
 @former_arguments(compat.part_arguments)
 class DeploymentManager:
-    """Deploys to the nodes of one configuration file. Managers that share a ``context`` are parts of one.
+    """Deploys to the nodes of one configuration file. Pass ``context`` to share it with other managers.
 
-    Results are values, as with the other managers. ``project``, where it is a parameter, is the directory of a
-    project or a wheel, else ``deploy.project`` counts; ``deploy.requirements`` are sent with it, or alone. Numbers
-    named ``wait`` are seconds to wait for another operation.
-    A Ray that runs sees a new release after its next restart; nothing is restarted here.
+    Failures on nodes are returned in the results, as with the other managers. A ``project`` argument is a project
+    directory or a wheel, and defaults to ``deploy.project``. ``deploy.requirements`` are sent with it, or alone.
+    ``wait`` is the number of seconds to wait for another operation. Nothing is restarted: a running Ray uses a new
+    release after its next restart.
     """
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
@@ -56,7 +56,7 @@ class DeploymentManager:
     def create_deployment_package(
         self, project: str | Path | None = None, platform: NodePlatform | None = None
     ) -> Package:
-        """Build the project, get what it needs on a platform (by default the head's), and check every file.
+        """Build the project, fetch its dependencies for a platform (by default the head's), and check every file.
 
         Raises DeploymentError; SshError or NodeError when the head is needed and does not answer.
         """
@@ -84,7 +84,7 @@ class DeploymentManager:
         dry_run: bool = False,
         wait: float = 0.0,
     ) -> OperationResult:
-        """Deploy to the head and all workers at once, or to the named nodes. A node that fails keeps its old release.
+        """Deploy to all nodes, or the named ones, in parallel. A node that fails keeps its old release.
 
         Each node's ``details``: ``release``, ``previous``, ``unchanged``, ``files_sent``, ``files_skipped``,
         ``bytes_sent``, ``restart_needed``, ``left_out`` (a line for each reason, other than ``deploy.exclude``, for
@@ -97,28 +97,28 @@ class DeploymentManager:
 
     @formerly_positional("wait")
     def deploy_to_worker(self, host: str, port: int = 22, *, wait: float = 0.0) -> bool:
-        """Deploy to one worker, configured or not. The journal has the reason when it is False."""
+        """Deploy to one worker, configured or not. Returns False on failure; the journal has the reason."""
         return self.deploy_to([make_worker(host, port)], wait=wait).success
 
     @formerly_positional("wait")
     def deploy_to(self, workers: Sequence[Worker], *, wait: float = 0.0) -> OperationResult:
-        """Deploy to these workers at once, configured or not."""
+        """Deploy to these workers in parallel, configured or not."""
         check_options(wait=wait)
         return self._deploy(lambda: named_nodes(self._context.config.load(), workers), None, False, wait)
 
     @formerly_positional("wait")
     def deploy_to_all_workers(self, *, wait: float = 0.0) -> tuple[int, int]:
-        """Deploy to all workers at once: on how many it succeeded, and how many there are."""
+        """Deploy to all workers in parallel. Returns the number of successes and the number of workers."""
         check_options(wait=wait)
         result = self._deploy(lambda: self._chosen(None)[1:], None, False, wait)
         return sum(node.success for node in result.nodes), len(self._context.config.load().workers)
 
     @formerly_positional("names", "wait")
     def rollback(self, *, names: Sequence[str] | None = None, wait: float = 0.0) -> OperationResult:
-        """Let all nodes, or the named ones, go back to the release before, if it still works there.
+        """Roll all nodes, or the named ones, back to their previous release, if it still works there.
 
-        Each goes back by one: name those that have the last release where a deployment failed on others.
-        The repetition of an interrupted rollback skips the nodes that have gone back already.
+        Each node goes back one release, so after a partly failed deployment name only the nodes that it updated.
+        Repeating an interrupted rollback skips the nodes that are already done.
         """
         check_options(names=names, wait=wait)
         self._chosen(names)

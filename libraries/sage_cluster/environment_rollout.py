@@ -19,7 +19,7 @@ Steps = Callable[[], list[OperationResult]]
 
 
 class Rollout:
-    """The environment's part in one start, or in one that ``restarts``. Only a new session changes the environment.
+    """Rolls out the managed environment during a start or restart. Only a new session changes the environment.
 
     Without ``check``, only the head can refuse or undo a change.
     """

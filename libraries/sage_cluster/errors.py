@@ -50,7 +50,7 @@ class ConnectionLostError(SshError):
 
 
 class StaleConnectionError(ConnectionLostError):
-    """A kept connection turned out to be broken before a command began on it: a new one may be tried."""
+    """A pooled connection broke before the command started, so the command can be retried on a new one."""
 
 
 class AuthenticationError(SshError):
@@ -64,7 +64,7 @@ class PassphraseWantedError(AuthenticationError):
 
     @classmethod
     def of(cls, path: Path, where: str) -> Self:
-        """For the login at ``where``."""
+        """Build the error for the login to ``where``."""
         error = cls(
             f"the key file {path} cannot be used: it has a passphrase, and the SSH agent does not hold it",
             where=where,
@@ -91,7 +91,7 @@ class NodeError(SageError):
 
 
 class RayStartError(NodeError):
-    """`ray start` itself failed on a node; what it left was cleared, so it may be tried again."""
+    """`ray start` failed on a node. Its leftovers were removed, so it can be retried."""
 
 
 class ClusterBusyError(SageError):
@@ -103,7 +103,7 @@ class DefectError(SageError):
 
     @classmethod
     def of(cls, error: Exception, where: str) -> Self:
-        """What was raised during the work on ``where``, with its place in the source."""
+        """Wrap an unexpected exception from the work on ``where``, with its source location."""
         last = traceback.extract_tb(error.__traceback__)[-1:]
         place = "".join(f" ({Path(frame.filename).name}:{frame.lineno})" for frame in last)
         return cls(

@@ -1,4 +1,4 @@
-"""The head: its Ray (GCS, raylet, dashboard), started, stopped, watched and read."""
+"""Starts, stops and queries the head's Ray (GCS, raylet, dashboard), and reads its logs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from sage_cluster.steps.worker_steps import WorkerSteps
 
 @former_arguments(compat.part_arguments)
 class HeadManager:
-    """Manages the head that the configuration names. Managers that share a ``context`` are parts of one."""
+    """Manages the configured head. Pass ``context`` to share it with other managers."""
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
         self._context = context or ClusterContext.of(config_manager)
@@ -38,12 +38,12 @@ class HeadManager:
 
     @formerly_positional("wait")
     def start(self, *, wait: float = 0.0, fence: bool = False, recover: bool = False) -> OperationResult:
-        """Start the head unless it runs, with its dashboard, and return when Ray calls it ALIVE.
+        """Start the head and its dashboard unless they are running, and return when Ray reports the head ALIVE.
 
-        When only the dashboard does not answer, that is the result's error, and the head itself has succeeded.
-        With ``fence`` what runs there is ended first. A new head knows no worker; one that is to ``recover`` goes on
-        with the workers of the head that died, where ``recovery.keep_workers`` kept what is needed for it.
-        ``wait``: seconds to wait for another operation to end. Raises ClusterBusyError, ConfigError.
+        If only the dashboard fails to answer, the result has an error but the head's own result is a success. ``fence``
+        first kills Ray's processes there. A new head knows no workers; with ``recover`` it keeps those of the crashed
+        head, if ``recovery.keep_workers`` stored their state. ``wait``: seconds to wait for another operation to end.
+        Raises ClusterBusyError, ConfigError.
         """
         check_options(wait=wait, fence=fence, recover=recover)
         return self._operate("start", wait, lambda: [start_head(self._context, StartRequest(fence, recover)).result])
@@ -74,7 +74,7 @@ class HeadManager:
 
         def restart() -> list[NodeResult | OperationResult]:
             self.check_restart(nodes=check)
-            stopped = self._stop(force=False)  # it stays wanted: where it does not start again, the supervisor goes on
+            stopped = self._stop(force=False)  # it stays wanted, so the supervisor retries a failed start
             return [start_head(self._context, StartRequest()).result if stopped.success else stopped]
 
         return self._operate("restart", wait, restart, no_check=not check)
@@ -107,10 +107,10 @@ class HeadManager:
         return checked_dashboard(head, self._nodes.dashboard(head, address=status.address))
 
     def client_environ(self) -> dict[str, str]:
-        """The environment variables by which Ray's programs on the head, `ray job submit` or a driver, find the token.
+        """The environment variables that give Ray's clients on the head (`ray job submit`, a driver) the token.
 
-        Where there is none (see ``cluster.auth_token_path``) they turn it off, as Ray's programs want one by default
-        since 2.61. Raises NodeError when the head was stopped, or never ran.
+        Without a token (see ``cluster.auth_token_path``) they disable authentication, which clients expect by default
+        since Ray 2.61. Raises NodeError if the head was stopped or never ran.
         """
         config = self._config.load()
         if not config.cluster.auth_token_path:
@@ -118,7 +118,7 @@ class HeadManager:
         return self._nodes.client_environ(head_node(config))
 
     def tunnel(self, port: int = 0, answer: Callable[[bytes], bytes] = lambda _: b"") -> AbstractContextManager[int]:
-        """A local port that leads to the dashboard over SSH, for a `with`; see `tunnel`. Raises NodeError, SshError."""
+        """A context manager that forwards a local port to the dashboard; see `tunnel`. Raises NodeError, SshError."""
         from sage_cluster.ssh.tunnel import tunnel  # noqa: PLC0415 - few commands need one
 
         self._context.coordinator.refresh()  # a colleague may have changed the port, or added a token
@@ -134,7 +134,7 @@ class HeadManager:
     def log(self, name: str = "gcs_server.out", lines: int = 100, containing: str = "") -> str:
         """The last lines of a log of the head's newest session, or of those ``containing`` a text.
 
-        Raises NodeError, naming the logs there are.
+        Raises NodeError, listing the available logs.
         """
         return self._nodes.read_log(head_node(self._config.load()), name, lines, containing)["text"].removesuffix("\n")
 
@@ -147,7 +147,7 @@ class HeadManager:
         lines: int = 0,
         containing: str = "",
     ) -> None:
-        """Pass on the last ``lines`` of a log of the head, as `log`, then the log as it grows, for ``seconds``."""
+        """Pass the last ``lines`` of a head log to ``on_output``, then follow the log for ``seconds``."""
         self._nodes.follow_log(head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
     def _operate(self, action: str, wait: float, work: Work, **options: bool) -> OperationResult:

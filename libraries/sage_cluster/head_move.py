@@ -47,7 +47,7 @@ class HeadMove:
 
     @property
     def is_recorded(self) -> bool:
-        """Whether the nodes know of this move, and only this configuration does not."""
+        """Whether the cluster has already recorded this move, although this configuration has not."""
         return self._coordinator.intent.value(MOVED) == self._target.host
 
     @property
@@ -85,7 +85,7 @@ class HeadMove:
         self._coordinator.define(changes)
 
     def hand_over(self) -> bool:
-        """Go on in the new cluster, and update the file. Returns whether the cluster still has to be started."""
+        """Continue in the new cluster, and update the file. Returns whether the cluster still has to be started."""
         coordinator, before = self._coordinator, self._coordinator.intent
         coordinator.follow_head(self._moved)
         if coordinator.intent.version(self._former) < before.version(MOVED):

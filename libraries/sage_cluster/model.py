@@ -63,11 +63,11 @@ class SupervisorView(TypedDict):
 
 @dataclass(frozen=True)
 class Incident:
-    """One incident of one node. Times of the wall clock as in the journal, empty for what has not happened.
+    """One incident on one node. Times are wall-clock times as in the journal, and empty until the event happens.
 
-    ``decided`` and ``action`` are those of the first repair, ``repaired`` is when the last one ended well, ``over``
-    when the node ran again, with a repair or without, or was watched no more; ``seconds`` from noticed to repaired, or
-    else to running.
+    ``decided`` and ``action`` describe the first repair. ``repaired`` is when the last repair succeeded. ``over`` is
+    when the node ran again, repaired or not, or was no longer watched. ``seconds`` is the time from detection to the
+    repair's end, or else until the node ran again.
     """
 
     reason: str
@@ -82,7 +82,7 @@ class Incident:
 
 @dataclass(frozen=True)
 class WorkStatus:
-    """A declared "application" or "job". ``state`` is Ray's word for it, ``message`` Ray's reason if it is not well."""
+    """A declared "application" or "job", with its ``state`` in Ray and, if it is unhealthy, Ray's ``message``."""
 
     kind: str
     name: str
@@ -113,7 +113,7 @@ class SupervisedBy:
 @former_arguments(compat.cluster_status_arguments)
 @dataclass(frozen=True)
 class ClusterStatus:
-    """The whole cluster in one pass; ``elapsed`` in seconds.
+    """A snapshot of the whole cluster; ``elapsed`` is in seconds.
 
     ``unknown_nodes`` are the names or addresses of nodes that Ray calls ALIVE and the configuration does not know.
     ``supervisor`` has its view of each node; empty without one. ``incidents`` has the last one of each node that had
@@ -164,14 +164,14 @@ class ClusterStatus:
         return self.incidents
 
     def node(self, name: str) -> NodeStatus:
-        """The node of that name. Raises KeyError, naming those there are."""
+        """The node of that name. Raises KeyError, listing the known nodes."""
         for node in self.nodes:
             if node.name == name:
                 return node
         raise KeyError(f"no node '{name}' in this cluster; there are {', '.join(n.name for n in self.nodes)}")
 
     def to_dict(self) -> dict[str, Any]:
-        """As plain values, with ``head_running``, ``active_workers``, and the former names of two keys."""
+        """Convert to plain values, with ``head_running``, ``active_workers``, and the former names of two keys."""
         values = asdict(self)
         return {
             "head_running": self.head_running,
@@ -184,7 +184,7 @@ class ClusterStatus:
 
 @dataclass(frozen=True)
 class NodeResult:
-    """What an operation did to one node. ``phase`` is how far it came; ``elapsed`` in seconds."""
+    """An operation's result on one node. ``phase`` is the last phase reached; ``elapsed`` is in seconds."""
 
     name: str
     success: bool
@@ -196,7 +196,7 @@ class NodeResult:
 
 @dataclass(frozen=True)
 class OperationResult:
-    """What an operation did to each node, or would do by a ``dry_run``, and the seconds that it took (``elapsed``)."""
+    """An operation's results for all nodes, or its plan with ``dry_run``. ``elapsed`` is in seconds."""
 
     operation: str
     nodes: tuple[NodeResult, ...] = ()
@@ -215,15 +215,15 @@ class OperationResult:
 
     @property
     def message(self) -> str:
-        """What failed, a line or more each; empty when nothing did. A node's error names the node itself."""
+        """All error messages, joined by newlines; empty on success. A node's error names the node."""
         errors = [self.error, *(node.error for node in self.failed)]
         return "\n".join(error for error in errors if error)
 
     @property
     def warnings(self) -> list[str]:
-        """What the nodes warned of, each with its node's name."""
+        """The nodes' warnings, each prefixed with the node's name."""
         return [f"{node.name}: {warning}" for node in self.nodes for warning in node.details.get("warnings", ())]
 
     def to_dict(self) -> dict[str, Any]:
-        """As plain values, with ``success``."""
+        """Convert to plain values, with ``success``."""
         return {"success": self.success, **asdict(self)}

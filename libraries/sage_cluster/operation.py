@@ -36,7 +36,7 @@ class Operation:
 
     @property
     def applies_edits(self) -> bool:
-        """Whether it starts nodes from the file, whose edits another controller needs in order to complete it."""
+        """Whether the operation applies the file's edits, which another controller would need to complete it."""
         return self.kind in {Kind.CLUSTER, Kind.NODES, Kind.MOVE} and "stop" not in self.arguments[:2]
 
     @property

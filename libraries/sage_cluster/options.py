@@ -9,7 +9,7 @@ from collections.abc import Sequence
 def check_options(*, wait: float = 0.0, names: Sequence[str] | None = None, **switches: bool) -> None:
     """Raise TypeError for an option of a wrong type, ValueError for invalid seconds.
 
-    ``wait`` is seconds, ``names`` a list of names and not the text of one, every other option True or False.
+    ``wait`` is seconds, ``names`` a list of names (not a string), every other option True or False.
     """
     if isinstance(wait, bool) or not isinstance(wait, int | float):
         raise TypeError(f"wait was {wait!r}, should be seconds")

@@ -1,4 +1,4 @@
-"""How the controller waits: for a condition, within a deadline on the monotonic clock."""
+"""Waiting on the controller, with deadlines on the monotonic clock."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def wait_until(look: Callable[[], Value], seconds: float, *, every: float = POLL
 
 
 def await_ends(threads: Iterable[threading.Thread]) -> None:
-    """Wait until these have ended, or for Ctrl-C.
+    """Wait for the threads to end, or for Ctrl-C.
 
     A signal that comes just before Python waits does not interrupt the wait, so each one is short.
     """

@@ -55,7 +55,7 @@ def prepare_work(config: ConfigManager | SharedConfig) -> PackedWork:
 
 
 def digest_of(declared: dict[str, Any]) -> str:
-    """What tells two declarations apart; empty for one without work."""
+    """A digest of a declaration; empty if it has no work."""
     text = json.dumps(declared, sort_keys=True).encode()
     return hashlib.sha256(text).hexdigest()[:8] if any(declared.values()) else ""
 
@@ -69,7 +69,7 @@ class WorkManager:
         self._nodes = context.nodes
 
     def apply(self, *, removes_all: bool) -> OperationResult:
-        """Make what the configuration declares the cluster's work, and wait until it runs: a result for each part.
+        """Apply the declared work, and wait until it runs. Returns a result for each application and job.
 
         A configuration without any work leaves that of the cluster alone, unless it ``removes_all``.
         """
@@ -92,7 +92,7 @@ class WorkManager:
     def restore(self) -> list[WorkStatus]:
         """Give a repaired head the work that was declared last, without waiting for it. Raises NodeError, SshError.
 
-        Returns that work; nothing when this head has got it before.
+        Returns the restored work; empty if this head already has it.
         """
         try:
             fallback = self._recorded() or declaration(self._context.config)

@@ -1,4 +1,4 @@
-"""The workers: many nodes at once over SSH; one bad node never blocks or hides another."""
+"""Manages workers in parallel over SSH. One failing node never blocks or hides another."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from sage_cluster.steps.worker_steps import WorkerSteps
 
 @former_arguments(compat.part_arguments)
 class WorkerManager:
-    """Manages the workers of the configuration. Managers that share a ``context`` are parts of one."""
+    """Manages the configured workers. Pass ``context`` to share it with other managers."""
 
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
         self._context = context or ClusterContext.of(config_manager)
@@ -46,11 +46,11 @@ class WorkerManager:
     def start_workers(
         self, *, names: Sequence[str] | None = None, wait: float = 0.0, fence: bool = False
     ) -> OperationResult:
-        """Start all workers, or the named ones, at once; those that run stay as they are.
+        """Start all workers, or the named ones, in parallel. Running workers are left alone.
 
         Returns when Ray calls every started worker ALIVE, or a worker's deadline has passed. At most
-        ``cluster.start_concurrency`` start at a time. With ``fence`` what runs there is ended first.
-        ``wait``: seconds for another operation to end. Raises ClusterBusyError, ConfigError, NodeError.
+        ``cluster.start_concurrency`` start at a time. ``fence`` first kills Ray's processes there. ``wait``: seconds
+        for another operation to end. Raises ClusterBusyError, ConfigError, NodeError.
         """
         check_options(names=names, wait=wait, fence=fence)
         return self._operate_on(names, "start", lambda nodes: self._start(nodes, fence), wait)
@@ -64,7 +64,7 @@ class WorkerManager:
     def stop_workers(
         self, force: bool = False, *, names: Sequence[str] | None = None, wait: float = 0.0
     ) -> OperationResult:
-        """Stop all workers or the named ones, with ``force`` by SIGKILL at once; an unreachable one is a failure."""
+        """Stop all workers or the named ones. ``force`` sends SIGKILL at once. An unreachable worker is a failure."""
         check_options(names=names, wait=wait, force=force)
         return self._operate_on(names, "stop", lambda nodes: self._stop(nodes, force), wait, force=force)
 
@@ -74,9 +74,9 @@ class WorkerManager:
     ) -> OperationResult:
         """Stop, then start all workers, or the named ones; a worker that could not be stopped is not started.
 
-        ``rolling``: one after another, each drained first, at most one being away at a time (see `RollingRestart`).
-        With ``check``, a worker that would not start again is not stopped; in a rolling restart none is then.
-        Without it, a rolling restart also leaves out the workers that are down, unless they are named.
+        ``rolling`` drains and restarts one worker at a time (see `RollingRestart`). With ``check``, a worker that could
+        not start again is not stopped, and a rolling restart then stops none at all. Without ``check``, a rolling
+        restart skips workers that are down, unless they are named.
         """
         check_options(names=names, wait=wait, rolling=rolling, check=check)
         plans = Plans(self._context)
@@ -109,15 +109,15 @@ class WorkerManager:
         )
 
     def status_workers(self) -> list[NodeStatus]:
-        """Every worker's status, from its own view and Ray's; all nodes are queried at once."""
+        """Every worker's status, from its own view and Ray's; all nodes are queried in parallel."""
         return list(statuses_of(survey(self._context))[1])
 
     @formerly_positional("wait")
     def add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
         """Start a worker given as "host:port" and add it to the configuration once it has joined.
 
-        One more on a host that has some is given as "name=host:port". Several, "host:port,host:port", are started
-        at once, and each is added that joined. One that is configured or runs already is not an error.
+        Use "name=host:port" for another worker on the same host. Several workers, "host:port,host:port", start in
+        parallel, and each one that joins is added. A worker that is already configured or running is not an error.
         """
         check_options(wait=wait)
         added, operation = parse_workers(address), scaling(self._config, "add", address)
@@ -135,7 +135,7 @@ class WorkerManager:
                     if result.success:
                         self._configure(worker, node.name, is_member=node.name in members)
                         self._membership.want([node.name])
-            finally:  # what is not configured would run on, watched by nobody
+            finally:  # an unconfigured worker would keep running unsupervised
                 unwatched = started - set(self.list_workers())
                 self._steps.stop([node for node in nodes if node.name in unwatched], force=True)
             return results
@@ -146,10 +146,10 @@ class WorkerManager:
     def remove_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
         """Drain a worker given as "host:port" or by its name, stop it, and unconfigure it once it has left.
 
-        Several, "host:port,host:port", leave at once, each for itself. Running work has ``cluster.drain_timeout``
-        seconds to end. A node that does not answer is removed only when Ray does not call it ALIVE either, and one that
-        runs only when the head answers, as nobody else can drain it.
-        Raises ClusterBusyError, ConfigError.
+        Several workers, "host:port,host:port", are removed in parallel and independently. Running work has
+        ``cluster.drain_timeout`` seconds to finish. An unreachable node is removed only if Ray does not report it
+        ALIVE. A running one is removed only if the head answers, since only the head can drain it. Raises
+        ClusterBusyError, ConfigError.
         """
         check_options(wait=wait)
         operation = scaling(self._config, "remove", address)
@@ -178,14 +178,14 @@ class WorkerManager:
         return self._operate(operation, remove, wait=wait)
 
     def drain_unknown(self, *, wait: float = 0.0) -> OperationResult:
-        """Drain the workers that Ray calls ALIVE and the configuration does not name; none of these is wanted any more.
+        """Drain the workers that are ALIVE in Ray but not configured, and mark them as no longer wanted.
 
         Their raylets end by themselves once their work is done, for which they have ``cluster.drain_timeout`` seconds.
         """
         check_options(wait=wait)
 
         def drain() -> tuple[NodeResult, ...]:
-            # Or the supervisor would start a machine of that name as soon as the file names one again.
+            # Otherwise the supervisor would start a machine of that name as soon as the file names one again.
             configured = {head_node(self._config.load()).name, *self.list_workers()}
             self._membership.unwant(self._membership.wanted() - configured)
             unknown = self._steps.unknown()
@@ -194,11 +194,11 @@ class WorkerManager:
         return self._operate("drain unknown workers", drain, wait=wait)
 
     def plan_to_add(self, address: str) -> tuple[NodeResult, ...]:
-        """What `add_worker` would do; nothing is changed. Raises NodeError, SshError when no head runs."""
+        """Plan `add_worker` without changing anything. Raises NodeError, SshError if no head runs."""
         return Plans(self._context).add(nodes_to_add(self._config, address), self.list_workers())
 
     def plan_to_remove(self, address: str) -> tuple[NodeResult, ...]:
-        """What `remove_worker` would do; nothing is changed."""
+        """Plan `remove_worker` without changing anything."""
         return Plans(self._context).remove(nodes_to_remove(self._config, address), self._removable())
 
     def execute_remote_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> bool:
@@ -217,7 +217,7 @@ class WorkerManager:
         return done.returncode == 0
 
     def run_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> CommandResult:
-        """Run a shell command on a node and return its output and status. Raises the SshError that fits.
+        """Run a shell command on a node and return its output and status. Raises a specific SshError.
 
         It logs in as everything else does: with the node's own user and key, where the configuration has them.
         """
@@ -236,7 +236,7 @@ class WorkerManager:
         return pid
 
     def log(self, worker: str, name: str = "raylet.out", lines: int = 100, containing: str = "") -> str:
-        """As `HeadManager.log`, of a worker."""
+        """Like `HeadManager.log`, for a worker."""
         return self._nodes.read_log(self._chosen([worker])[0], name, lines, containing)["text"].removesuffix("\n")
 
     def follow_log(
@@ -249,7 +249,7 @@ class WorkerManager:
         lines: int = 0,
         containing: str = "",
     ) -> None:
-        """As `HeadManager.follow_log`, of a worker."""
+        """Like `HeadManager.follow_log`, for a worker."""
         self._nodes.follow_log(self._chosen([worker])[0], name, on_output, seconds, lines, containing)
 
     def _operate_on(
@@ -260,13 +260,13 @@ class WorkerManager:
         wait: float,
         **options: bool,
     ) -> OperationResult:
-        """Work on the named workers, or all, as they are when it begins: others may come or go until then."""
+        """Run an operation on the named workers, or all. They are selected once it begins, as the list may change."""
         self._chosen(names)  # a wrong name is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} workers", ("worker", action, *flags(**options), *(names or ())))
         return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
 
     def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
-        """A worker that does not start now is still wanted: it may only be cut off for a while."""
+        """Start the workers. One that fails is still marked as wanted, because it may only be cut off for a while."""
         results = self._steps.start(nodes, fence=fence)
         self._membership.want(node.name for node in nodes)
         return results
