@@ -12,7 +12,7 @@ from sage_cluster.cli.call import Call
 from sage_cluster.errors import SshError
 
 COOKIE = "ray-authentication-token"
-"""Where Ray's dashboard looks for the token of a browser."""
+"""The cookie from which Ray's dashboard reads a browser's token."""
 
 
 @click.command()
@@ -41,14 +41,14 @@ def dashboard(call: Call, port: int | None) -> None:
 
 
 class OneTimeLogin:
-    """A path that gives the token to the first browser that opens it, as a cookie. So the token is never printed."""
+    """A URL path that sets the token as a cookie in the first browser to open it, so the token is never printed."""
 
     def __init__(self, token: str) -> None:
         self.path = f"/login/{secrets.token_urlsafe(16)}" if token else "/"
         self._tokens = [token] if token else []
 
     def answer(self, request: bytes) -> bytes:
-        """The HTTP response to a request for the path; nothing for any other."""
+        """Return the HTTP response to a request for the login path; empty for any other request."""
         expected = f"GET {self.path} ".encode()
         if self.path == "/" or not secrets.compare_digest(request[: len(expected)], expected):
             return b""

@@ -74,7 +74,7 @@ class Seconds(click.ParamType[float]):
     name = "seconds"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:  # noqa: ANN401
-        """The number. Raises BadParameter."""
+        """Parse the number. Raises BadParameter."""
         try:
             seconds = float(value)
         except ValueError:
@@ -93,7 +93,7 @@ no_check_option = click.option("--no-check", is_flag=True, help="Go ahead even i
 
 
 def sure(question: str, yes: bool) -> None:
-    """Ask for confirmation at a terminal before something is taken away; a script goes on."""
+    """Ask for confirmation of a destructive action. Without a terminal, continue without asking."""
     if not yes and sys.stdin.isatty():
         click.confirm(question, abort=True)
 
@@ -118,7 +118,7 @@ def operation(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def query(call: Call, question: Callable[[ClusterManager], Answer]) -> Answer:
-    """The answer of the managers to a question; the connections are closed afterwards."""
+    """Run a read-only call on the managers, close the connections, and return the result."""
     with closing(call.manager()) as manager:
         return question(manager)
 
@@ -146,7 +146,7 @@ def operate(
         phases = progress.phases
         reached = "; ".join(f"{node}: {phase}" for node, phase in phases.items()) or "no node was touched"
         click.echo(f"interrupted. {reached}", err=True)
-        if phases.keys() - {"cluster"}:  # the wait for another operation, which touches no node
+        if phases.keys() - {"cluster"}:  # "cluster" only waits for another operation and touches no node
             click.echo("Steps already begun on a node run to completion: see 'sage-cluster status'", err=True)
             click.echo("Repeat the command to complete the operation.", err=True)
         sys.exit(INTERRUPTED)

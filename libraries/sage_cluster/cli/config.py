@@ -28,7 +28,7 @@ BY_RAY = (
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
     *("cluster.auth_token_path", "recovery.keep_workers"),
 )
-"""What Ray is told when it starts; these keys and all below them."""
+"""Keys, with their subkeys, that take effect only when Ray starts."""
 
 NO_WORKERS = "but it names no workers: add some with 'sage-cluster scale add HOST:PORT'"
 
@@ -43,7 +43,7 @@ key_argument = click.argument("key", shell_complete=_keys)
 no_auth_option = click.option("--no-auth", is_flag=True, help="No token: anyone who can reach Ray can run code.")
 
 NEAR_MISS = 0.75
-"""How alike two keys are, from 0 to 1, when one is taken for a misspelling of the other."""
+"""Minimum similarity, from 0 to 1, for a key to count as a misspelling of another."""
 
 
 @click.group(cls=Group)
@@ -199,7 +199,7 @@ def config_edit(call: Call) -> None:
     from sage_cluster.config.document import read_text
 
     manager = call.config
-    read_text(manager.path)  # it has to be there, whatever is wrong with it
+    read_text(manager.path)  # the file must exist, but may be invalid
     click.edit(filename=str(manager.path))
     _check(manager)
 
@@ -241,7 +241,7 @@ def _shown(value: object) -> str:
 
 
 def is_known(key: str) -> bool:
-    """Whether a key, or one above or below it, is one that is read."""
+    """Whether a key is a known setting, or a parent or child of one."""
     from sage_cluster.config.reference import defaults
     from sage_cluster.config.schema import FORMER_KEYS
 
@@ -250,9 +250,9 @@ def is_known(key: str) -> bool:
 
 
 def is_near_miss(key: str) -> bool:
-    """Whether an unknown key is likelier a misspelt known one than a key of the user's own.
+    """Whether an unknown key is probably a typo rather than a custom key.
 
-    That is any key in a section of the managers, and one that resembles a known key.
+    True for any key in one of the managers' sections, and for a key that resembles a known one.
     """
     import difflib
 
@@ -265,7 +265,7 @@ def is_near_miss(key: str) -> bool:
 
 
 def unknown_key(key: str, more: str = "") -> ConfigError:
-    """The error for a key that nothing reads, with the nearest one that is read."""
+    """Build the error for an unknown key, suggesting the closest known key."""
     import difflib
 
     from sage_cluster.config.reference import defaults

@@ -1,4 +1,4 @@
-"""Results and statuses for people: a table, then every problem in full."""
+"""Human-readable output of results and statuses: a table, then every problem in full."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def print_nodes_of(result: OperationResult) -> None:
 
 
 def print_result(result: OperationResult, print_nodes: Callable[[OperationResult], None] = print_nodes_of) -> None:
-    """The table, what failed in full, and the verdict."""
+    """Print the node table, the full error messages and the overall outcome."""
     if result.nodes:
         print_nodes(result)
     for node in result.nodes:
@@ -168,7 +168,7 @@ def print_problems(nodes: Sequence[NodeStatus]) -> None:
 
 
 def print_incidents(incidents: Mapping[str, Incident]) -> None:
-    """One row per node that had an incident: the last one, with its times of day here and how long it took."""
+    """Print the last incident of each node, with its local times and duration."""
     rows = []
     for name, incident in incidents.items():
         end = local_time(incident.repaired)

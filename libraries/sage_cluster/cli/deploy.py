@@ -1,4 +1,4 @@
-"""`sage-cluster deploy`: a project and what it needs to every node, or back to the release before."""
+"""`sage-cluster deploy`: deploy a project and its dependencies to every node, or roll back."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def deploy(call: Call, project: Path | None, dry_run: bool, rollback: bool, node
 
 
 def print_deployment(result: OperationResult) -> None:
-    """The table, what failed in full, the verdict, what is not in the package, and what a running cluster needs."""
+    """Print the result, the files omitted from the package, and advice for a running cluster."""
     from sage_cluster.cli.console import print_result
 
     print_result(result, print_releases)

@@ -1,4 +1,4 @@
-"""What SAGE's own command line calls otherwise: its users type it as they are used to, and no help shows it."""
+"""Hidden aliases for the commands and options of SAGE's own command line."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ SAME = {
     "worker deploy": "deploy",
     "worker logs": "logs",
 }
-"""A former name, and the command that does it."""
+"""Maps each former command name to the current command."""
 addresses_argument = click.argument("addresses", nargs=-1, required=True, metavar="HOST[:PORT]...")
 
 
 def add_former_names(main: click.Group) -> None:
-    """Let the commands answer to their former names too."""
+    """Register the former command and option names as hidden aliases."""
     _add_former_options(main)
     for former, name in SAME.items():
         also = copy.copy(_find(main, name))

@@ -37,7 +37,7 @@ class JobClient:
         bypass = ",".join(filter(None, (os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1")))
         environ = {**os.environ, "RAY_ADDRESS": address, "RAY_API_SERVER_ADDRESS": address, "no_proxy": bypass}
         environ |= {"RAY_AUTH_MODE": "token" if self.token else "disabled", "PYTHONUNBUFFERED": "1"}
-        if self.token:  # the header is for a Ray on this machine that is older than tokens
+        if self.token:  # the header is for a local Ray that predates tokens
             environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._headers)}
         ray = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", command, "--address", address]
         return subprocess.run([*ray, *arguments], env=environ, check=False).returncode

@@ -45,7 +45,7 @@ def list_jobs(call: Call) -> None:
     rows = []
     for entry in jobs:
         started = local_time(datetime.fromtimestamp((entry["start_time"] or 0) / 1000, UTC).isoformat())
-        command = str(entry["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # a declared job's is wrapped
+        command = str(entry["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # declared jobs are wrapped
         cells = entry["submission_id"] or entry["job_id"], entry["status"], started, command
         rows.append([printable(str(cell)) for cell in cells])
     print_value(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, text=True))

@@ -21,7 +21,7 @@ NO_SUCH_PROGRAM = 127
 IMPORT_ENVIRON = 'eval "$("$@" 3>&1 >/dev/null 2>&1 </dev/null)"; '
 """Runs `export_environ`. Failures are ignored, so that a node with a broken Python or Ray can still be entered."""
 RUN_COMMAND = 'SHLVL=1 exec "${SHELL:-sh}" -c "$0"'
-"""With SHLVL set, bash does not read ~/.bashrc a second time, which could put another Python first."""
+"""Runs the user's command. SHLVL keeps bash from rereading ~/.bashrc, which could put another Python first."""
 LOG_IN = 'case $SHELL in *csh) exec "$SHELL" -l;; esac; sage_ray_path=$PATH exec "${SHELL:-sh}" -l -c "$0"'
 AFTER_PROFILE = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; exec "${SHELL:-sh}"'"""
 """Restores Ray's PATH, which /etc/profile replaces on Debian."""
@@ -30,7 +30,7 @@ AFTER_PROFILE = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; e
 def user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]:
     """The login name and the known hosts file that the configuration sets.
 
-    Each is empty if it does not: ssh then goes by ~/.ssh/config, as the managers do.
+    Each is empty if not configured: ssh then uses ~/.ssh/config, as the managers do.
     """
     explicit = settings.model_fields_set
     user = target.user or (settings.user if "user" in explicit else "")
@@ -38,7 +38,7 @@ def user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]
 
 
 def quoted(value: str) -> str:
-    """A value as ssh_config(5) has it, where a space ends one without quotes."""
+    """Quote a value for ssh_config(5) if it contains a space."""
     return f'"{value}"' if " " in value else value
 
 
@@ -86,7 +86,7 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
 
 
 def _in_ray_environment(node: RayNode, line: list[str]) -> str:
-    """Wrap a line for the user's shell, or a login. The wrapper is for sh, since shells set variables differently."""
+    """Wrap a command or login shell to run in Ray's environment. It uses sh, as shells set variables differently."""
     from sage_cluster.nodes.program import command_line
     from sage_cluster.on_node.authentication import WITHOUT_TOKEN
     from sage_cluster.on_node.shell_environ import export_environ

@@ -1,4 +1,4 @@
-"""`sage-cluster logs`: Ray's logs of some nodes or all, as they are and as they grow."""
+"""`sage-cluster logs`: print or follow Ray's logs on some or all nodes."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: 
 
             limit = manager.config.load().ssh.max_connections
             for reader, last in fan_out(readers, lambda reader: reader.last(manager, lines), limit):
-                if isinstance(last, SageError):  # after a failure it is the others' logs that are looked for
+                if isinstance(last, SageError):  # if a node has failed, the other nodes' logs still matter
                     reader.fail(last)
                 else:
                     reader.show(f"{last}\n")
@@ -73,7 +73,7 @@ class _Reader:
         self.failed = False
 
     def show(self, text: str) -> None:
-        """Print all complete lines, at once, as others print too; the rest is kept until its line ends."""
+        """Print complete lines in one write, because other threads print too. Buffer a partial line."""
         *lines, self._rest = (self._rest + text).split("\n")
         if found := [f"{self._begin}{line}" for line in lines if self._grep in line]:
             click.echo("\n".join(found))
@@ -84,7 +84,7 @@ class _Reader:
         return manager.workers.log(self._node.name, self._log, lines, self._grep)
 
     def follow(self, manager: ClusterManager, lines: int) -> None:
-        """Print the last lines, then what is written. A node that is lost is reported; the others are followed on."""
+        """Print the last lines, then follow the log. A lost node is reported and does not stop the other readers."""
         try:
             if self._node.role == "head":
                 manager.head.follow_log(self._log, self.show, lines=lines, containing=self._grep)

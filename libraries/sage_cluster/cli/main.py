@@ -26,7 +26,7 @@ from sage_cluster.cli.supervision import pause, resume, supervise, supervisor
 from sage_cluster.errors import SageError
 
 OPEN_FILES = 65536
-"""Each connection is one. By default 1,024 are allowed: too few for a supervisor that starts 500 workers again."""
+"""Open-file limit. Each connection uses one, and the default of 1,024 is too low to restart 500 workers."""
 dry_run_option = click.option("--dry-run", is_flag=True, help="Show the planned steps per node without running them.")
 SECTIONS = {
     "Setup": ("config", "setup-ssh", "completion"),
@@ -189,7 +189,7 @@ def journal(call: Call, last: int) -> None:
 
 
 def _allow_open_files() -> None:
-    """As many as this user may have, for this process and the supervisor that it begins."""
+    """Raise the open-file limit as far as allowed, for this process and the supervisor that it starts."""
     allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = OPEN_FILES if most == resource.RLIM_INFINITY else min(OPEN_FILES, most)
     if allowed != resource.RLIM_INFINITY and allowed < wanted:

@@ -1,4 +1,4 @@
-"""`sage-cluster head ...` and `sage-cluster worker ...`: some nodes only."""
+"""`sage-cluster head ...` and `sage-cluster worker ...`: commands for individual nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How far each node is while an operation runs."""
+"""Per-node progress display for a running operation."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Progress:
         self._live = Live(console=console, transient=True, auto_refresh=False) if console.is_terminal else None
 
     def __call__(self, node: str, phase: str) -> None:
-        """Record a step; made to be a manager's ``report``."""
+        """Record a node's new phase. This is the managers' ``report`` callback."""
         with self._guard:
             at = time.monotonic() - self._began
             self._phases[node] = (phase, at)
@@ -43,7 +43,7 @@ class Progress:
 
     @property
     def phases(self) -> dict[str, str]:
-        """What each node did last."""
+        """The latest phase of each node."""
         with self._guard:
             return {node: phase for node, (phase, _) in self._phases.items()}
 

@@ -34,7 +34,7 @@ class ResolvedNode:
 
 
 def resolved_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
-    """The head, then the workers; ``with_ssh`` as SSH reaches them, with the user's own settings for it."""
+    """Resolve the head, then the workers. ``with_ssh`` adds SSH settings, including the user's SSH configuration."""
     sources = [nearest([("head", config.head)]), *(config.sources(worker) for worker in config.workers)]
     nodes = []
     for node, settings in zip([head_node(config), *worker_nodes(config)], sources, strict=True):
@@ -48,7 +48,7 @@ def resolved_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
 
 
 def print_settings(nodes: Sequence[ResolvedNode]) -> None:
-    """One row per node: where it is, where Ray is there, and what it offers."""
+    """Print one row per node: its address, Ray's location and its resources."""
     rows = []
     for node in nodes:
         given = {key: value for key, (value, _) in node.settings.items()}
@@ -71,13 +71,13 @@ def print_sources(nodes: Sequence[ResolvedNode]) -> None:
 
 
 def _directories(node: RayNode, settings: Settings) -> Settings:
-    """The node's own: a configured one may hold for several nodes, each of which has another one made of it."""
+    """The node's actual directories. Nodes that share a configured directory each derive their own from it."""
     own = {"temp_dir": node.spec["temp_dir"], "log_dir": node.spec["log_dir"], "sage_home": node.spec["sage_home"]}
     return {key: (value, settings[key][1] if key in settings else "default") for key, value in own.items()}
 
 
 def _ssh(config: Config, target: Target, settings: Settings) -> Settings:
-    """How SSH reaches a node, by the file, the user's SSH configuration or the defaults."""
+    """A node's SSH settings, from the configuration file, the user's SSH configuration or the defaults."""
     try:
         route = route_to(target.host, target.port, settings_for(target, config.ssh))
     except SshError as error:

@@ -1,4 +1,4 @@
-"""`sage-cluster setup-ssh`: from passwords to a key, on all nodes."""
+"""`sage-cluster setup-ssh`: set up key-based login on all nodes, using passwords once."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def setup_ssh(call: Call) -> None:
 
 
 def _key(call: Call) -> Path:
-    """The private key that the configuration names, else the first that `ssh` would try, else a new one's place."""
+    """The private key's path: the configured one, else the first that `ssh` would try, else a path for a new key."""
     from sage_cluster.ssh.client_config import DEFAULT_KEYS
 
     if named := call.config.load().ssh.key_path:
@@ -64,7 +64,7 @@ def _key(call: Call) -> Path:
 
 
 def _closed(call: Call) -> dict[str, SageError]:
-    """Log in to all nodes at once: which keep this machine out, and why."""
+    """Try to log in to all nodes in parallel, and return the error of each failed login."""
     from sage_cluster.ssh.pool import SshPool, fan_out
 
     ask_for_passphrases(call)

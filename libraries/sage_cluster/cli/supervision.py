@@ -1,4 +1,4 @@
-"""`sage-cluster supervise`, `supervisor`, `pause` and `resume`: who repairs the cluster, and when."""
+"""`sage-cluster supervise`, `supervisor`, `pause` and `resume`: control automatic repair."""
 
 from __future__ import annotations
 
