@@ -30,7 +30,7 @@ from sage_cluster.on_node.ray_arguments import gpu_problem, worker_port_problem
 VALUE_CHARACTERS = 80
 BOOLEANS = frozenset({"true", "false", "yes", "no", "on", "off"})
 NAME = "[key]"
-"""In pydantic's errors: the key of a mapping is wrong, not its value."""
+"""pydantic's marker for an error in a mapping's key rather than its value."""
 
 _warned: set[tuple[str, str]] = set()
 _warned_lock = threading.Lock()
@@ -99,7 +99,7 @@ def _skipped(path: Path, document: Document, entry: SkippedCommand) -> str:
 
 
 def doubts(config: Config) -> Iterator[str]:
-    """Valid settings that are probably not intended, a line each: key, value, and what to do about it."""
+    """Yield a warning for each valid but probably unintended setting, with its key, value and a fix."""
     head = config.head
     if head.dashboard and not is_loopback(head.dashboard_host) and not config.cluster.auth_token_path:
         yield (

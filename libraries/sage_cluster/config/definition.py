@@ -21,7 +21,7 @@ OF_HEAD = ("head", "recovery", "cluster")
 OF_WORKERS = ("worker", "remote", GROUP)
 OF_WORK = (JOB, APPLICATION, SERVE)
 TOKEN: Key = ("cluster", "auth_token_path")
-"""Its value is true if a token is required: the path is each operator's own."""
+"""Records only whether a token is required, because each operator has their own token path."""
 LEARNED = "is_learned"
 """Flags a worker whose login comes from the cluster's record alone."""
 
@@ -63,7 +63,7 @@ def work_in(values: Mapping[Key, Any]) -> dict[str, Any]:
 
 
 def overridden(config: Config, own: Mapping[Key, Any], changes: Mapping[Key, Any], *, flags: bool) -> dict[str, Any]:
-    """The content of a configuration with ``changes`` to its ``own`` definition; None removes a value.
+    """Apply ``changes`` to a configuration's ``own`` definition and return the content. None removes a value.
 
     The changes come from nodes, so keys that are not shared are ignored. ``flags`` sets LEARNED on workers.
     """

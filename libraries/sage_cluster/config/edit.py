@@ -35,7 +35,7 @@ def same(one: object, other: object) -> bool:
 
 
 def plain(value: Any, path: Path) -> Any:  # noqa: ANN401 - any value that YAML can hold
-    """The value made of dict, list and scalars alone, as a file gives it back. Raises ConfigError."""
+    """Convert a value to plain dicts, lists and scalars, as if read from a file. Raises ConfigError."""
     if isinstance(value, Mapping):
         return {key: plain(inner, path) for key, inner in value.items()}
     if isinstance(value, list | tuple):
@@ -70,16 +70,17 @@ class _Editor:
 
     def result(self) -> str:
         text = self.text
-        # From the end on; of two pieces for one place, the one found first stands first.
+        # Apply from the end backwards. Insertions at the same position keep their order.
         ordered = sorted(enumerate(self.splices), key=lambda item: (*item[1][:2], item[0]), reverse=True)
         for _, (start, end, piece) in ordered:
             text = text[:start] + piece + text[end:]
         return text
 
     def change(self, node: Node, old: object, new: object, *, colon: int | None, in_flow: bool = False) -> None:
-        """``colon`` is where the node's key ends, colon included; None for list items and the top level.
+        """Record the edits that change a YAML node from ``old`` to ``new``.
 
-        ``in_flow``: the node is inside brackets, where a comma ends a plain text.
+        ``colon`` is the position after the key's colon; None for list items and the top level. ``in_flow`` means that
+        the node is inside brackets, where a comma ends an unquoted string.
         """
         if same(old, new):
             return
@@ -91,7 +92,7 @@ class _Editor:
             self._replace(node, new, colon, in_flow=in_flow)
 
     def _change_mapping(self, node: MappingNode, old: dict[Any, Any], new: dict[Any, Any], colon: int | None) -> None:
-        # What "<<" brings in is written elsewhere; the key itself stays.
+        # Values merged by "<<" are written elsewhere; the "<<" key itself stays.
         named = [(None if key.tag == _MERGE else _name(key, old), key, value) for key, value in node.value]
         written = {name for name, key, _ in named if key.tag != _MERGE}
         kept = [key.tag == _MERGE or name in new for name, key, _ in named]
@@ -121,7 +122,7 @@ class _Editor:
             for item, was, will in zip(items, old, new, strict=True):
                 self.change(item, was, will, colon=None, in_flow=bool(node.flow_style))
             return
-        # Keep the items that come again in the same order; what is left of the new list is added behind them.
+        # Keep the items that recur in the same order, and append the rest of the new list.
         kept, following = [], 0
         for was in old:
             kept.append(following < len(new) and same(was, new[following]))
@@ -183,7 +184,7 @@ class _Editor:
     def _whole_lines(self, start: int, end: int, later: list[tuple[int, int]]) -> tuple[int, int]:
         line = self._line_start(start)
         if self.text[line:start].strip(" "):
-            # It shares its line with a dash: what follows takes its place.
+            # The entry shares its line with a dash, so the next entry moves up.
             return start, later[0][0] if later else end
         stop = self.text.find("\n", end)
         if stop >= 0:
@@ -207,7 +208,7 @@ class _Editor:
         self.splices.append((place, place, self.newline + indent + block))
 
     def _end(self, node: Node) -> int:
-        """Where a node's own text ends; the end mark of a block collection is after the comments that follow it."""
+        """The end of a node's own text. A block collection's end mark would include the comments that follow it."""
         if isinstance(node, MappingNode) and not node.flow_style:
             return max(self._end(value) for _, value in node.value)
         if isinstance(node, SequenceNode) and not node.flow_style:
@@ -222,14 +223,14 @@ class _Editor:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Quotes a text that would be refused as a typing mistake when the file is read again."""
+    """Quotes strings that would be rejected as typos when the file is read again."""
 
     def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
         return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))
 
 
 def _name(key: Node, data: dict[Any, Any]) -> object:
-    """A key as the data has it: the name of a label is text, also where it looks like a number."""
+    """The key as it appears in the data. A label's name is a string even if it looks like a number."""
     return key.value if key.value in data else yaml.SafeLoader("").construct_object(key)
 
 
@@ -246,7 +247,7 @@ def _scalar(value: str, style: str | None) -> str:
 
 
 def _block(value: object, newline: str) -> str:
-    """Block style; each further line begins with ``newline``, which holds the indentation."""
+    """Dump a value in block style. Lines are joined with ``newline``, which includes the indentation."""
     if not isinstance(value, dict | list) or not value:
         return _flow(value)
     text: str = yaml.dump(

@@ -18,7 +18,7 @@ def new_token_path() -> str:
 
 
 def open_ports_warning(config: Config, path: Path) -> str:
-    """Which ports let anybody run code, and how to close them."""
+    """The warning that lists the ports on which anyone can run code, and how to close them."""
     head = config.head
     client = given_port(head.ray_args, CLIENT_PORT, head.ray_client_server_port or RAYS_PORTS[CLIENT_PORT])
     ports = [f"{head.head_port} (GCS)", f"{client} (Ray Client)"]

@@ -1,4 +1,4 @@
-"""Reads what only a configuration file of the first release may have. The file itself is not changed."""
+"""Migrates a configuration of the first release in memory. The file itself is not changed."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ _KEYS = {
     },
     "worker": _EVERY_NODE,
 }
-"""Arguments that ``ray_args`` could override, and the key of the section that sets each today; none for some."""
+"""Arguments that ``ray_args`` used to override, each with the key that sets it now, if any."""
 _TRUE = {"1", "true", "t", "yes", "y", "on"}
-"""As `ray start` reads a boolean."""
+"""The values that `ray start` reads as true."""
 
 
 def migrated(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
-    """The content as this release writes it, and for each change its section and what to edit in the file."""
+    """Return the content in the current format, and for each change its section and the edit to make in the file."""
     result, notes = dict(data), []
     for name, keys in _KEYS.items():
         section = data.get(name)

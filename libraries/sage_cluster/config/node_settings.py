@@ -10,7 +10,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_valida
 from sage_cluster.config import values
 
 WHERE_RAY_IS = frozenset({"conda_env", "python_path", "ray_command"})
-"""These locate Ray together: the nearest place that sets one of them overrides all of them."""
+"""Keys that locate Ray. The most specific level that sets any of them overrides all of them."""
 
 
 class Section(BaseModel):
@@ -92,7 +92,7 @@ class NodeSettings(Section):
 
 
 def nearest(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any, str]]:
-    """Each setting of a node with its source, from several sections, the nearest first."""
+    """Merge sections, given most specific first, into each setting's value and source."""
     found: dict[str, tuple[Any, str]] = {}
     for where, section in layers:
         decided = WHERE_RAY_IS if WHERE_RAY_IS & found.keys() else frozenset()

@@ -62,7 +62,7 @@ def reference() -> str:
 
 
 def _section_table(title: str, section: type[Section]) -> str:
-    """The keys that a section has beside those that every node has, and those that mean something else there."""
+    """The table of a section's keys, without the common node settings unless their meaning differs here."""
     meanings = _meanings(section)
     of_every_node = issubclass(section, NodeSettings) and section is not NodeSettings
     common = _meanings(NodeSettings) if of_every_node else {}

@@ -53,7 +53,7 @@ FORMER_KEYS = {"recovery.beat": "recovery.heartbeat_interval"}
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only the machine itself reaches what listens there."""
+    """Whether the host is a loopback address or "localhost"."""
     try:
         return ip_address(host).is_loopback
     except ValueError:
@@ -126,7 +126,7 @@ class HeadConfig(NodeSettings, _HeadServers):
     @field_validator("ray_args")
     @classmethod
     def _other_ports(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
-        """Ray refuses a port that two of its servers would take."""
+        """Check for port conflicts: Ray refuses to run two of its servers on one port."""
         keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
         taken = {info.data[key]: f"head.{key}" for key in keys if key in info.data}
         defaults = RAYS_PORTS | {CLIENT_PORT: info.data.get("ray_client_server_port") or RAYS_PORTS[CLIENT_PORT]}
@@ -289,7 +289,7 @@ class DeployConfig(Section):
 
     @property
     def content(self) -> str:
-        """What is deployed, for a message; empty when there is nothing."""
+        """The name of the deployed content, for a message; empty when there is nothing."""
         return self.project or ("the requirements" if self.requirements else "")
 
 
@@ -385,7 +385,7 @@ class Config(Section):
 
     @cached_property
     def settings_of_lists(self) -> dict[Place, list[tuple[str, Section]]]:
-        """A worker's own entry and its group, each with its key in the file, by the worker's place."""
+        """Maps each worker's `Place` to its own entry and its group, each with its key in the file."""
         groups = {
             f"worker_groups.{name}.hosts": [(f"worker_groups.{name}", group)]
             for name, group in self.worker_groups.items()
@@ -400,12 +400,12 @@ class Config(Section):
         return WorkerConfig.model_construct(**{key: value for key, (value, _) in self.sources(worker).items()})
 
     def sources(self, worker: Worker) -> Mapping[str, tuple[Any, str]]:
-        """The settings of a worker in the file, each with its nearest key."""
+        """A worker's effective settings, each with the key that sets it."""
         own = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
         return nearest([*own, ("worker", self.worker), ("remote", self.remote)])
 
     def configured(self, wanted: Worker) -> Worker:
-        """The configured worker with the host, port and name (if any) of ``wanted``; ``wanted`` itself without one.
+        """Find the configured worker with the host, port and name (if any) of ``wanted``, else return ``wanted``.
 
         Raises ConfigError when several match.
         """
@@ -419,20 +419,20 @@ class Config(Section):
 
     @cached_property
     def names_by_place(self) -> dict[Place, str]:
-        """The name of each worker of the configuration by its place."""
+        """Maps each configured worker's `Place` to its name."""
         return self.worker_names()
 
     def worker_names(self, more: Iterable[Worker] = ()) -> dict[Place, str]:
-        """The name of each worker by its place; and of ``more`` workers that are added to them."""
+        """Map each worker's `Place` to its name, including the new workers in ``more``."""
         workers: dict[Place, Worker] = {}
         for worker in (*self.workers, *more):
             workers.setdefault(worker.place, worker)
         return node_names(self.head.host, workers.values())
 
     def name_of(self, worker: Worker, *, beside: Iterable[Worker] = ()) -> str:
-        """The name of a worker, configured or new; ``beside``: those that are added with it.
+        """The name of a configured or new worker. ``beside`` lists the workers that are added with it.
 
-        Raises ConfigError where another node has the name of a new one.
+        Raises ConfigError if a new worker's name is already taken.
         """
         names = self.worker_names([*map(self.configured, beside), worker]) | self.names_by_place
         name = names.pop(worker.place)
@@ -463,7 +463,7 @@ class Config(Section):
         return self
 
     def worker_directory(self, worker: Worker) -> str:
-        """Ray's directory of a worker, configured or not: its own wherever another node may be on its machine.
+        """Ray's directory for a worker, configured or not. It is unique if another node may share the machine.
 
         It depends on the worker's name alone, not on other nodes on that machine.
         """

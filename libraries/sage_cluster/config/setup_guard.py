@@ -82,7 +82,10 @@ def _parsed(command: str) -> Statement | None:
 
 
 def _preparation(statement: Statement | None) -> Iterator[str]:
-    """Without `. venv/bin/activate` of `. venv/bin/activate && ray stop`, a status would not find Ray."""
+    """Yield the parts of a statement that prepare the environment.
+
+    For example, a status needs the first half of `. venv/bin/activate && ray stop` to find Ray.
+    """
     if statement is None:
         return
     if isinstance(statement, Group) and statement.kind in {"sequence", "and"}:

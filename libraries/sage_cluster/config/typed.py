@@ -22,7 +22,7 @@ class Scalar:
 
 
 def as_typed(data: object, key: str = "") -> Any:  # noqa: ANN401 - any value that YAML can hold
-    """Plain data in place of each `Scalar`. ``key`` is the dotted key of ``data``; empty for a whole file."""
+    """Replace each `Scalar` with plain data. ``key`` is the dotted key of ``data``; empty for a whole file."""
     expected: Any = Config
     for part in FORMER_KEYS.get(key, key).split(".") if key else ():
         expected = _inside(expected, int(part) if part.isdecimal() and get_origin(expected) is tuple else part)
@@ -42,7 +42,7 @@ def _resolved(data: object, expected: Any) -> object:  # noqa: ANN401 - a type
     if not isinstance(data, Scalar):
         return data
     if expected in {str, _AnyText} and (expected is _AnyText or not isinstance(data.value, bool)):
-        # A value that gives its text back keeps its type, so that `set` of the number 4 reads back as 4.
+        # A value that round-trips to the same text keeps its type, so that `set` of the number 4 reads back as 4.
         return data.value if as_text(data.value) == data.text else data.text
     if is_octal_or_sexagesimal(data.text):
         return as_number(data.text) if expected in {int, float} else data.text
@@ -61,7 +61,7 @@ def _inside(outer: Any, part: object) -> Any:  # noqa: ANN401 - a type
         inner = _bare(get_args(outer)[1])
         return _AnyText if inner is str else inner
     if get_origin(outer) is tuple:
-        # A number in a list of texts is often the rest of one that a comma has cut: [--ports=1,2]. It is refused.
+        # Refuse a number in a list of strings: it often comes from a string split at a comma, as in [--ports=1,2].
         inner = _bare(get_args(outer)[0])
         return None if inner is str else inner
     if isinstance(outer, type) and issubclass(outer, BaseModel) and part in outer.model_fields:

@@ -16,9 +16,9 @@ _HOST_KEYS = re.compile(r"head|head\.host|workers_ssh_hosts|ssh\.workers|worker_
 
 
 def unread_hosts(config: Config, document: Document, unknown: Iterable[tuple[KeyPath, str]]) -> Iterator[KeyPath]:
-    """The unknown keys that seem to name nodes; ``unknown`` has each with the known key that it resembles.
+    """The unknown keys that seem to name nodes. ``unknown`` maps each unknown key to the closest known one.
 
-    In a file without any known key, that is every key: the cluster would be the default, this machine alone.
+    If the file has no known key, all keys are returned, since the cluster would default to this machine alone.
     """
     has_head = "host" in config.head.model_fields_set
     is_foreign = not document.data.keys() & (Config.model_fields.keys() - {"format_version"})

@@ -28,7 +28,7 @@ _SYSTEM_DIRECTORIES = """
 SYSTEM_DIRECTORIES = frozenset(_SYSTEM_DIRECTORIES.split())
 
 SOCKET_BYTES = 107
-"""Of a Unix socket's path on Linux, unix(7). Ray (2.60) makes its sockets below its session's directory."""
+"""Maximum length of a Unix socket path on Linux, unix(7). Ray (2.60) puts its sockets in the session directory."""
 SESSION = "/session_2026-01-31_12-34-56_123456_4194304/sockets/"
 STORE = "plasma_store"
 """The longest name of a socket that is on every node."""
@@ -48,7 +48,7 @@ OWN_ARGUMENTS = {
     "--dashboard-port": "set head.dashboard_port instead",
     "--block": "start returns once Ray is running",
 }
-"""The arguments of `ray start` that the managers give it themselves."""
+"""The arguments of `ray start` that the managers set themselves."""
 OWN_WHERE_SET = {
     "--num-cpus": "num_cpus",
     "--num-gpus": "num_gpus",
@@ -96,7 +96,7 @@ def _check_temp_dir(value: str) -> str:
 
 
 def check_room_for_sockets(temp_dir: str, longest: str) -> str:
-    """Return the directory; raise ValueError where a socket of this name would not fit below it."""
+    """Return the directory; raise ValueError if the path of the ``longest`` socket below it would be too long."""
     filled = temp_dir
     for placeholder, letters in PLACEHOLDERS.items():
         filled = filled.replace(placeholder, "x" * letters)
@@ -107,7 +107,7 @@ def check_room_for_sockets(temp_dir: str, longest: str) -> str:
 
 
 def check_arguments(arguments: tuple[str, ...], beside: Mapping[str, object]) -> tuple[str, ...]:
-    """Return the arguments of `ray start`; raise ValueError for one that the managers give, or a key ``beside`` it."""
+    """Return the arguments of `ray start`; raise ValueError if the managers or a key in ``beside`` already set one."""
     set_here = {option: key for option, key in OWN_WHERE_SET.items() if beside.get(key) not in (None, {})}
     own = OWN_ARGUMENTS | {option: f"{key} beside it sets it" for option, key in set_here.items()}
     for option, reason in own.items():
@@ -124,7 +124,7 @@ def _check_resources(resources: dict[str, float]) -> dict[str, float]:
 
 
 def _number_as_text(value: object) -> object:
-    """`conda_env: 3.11` is a name. `conda_env: false` is left to be refused: it hardly is one."""
+    """Convert a number to text, as in `conda_env: 3.11`. A boolean is an unlikely name, so it is left to be refused."""
     return value if isinstance(value, bool) else as_text(value)
 
 

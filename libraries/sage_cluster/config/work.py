@@ -54,7 +54,7 @@ class DeclaredJob(Section):
 
     @property
     def definition(self) -> dict[str, Any]:
-        """The job as the cluster records it. Without retries, that is as earlier releases did."""
+        """The job as the cluster records it. Without retries, the format matches earlier releases."""
         retries = {"retries": self.retries} if self.retries else {}
         return {"entrypoint": self.entrypoint, "runtime_env": self.runtime_env, **retries}
 

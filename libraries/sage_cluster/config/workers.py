@@ -20,7 +20,7 @@ EXPECTED_NODE_NAME = "a node's name (letters, digits, '.', '-', '_', ':')"
 EXPECTED_WORKERS = 'a list of {host, port}, or text such as "host1:22,[::1]:2222"'
 
 _ENTRY = re.compile(r"[^\s,\uff0c]+")
-"""One worker in a text: commas (Chinese ones too), spaces and line ends are between them."""
+"""Matches one worker in a list separated by whitespace or commas, including Chinese commas."""
 
 NodeName = Annotated[
     str, Field(pattern=r"^[A-Za-z0-9_\[][A-Za-z0-9._:%\]-]{0,270}$", description=EXPECTED_NODE_NAME), NUMBER_AS_TEXT
@@ -39,7 +39,7 @@ class Worker(NodeSettings):
 
     @property
     def place(self) -> Place:
-        """Its identity: host, SSH port, and its name if it was given one."""
+        """The worker's identity: host, SSH port, and its name if it was given one."""
         return self.host, self.port, self.name or ""
 
     def __str__(self) -> str:
@@ -47,12 +47,12 @@ class Worker(NodeSettings):
 
     @property
     def login(self) -> str:
-        """As `str`, with its own name and the user who logs in there, if it has them: "name=user@host:port"."""
+        """The worker as "name=user@host:port"; name and user appear only if set."""
         return f"{self.name}=" * bool(self.name) + f"{self.user}@" * bool(self.user) + str(self)
 
 
 def split_worker(text: str) -> dict[str, Any]:
-    """Split "host", "host:port" or "[address]:port", each perhaps with "user@" before it, and "name=" before all.
+    """Parse "[name=][user@]host[:port]". An IPv6 address must be in brackets.
 
     A missing port means 22; a port that is not a number stays text, for the check to report it.
     Raises ValueError for an IPv6 address without brackets, where the port would be a guess, and for an empty part.
@@ -117,7 +117,7 @@ def split_workers(value: object) -> object:
 
 
 def check_unique(workers: tuple[Worker, ...]) -> tuple[Worker, ...]:
-    """Return the workers; raise ValueError where one is there twice."""
+    """Return the workers; raise ValueError for a duplicate."""
     seen: set[Place] = set()
     for worker in workers:
         if worker.place in seen:
@@ -127,15 +127,15 @@ def check_unique(workers: tuple[Worker, ...]) -> tuple[Worker, ...]:
 
 
 def short_name(name: str) -> str:
-    """A node's name as the end of a directory's name: SHORT bytes at most, and none that means something in a path."""
+    """A node's name as a directory suffix: at most SHORT bytes, with no special characters."""
     plain = re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip("-")
     return plain if len(plain) <= SHORT else f"{zlib.crc32(name.encode()):08x}"
 
 
 def node_names(head: str, workers: Iterable[Worker]) -> dict[Place, str]:
-    """The name of each worker by its place: the one that it was given, else its host.
+    """Map each worker's `Place` to its name: the configured name, else its host.
 
-    Where another node is named so already, the head or a worker before it, a worker is named by host and port.
+    If the head or an earlier worker already has that name, the worker is named by host and port.
     """
     workers = list(workers)
     taken = {head, *(worker.name for worker in workers if worker.name)}
@@ -147,7 +147,7 @@ def node_names(head: str, workers: Iterable[Worker]) -> dict[Place, str]:
 
 
 def with_names(value: object, names: Mapping[Place, str]) -> object:
-    """The worker list ``value``, in which the workers at these places have these names; a text becomes a list."""
+    """Return the worker list ``value`` with ``names`` assigned. A string is converted to a list."""
     if not any(_place(entry) in names for entry in _entries(value)):
         return value
     named = []
@@ -159,7 +159,7 @@ def with_names(value: object, names: Mapping[Place, str]) -> object:
 
 
 def add_to(value: object, worker: Worker) -> object:
-    """The worker list ``value``, in its own form, with one more worker."""
+    """Add a worker to the list ``value``, keeping its format."""
     if isinstance(value, str):
         entries = list(_ENTRY.finditer(value))
         if not entries:
@@ -175,7 +175,7 @@ def add_to(value: object, worker: Worker) -> object:
 
 
 def remove_from(value: object, worker: Worker) -> object:
-    """The worker list ``value``, in its own form, without a worker."""
+    """Remove a worker from the list ``value``, keeping its format."""
     if not isinstance(value, str):
         return [entry for entry in _entries(value) if _place(entry) != worker.place] if value else value
     entries = list(_ENTRY.finditer(value))
@@ -194,7 +194,7 @@ def _entries(value: object) -> list[Any]:
 
 
 def _place(entry: object) -> Place:
-    """Where a worker of a list is that was checked."""
+    """The `Place` of an entry in a validated worker list."""
     return Worker.model_validate(split_worker(entry.strip()) if isinstance(entry, str) else entry).place
 
 
