@@ -49,7 +49,7 @@ class Draft:
     left_out: list[str] = field(default_factory=list)
 
     def set(self, section: str, key: str, value: object, *, source: str) -> None:
-        """Set a key; if it cannot have this value, leave out ``source``, the place where the value was written."""
+        """Set a key. If the value is invalid, record ``source``, its place in the imported file, as left out."""
         model = _MODELS[section]
         if value is None or value == "":
             return

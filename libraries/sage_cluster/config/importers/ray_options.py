@@ -30,7 +30,7 @@ _PASSED_OPTIONS = frozenset(
     | {"--system-reserved-cpu", "--system-reserved-memory", "--proxy-server-url", "--log-style", "--log-color"}
     | {"--redis-username", "--redis-shard-ports"}
 )
-"""With the flags, the options of Ray 2.60 that have no key and go into ``ray_args``."""
+"""Options of Ray 2.60 that have no configuration key. Like the flags, they go into ``ray_args``."""
 _REASONS = {
     "--address": "workers join the head that head.host names",
     "--node-name": "the configuration names the nodes",

@@ -133,7 +133,7 @@ class StartCommands:
             self._settings["setup_commands"].append(text)
 
     def _remember_variables(self, statement: Statement, *, is_certain: bool) -> None:
-        """So that `PORT=6380; ray start --port=$PORT` gives the port."""
+        """Track variable assignments, so that `PORT=6380; ray start --port=$PORT` yields the port."""
         for command in commands_in(statement):
             for word in command.words:
                 value = word.value(self._variables)
@@ -155,7 +155,7 @@ class StartCommands:
 
 
 def _starts(statement: Statement) -> int:
-    """How many `ray start` a statement has, not counting those in substitutions."""
+    """Count the `ray start` calls in a statement, except those in substitutions."""
     if isinstance(statement, Group):
         return sum(map(_starts, statement.parts))
     if call := ray_call(statement):
