@@ -53,5 +53,5 @@ def _hazard_of_command(command: Command, runs_text: bool) -> str:
 
 
 def _hazard_in_text(text: str) -> str:
-    """Any word may be the program, as any program may be a wrapper."""
+    """Search the whole text for hazards. Any word may be a program, because any program may be a wrapper."""
     return next((hazard for hazard, pattern in _HAZARDS.items() if pattern.search(text)), "")

@@ -45,7 +45,7 @@ def ray_call(command: Command) -> RayCall | None:
 
 
 def inner_scripts(command: Command) -> Iterator[tuple[tuple[Word, ...], Statement]]:
-    """The arguments and here-documents that the program may run as scripts (`bash -c`), each with the words before."""
+    """Yield the arguments and here-documents that may run as scripts (`bash -c`), each with the preceding words."""
     if is_known(command) or command.program in _NO_WRAPPERS:
         return
     texts = [(index, word.unquoted) for index, word in enumerate(command.words) if not word.is_assignment]

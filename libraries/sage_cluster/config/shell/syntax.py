@@ -196,7 +196,7 @@ class _Reader:
         return self._attach(self.statement(body) if body else Command("", ()), redirections, text)
 
     def _attach(self, statement: Statement, nodes: list[Node], text: str) -> Statement:
-        """The grammar applies a redirection to a whole list, bash only to its last command."""
+        """Attach redirections to a list's last command, as bash does. The grammar applies them to the whole list."""
         if isinstance(statement, Group) and not statement.parts:
             statement = Command(statement.text, ())
         if isinstance(statement, Group):
@@ -218,7 +218,7 @@ class _Reader:
         return command
 
     def _words(self, nodes: Iterable[Node]) -> tuple[Word, ...]:
-        """Nodes that touch are one word: the grammar splits some, such as ``$A-$B/x``."""
+        """Join adjacent nodes into words, because the grammar splits some, such as ``$A-$B/x``."""
         spans: list[list[int]] = []
         for node in nodes:
             if spans and "\n" in self._text(spans[-1][1], node.start_byte + 1):
