@@ -1,1 +1,1 @@
-"""Several controllers on one cluster: the operators' intent and the leases, kept on a few nodes, the witnesses."""
+"""Coordinates several controllers through the intent and the leases, stored on a few nodes (the witnesses)."""

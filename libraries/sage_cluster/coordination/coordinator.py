@@ -1,4 +1,4 @@
-"""Lets the operations of this controller hold the cluster's lease, and records what they decide."""
+"""Holds the cluster's lease for this controller's operations, and records their decisions."""
 
 from __future__ import annotations
 
@@ -31,21 +31,21 @@ from sage_cluster.ssh.watchdog import within
 from sage_cluster.waiting import Deadline
 
 AFTER_A_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
-"""The operations that a configuration with a replaced head still allows. A repair finds no node wanted."""
+"""Operations still allowed when the configured head has been replaced. A repair then finds no wanted node."""
 RETRY_SECONDS = 0.5
 SLOW_SECONDS = 1.5
 TRIES_AFTER_A_TIE = 4
-"""Two controllers that ask at the same moment may each get some of the witnesses, and both step back."""
+"""Attempts after a tie, in which two controllers each get some of the witnesses and both back off."""
 log = logging.getLogger(__name__)
 
 
 class Coordinator:
-    """The coordination of one controller by the witnesses. One operation at a time uses it."""
+    """Coordinates this controller with others through the witnesses. Used by one operation at a time."""
 
     def __init__(self, config: ConfigManager, report: Report, pool: SshPool | None = None) -> None:
         self.pool = pool or SshPool(lambda: config.load().ssh)
         self.give_way: Callable[[], None] = lambda: None
-        """Called when a repair has to end for another controller."""
+        """Called when a repair must yield to another controller."""
         self.config = SharedConfig(config)
         self.is_repeat = False
         """Whether the running operation repeats one that was interrupted."""
@@ -61,24 +61,24 @@ class Coordinator:
 
     @property
     def intent(self) -> Intent:
-        """The intent as far as it is known here; within an operation, that includes the witnesses' copies."""
+        """The intent as known to this controller. During an operation it includes the witnesses' copies."""
         lease = self._lease
         return self._cache.read((lease.config if lease else self.config.load()).head.host)
 
     @property
     def answering(self) -> set[str]:
-        """The witnesses that answered the running operation last."""
+        """The witnesses that answered the running operation's last request."""
         return set(self._lease.records) if self._lease else set()
 
     @property
     def problems(self) -> list[str]:
-        """Why witnesses could not store the running operation's last request, each with its name."""
+        """One "name: reason" for each witness that could not store the running operation's last request."""
         records = self._lease.records if self._lease else {}
         return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
 
     def new_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
         config = config or self.config.load()
-        # An operator's requests share a connection with starts, which a request that gives up would break.
+        # An operator's requests share a connection with starts, and a timed-out request would break it.
         is_supervisor = name == SUPERVISOR or operation.kind is Kind.REPAIR
         timeout = config.cluster.answer_timeout if is_supervisor else config.cluster.start_timeout
         return Lease(name, operation, config, self.config, RayNodes(self.pool, self), self._cache, timeout)
@@ -129,7 +129,7 @@ class Coordinator:
         return str(attempt.clock) if attempt else ""
 
     def follow_head(self, config: Config) -> None:
-        """Go on with the running operation under the lease of this configuration's head. Raises ClusterBusyError."""
+        """Continue the running operation under the lease of this configuration's head. Raises ClusterBusyError."""
         if lease := self._lease:
             self._list_at_release("")
             self._end()
@@ -170,14 +170,14 @@ class Coordinator:
         return at_once and lease.is_stored and not self._lost
 
     def define(self, values: Mapping[Key, object]) -> None:
-        """Record changes of the cluster's definition; None removes a value. Only an operator's operation does."""
+        """Record changes to the cluster's definition; None removes a value. Does nothing during a repair."""
         if values and self._lease and not self.is_repairing and not self._lost:
             self.config.record(values, (self._lease.clock, next(self._steps)), this_author())
 
     def publish(self) -> None:
-        """Send the definition to the witnesses now, also to those that have only just got a Python."""
+        """Send the definition to the witnesses now, including those whose Python was just installed."""
         if lease := self._lease:
-            self._renew(lease, awaits_all=True)  # its answers tell which of them lack it
+            self._renew(lease, awaits_all=True)  # the answers show which witnesses lack it
             self._renew(lease)
             self.confirm()
 
@@ -205,7 +205,10 @@ class Coordinator:
             self.decide({f"{NODE}{node}": value for node in nodes}, at_once=value == STOPPED)
 
     def check_head(self) -> None:
-        """Raise ConfigError when the configured head was replaced: a start would make a second one, a stop miss it."""
+        """Raise ConfigError if the configured head was replaced.
+
+        A start would create a second head, and a stop would miss the real one.
+        """
         intent = self.intent
         if successor := intent.value(MOVED):
             raise ConfigError(
@@ -242,7 +245,7 @@ class Coordinator:
         lease, self._lease = self._lease, None
         self._ended.set()
         if lease:
-            with suppress(SageError):  # as for a state file that is unusable by now; the lease runs out
+            with suppress(SageError):  # such as a state file that became unusable; the lease expires
                 lease.release()
 
     def _take(self, lease: Lease, wait: float) -> None:
@@ -251,7 +254,7 @@ class Coordinator:
             is_tie = any(record["outcome"] == "released" for record in lease.records.values())
             ties += is_tie
             if rival["id"] != awaited and kind_of(rival) is Kind.REPAIR and not self.is_repairing:
-                deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # it gives way
+                deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # a repair yields
             if deadline.passed() and not (is_tie and ties <= TRIES_AFTER_A_TIE):
                 raise _busy(lease, rival)
             if rival["id"] != awaited and not deadline.passed():

@@ -1,4 +1,4 @@
-"""Edits by `config set` and `config unset`, which are deliberate whatever the age of the file."""
+"""Marks edits by `config set` and `config unset` as deliberate, even if the file is outdated."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from sage_cluster.errors import ConfigError
 
 @contextmanager
 def explicit_edit(file: ConfigManager, dotted_key: str) -> Iterator[list[Key]]:
-    """Let the values that the body changes, and the named one, override the cluster's. The list receives their keys."""
+    """Make the named key, and values changed in the block, override the cluster's. Yields a list for their keys."""
     shared, name, before = SharedConfig(file), dotted_key.replace("work.jobs.", f"{JOB}.", 1), None
     with suppress(ConfigError):  # the edit may repair the file
         before = shared.compare().own

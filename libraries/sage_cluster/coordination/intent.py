@@ -20,11 +20,11 @@ from sage_cluster.state.writing import identity
 
 Entry = tuple[int, int, str, str]
 PAUSED = "paused"
-"""Since when repairs are paused."""
+"""Key for the time at which repairs were paused."""
 MOVED = "moved to"
 """The host that has replaced this cluster's head."""
 FORMER_HEAD = "former head "
-"""With a host: the SSH port of a replaced head that has not been stopped yet."""
+"""Key prefix, followed by a host. The value is the SSH port of a replaced head that is not yet stopped."""
 UNFINISHED = "unfinished"
 """The operations that have not ended; see `sage_cluster.coordination.unfinished`."""
 WORK = "work"
@@ -64,7 +64,7 @@ class Intent:
 
     @property
     def stopped_at(self) -> int:
-        """The clock of the stop of the whole cluster; 0 after a start, and within a restart or a move."""
+        """The clock of the last whole-cluster stop; 0 after a start, and during a restart or a move."""
         return 0 if self.wanted or self.value(MOVED) or self.value(UNFINISHED) else self.version(ALL)[0]
 
     @cached_property
@@ -79,7 +79,7 @@ class Intent:
 class EntryCache:
     """A controller's copy of entries, by cluster, in a private file that its processes share.
 
-    It also carries what no witness could be told yet. When the file cannot be written, this process remembers.
+    It also holds entries not yet sent to any witness. If the file cannot be written, they are kept in memory.
     """
 
     def __init__(self, path: Path) -> None:
@@ -151,7 +151,7 @@ class IntentCache(EntryCache):
         self._membership = Membership(config_path)
 
     def learn(self, cluster: str, entries: Mapping[str, Entry]) -> None:
-        """Keep what witnesses know, and let the wanted nodes follow whatever of it is new."""
+        """Merge the witnesses' entries, and update the wanted nodes from the new ones."""
         self.add(cluster, entries, self._follow)
 
     def _follow(self, before: Intent, now: Intent) -> None:

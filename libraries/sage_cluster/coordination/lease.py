@@ -1,4 +1,4 @@
-"""One holding of a lease on the witnesses: take it, renew it, release it. Every request also exchanges the record."""
+"""Takes, renews and releases a lease on the witnesses. Every request also exchanges the cluster's record."""
 
 from __future__ import annotations
 
@@ -28,18 +28,18 @@ from sage_cluster.state.holder import myself, start_of
 OPERATION = "operation"
 SUPERVISOR = "supervisor"
 RENEWALS = 4
-"""Within ``cluster.lease_timeout``."""
+"""Renewals per ``cluster.lease_timeout``."""
 RELEASE_SECONDS = 3.0
 
 
 def this_machine() -> str:
-    """Equal for processes that see each other's pids. Host names are not unique enough for that."""
+    """An id shared by processes that see each other's pids. Host names are not unique enough for that."""
     boot = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
     return _digest(f"{boot} {Path('/proc/self/ns/pid').readlink()}")
 
 
 def controller_of(config_path: Path) -> str:
-    """Equal for the processes that share the locks of this configuration file."""
+    """An id shared by the processes that use the locks of this configuration file."""
     return _digest(f"{this_machine()} {os.path.realpath(config_path)}")
 
 
@@ -50,24 +50,24 @@ def this_user() -> str:
 
 
 def this_author() -> str:
-    """Who decides, as the intent records it."""
+    """The "user@host" that the intent records as the author of a decision."""
     return f"{this_user()}@{socket.gethostname()}"
 
 
 def describe(holder: LeaseHolder) -> str:
-    """Its user, host and process, for a message."""
+    """The holder's process, host and user, for a message."""
     return f"process {holder['pid']} on {holder['host']} (user {holder['user']})"
 
 
 def has_ended(holder: LeaseHolder) -> bool:
-    """Whether it was a process of this machine, and is gone."""
+    """Whether the holder was a process on this machine and has exited."""
     return holder["machine"] == this_machine() and holder["start"] != start_of(holder["pid"])
 
 
 class Lease:
     """A lease of the cluster that a configuration describes. ``timeout``: seconds that one request may take.
 
-    A witness that does not answer has no say, so that a stop works on whatever can be reached.
+    A witness that does not answer has no vote, so that a stop works on whatever can be reached.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class Lease:
             **myself(operation),
         }
         self.clock = 0
-        """Above the clock of every earlier holder and entry, once the lease is taken. Unless set, from wall time."""
+        """Logical clock, by default from wall time. Once the lease is taken, it exceeds all earlier clocks."""
         self.note = ""
         """Shown to whoever reads the lease."""
         self.records: dict[str, Record] = {}
@@ -124,7 +124,10 @@ class Lease:
         return any("problem" not in record for record in self.records.values())
 
     def take(self, *, waits: bool = False) -> LeaseHolder | None:
-        """Try to take the lease. Returns the holder in the way, who learns whether this one ``waits``; else None."""
+        """Try to take the lease, and return None on success.
+
+        Otherwise return the current holder, who is told whether this caller ``waits``.
+        """
         with self._guard:
             self._is_released = False
             self.clock = max(self.clock or time.time_ns() // 1_000_000, self._known_clock() + 1)
@@ -143,7 +146,7 @@ class Lease:
             return None
 
     def renew(self, *, awaits_all: bool = False) -> bool:
-        """Renew the lease. False when another holder has had it meanwhile, by most of the witnesses that answer."""
+        """Renew the lease. Returns False if most answering witnesses report another holder since the last renewal."""
         with self._guard:
             self._ask(awaited=None if awaits_all else set(self.records))
             kept, refused = self._with_outcome("kept"), self._with_outcome("refused")
@@ -155,7 +158,7 @@ class Lease:
             )
 
     def release(self) -> None:
-        """Give the lease up. On a witness that does not hear this, it runs out."""
+        """Release the lease. It expires on any witness that misses the request."""
         self._is_released = True
         self._ask(awaited=self._granted & set(self.records), releases=True)
         self._cache.add(self.config.head.host, self.last_entries)

@@ -33,7 +33,7 @@ class Membership:
         self._file: JsonFile[Starts] = JsonFile(path, _parse, {}, "nothing is repaired until a start")
 
     def wanted(self) -> frozenset[str]:
-        """The names; none before the first start."""
+        """The names of the wanted nodes; empty before the first start."""
         return frozenset(self.starts())
 
     def starts(self) -> Starts:
@@ -41,22 +41,22 @@ class Membership:
         return self._file.read()
 
     def want(self, names: Iterable[str]) -> None:
-        """These nodes are to run from now on. Raises ConfigError when that cannot be written."""
+        """Mark these nodes as wanted. Raises ConfigError if the file cannot be written."""
         wanted = dict.fromkeys(names, Start(os.getpid(), time.monotonic()))
         self._file.change(lambda starts: {**starts, **wanted})
 
     def unwant(self, names: Iterable[str]) -> None:
-        """These nodes are not to run any more. Raises ConfigError when that cannot be written."""
+        """Mark these nodes as no longer wanted. Raises ConfigError if the file cannot be written."""
         gone = set(names)
         self._file.change(lambda starts: {name: start for name, start in starts.items() if name not in gone})
 
     def adopt(self, wanted: Iterable[str], unwanted: Callable[[str], bool]) -> None:
-        """Follow what another controller has decided. Raises ConfigError when that cannot be written."""
+        """Apply another controller's decisions. Raises ConfigError if the file cannot be written."""
         started = dict.fromkeys(wanted, Start(0, time.monotonic()))
         self._file.change(lambda starts: {name: s for name, s in starts.items() if not unwanted(name)} | started)
 
     def unwant_all(self) -> None:
-        """No node is to run any more; this needs no room on the disk. Raises ConfigError."""
+        """Mark all nodes as no longer wanted. Works on a full disk. Raises ConfigError."""
         self._file.change(lambda _: {})
 
 

@@ -1,4 +1,4 @@
-"""The edits that a running operation is about to apply. They count only for a controller that repeats it."""
+"""The edits that a running operation is about to apply, kept for any controller that repeats the operation."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ PROPOSAL = "proposal"
 
 @dataclass
 class Comparison:
-    """A file's ``own`` definition against the ``recorded`` one. ``saved`` is the file's time, in milliseconds.
+    """A comparison of a file's ``own`` definition with the ``recorded`` one. ``saved`` is the file's mtime in ms.
 
     The file predates the ``outdated`` keys; the ``uncertain`` ones among them may also have been removed on purpose.
     ``bases`` are the digests to remember for the next comparison.
@@ -152,7 +152,7 @@ class SharedConfig:
         self.copy.add(_edits_of(now.config.head.host), edits)
 
     def disclaim(self, keys: Iterable[Key]) -> None:
-        """Treat the file's values of these keys as no edits."""
+        """Treat the file's values of these keys as unedited."""
         own = self.compare().own
         self._set_bases({key: digest(own.get(key)) for key in keys})
 

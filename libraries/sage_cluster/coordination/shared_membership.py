@@ -1,4 +1,4 @@
-"""The wanted nodes as an operation changes them."""
+"""Records an operation's changes to the wanted nodes."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ ABSENT = digest(None)
 
 @dataclass(frozen=True)
 class Recorded:
-    """A value of the cluster's definition. ``history`` has the digests of its values so far, this one's last."""
+    """A value of the cluster's definition. ``history`` has the digests of its values so far, newest last."""
 
     value: Any
     history: list[str]

@@ -19,7 +19,7 @@ SUPERSEDED = {
     Kind.UNINSTALL: (Kind.INSTALL,),
     Kind.INSTALL: (Kind.UNINSTALL,),
 }
-"""The kinds of interrupted operations that need no repeating once an operation of this kind has ended."""
+"""Maps each kind of operation to the kinds of interrupted operations that it supersedes."""
 
 
 class Unfinished(NamedTuple):

@@ -19,7 +19,7 @@ from sage_cluster.waiting import HEED_SECONDS, Deadline
 
 WORKERS = 2
 GRACE_SECONDS = 0.3
-"""How long the others are waited for once a majority has answered."""
+"""Seconds to wait for the remaining witnesses once a majority has answered."""
 
 
 def witnesses_of(config: Config) -> list[RayNode]:
@@ -41,13 +41,13 @@ def entries_in(records: Iterable[Record], part: Literal["entries", "definition"]
 
 
 def latest_lease(records: Iterable[Record], name: str) -> LeaseState | None:
-    """The lease of this name that is live, or else was renewed last."""
+    """The live lease with this name, or else the most recently renewed one."""
     found = [record["leases"][name] for record in records if name in record["leases"]]
     return min(found, key=lambda lease: (not lease["is_live"], lease["age"]), default=None)
 
 
 class Rounds:
-    """Asks witnesses, each in a thread, so that a silent one delays nothing. Each gets its questions in order."""
+    """Queries witnesses in parallel, so that a silent one delays nothing. Each receives its requests in order."""
 
     def __init__(self) -> None:
         self._turns: Mapping[str, threading.Lock] = defaultdict(threading.Lock)
@@ -59,7 +59,7 @@ class Rounds:
         seconds: float,
         awaited: Collection[str] | None = None,
     ) -> dict[str, Record]:
-        """The records of those that answered, by name.
+        """Query the witnesses, and return the records of those that answered, by name.
 
         It waits up to ``seconds`` for all, or for the ``awaited`` ones, but only briefly once a majority has answered.
         """
@@ -98,7 +98,7 @@ def _ask_one(
     try:
         if turn.acquire(timeout=deadline.left()):
             try:
-                with suppress(SageError):  # whoever works on this node reports that
+                with suppress(SageError):  # the operation's own step on this node reports the error
                     record = question(node)
             finally:
                 turn.release()
