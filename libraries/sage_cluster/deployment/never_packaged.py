@@ -1,5 +1,5 @@
 # ruff: noqa: SIM905 - lists of words read best as text
-"""What never goes into a package: secrets by their usual names and by their content, caches, and data."""
+"""Rules for files that are never packaged: secrets (by name or content), caches and data."""
 
 from __future__ import annotations
 
@@ -42,15 +42,15 @@ DATA_DIRECTORIES = ("data/", "datasets/")
 WORDS = "credential credentials secret secrets password passwords passwd apikey apikeys".split()
 WORDS += "api_key api_keys api-key api-keys access_key access_keys access-key access-keys accesskeys auth_token".split()
 EXACT = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
-"""Secrets by their whole name only: tokenizer.json is not a secret."""
+"""Names that mark a secret only on an exact match: tokenizer.json is not a secret."""
 ENDINGS = "token pat pass pwd creds api_tokens access_tokens auth_tokens secret_key secretkey".split()
 ENDINGS += "apitoken authtoken accesstoken accesskey license_key signing_key encryption_key master_key".split()
-"""Secrets by the end of their name: hf_token.txt is one; token_ids.json and added_tokens.json are not."""
+"""Name endings that mark a secret: hf_token.txt matches; token_ids.json and added_tokens.json do not."""
 STAGES = "prod production live stage staging dev development test testing qa uat ci local private secret".split()
-"""In names of environment files: env.prod, prod-env. A conda environment such as env.yaml is not a secret."""
+"""Stage names in environment files: env.prod, prod-env. A conda file such as env.yaml is not a secret."""
 SUFFIXES = ".json .yaml .yml .ini .toml .txt .cfg .conf .config .env .xml .properties .csv .enc .bak .old .sh".split()
 SOURCES = "!*.py !*.pyi !*.pyx !*.pxd !*.c !*.h !*.cpp !*.rs !*.go !*.js !*.ts".split()
-"""A module may be called credentials: sources are judged by their content alone."""
+"""Source files are judged only by their content, because a module may be named credentials."""
 
 _ENV_ENDS = ["", ".local", ".txt", ".sh", ".bak"]
 _NAMES = [
@@ -70,7 +70,7 @@ _NAMES = [
 
 _BEGIN = rb"-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY(?: BLOCK)?-----"
 _KEY = re.compile(
-    # What follows must look like a key: sources that read keys have the line alone.
+    # Key data must follow, because source code that reads keys contains the header line alone.
     rb"%b(?:[\s\"'+,|>]|\\[nr]|[\w-]+: [^\n]*\n)*[A-Za-z0-9+/=]{24}" % _BEGIN
     + rb"|PuTTY-User-Key-File-\d: |AGE-SECRET-KEY-1[0-9A-Z]{20}"
 )
@@ -85,22 +85,22 @@ _TOKEN = re.compile(
 _NEEDED_FOR_A_BUILD = (*(pattern.removeprefix("!*") for pattern in SOURCES), ".md", ".rst", "pyproject.toml")
 _TOKEN_FILE_BYTES = 1 << 16
 _MIN_DIFFERENT_CHARACTERS = 12
-"""A placeholder such as hf_xxxx... has fewer."""
+"""Minimum number of distinct characters in a token. A placeholder such as hf_xxxx... has fewer."""
 _CHUNK_BYTES = 1 << 20
 _OVERLAP_BYTES = 1 << 10
 
 
 @cache
 def _patterns(of_directories: bool) -> GitIgnoreSpec:
-    """Compiled when they are first needed: these hundreds of patterns took a quarter of the time to load the managers.
+    """Compile the patterns on first use: doing so on import took a quarter of the managers' load time.
 
-    A directory may be a package, whose name says nothing of what is in it: the names of files are not for directories.
+    File patterns do not apply to directories, because a package's name says nothing about its content.
     """
     return GitIgnoreSpec.from_lines(DIRECTORIES if of_directories else _NAMES)
 
 
 def is_never_packaged(path: str) -> bool:
-    """Whether a path below a source tree is a secret or a cache by its name. A directory's ends with "/".
+    """Whether a path in a source tree names a secret or a cache. Directory paths end with "/".
 
     Case does not matter.
     """
@@ -108,7 +108,7 @@ def is_never_packaged(path: str) -> bool:
 
 
 def is_data(path: str) -> bool:
-    """Whether a path below a source tree is data by its name. A directory's ends with "/"."""
+    """Whether a path in a source tree names data. Directory paths end with "/"."""
     name = path.lower().rpartition("/")[2]
     is_data_file = not name.endswith(_NEEDED_FOR_A_BUILD) and any(fnmatchcase(name, pattern) for pattern in DATA)
     return is_data_file or path.lower() in DATA_DIRECTORIES
@@ -133,7 +133,7 @@ def holds_access_token(path: Path) -> bool:
 
 
 def holds_private_key(path: Path) -> bool:
-    """Whether a private key stands anywhere in the file, in a text of its own or in JSON or source. Raises OSError."""
+    """Whether the file contains a private key, alone or embedded in JSON or source code. Raises OSError."""
     before = b""
     with path.open("rb") as file:
         while chunk := file.read(_CHUNK_BYTES):

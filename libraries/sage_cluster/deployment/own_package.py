@@ -39,7 +39,7 @@ NEEDED = frozenset(
         "typing-extensions",
     ]
 )
-"""Of the distribution's dependencies, those of `sage_cluster` and `sage_cli`."""
+"""The dependencies of the distribution that `sage_cluster` and `sage_cli` need."""
 ENTRY_POINT = "sage_cluster.cli:main"
 SUFFIXES = (".py", ".pyi", ".sh", ".yaml")
 
@@ -60,7 +60,7 @@ def own_package(platform: NodePlatform, settings: DeployConfig) -> Package:
 
 
 def own_wheels(platform: NodePlatform, settings: DeployConfig) -> list[Path]:
-    """No wheel where all dependencies are installed; else all of them, so that Ray's own versions do not matter."""
+    """The dependencies' wheels: none if all are installed, else all, so that Ray's own versions do not matter."""
     declared = {
         normal(one.name): one for one in map(Requirement, requires(sage_cli.DISTRIBUTION) or ()) if not one.marker
     }

@@ -1,4 +1,4 @@
-"""What a deployment sends: files known by their digests, and what must work once they are there."""
+"""A deployment package: its files, identified by digest, and the imports that must work on the node."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ CONTROLLERS_DEPLOY = {"project", "wheels", "cache", "conda_channel", "exclude", 
 
 @dataclass(frozen=True)
 class Package:
-    """A project and what it needs, ready to be sent to nodes of one platform.
+    """A project and its dependencies, ready to be sent to nodes of one platform.
 
-    ``name`` ends with the beginning of the digest of all its files, so the same content has the same name.
-    ``imports`` and ``entry_points`` ("module:attribute") must work on a node before it switches to the release;
-    ``scripts`` are the commands to make there, by name. ``left_out`` is what of the source tree is not in it.
+    ``name`` ends with a prefix of the digest of all its files, so the same content has the same name. ``imports`` and
+    ``entry_points`` ("module:attribute") must work on a node before it switches to the release. ``scripts`` are the
+    commands to create there, by name. ``left_out`` describes the omitted source files.
     """
 
     name: str
@@ -42,7 +42,7 @@ class Package:
         return sum(file.size for file in self.files)
 
     def with_text(self, path: str, text: str) -> Package:
-        """The same package, by the same name, with one file more; such a file belongs to one node only."""
+        """A copy of the package, under the same name, with one extra node-specific file."""
         return replace(self, files=(*self.files, PackageFile.of(path, text.encode())))
 
     def manifest(self) -> Manifest:
@@ -57,7 +57,7 @@ class Package:
 
 
 def make_package(project: Wheel | None, needed: list[Wheel], left_out: tuple[LeftOut, ...] = ()) -> Package:
-    """Put a project's wheel and the wheels it needs together; where two have the same file the project's counts.
+    """Combine a project's wheel with its dependencies' wheels. On a path conflict the project's file wins.
 
     Without a project the package has requirements only.
     """
@@ -80,7 +80,7 @@ def make_package(project: Wheel | None, needed: list[Wheel], left_out: tuple[Lef
 
 
 def node_configuration(config: Mapping[str, Any], node: RayNode) -> str:
-    """The file for a node: the controller's content without its own paths, and in ``node`` which node it is."""
+    """The configuration file for a node: without controller paths, and with a ``node`` section that identifies it."""
     data = without_controllers_paths(config)
     data["node"] = {
         "name": node.name,
@@ -96,7 +96,7 @@ def node_configuration(config: Mapping[str, Any], node: RayNode) -> str:
 
 
 def without_controllers_paths(config: Mapping[str, Any]) -> dict[str, Any]:
-    """A copy of a configuration's content without what names files of the controller."""
+    """A copy of a configuration's content without the keys that name files on the controller."""
     data: dict[str, Any] = _without(config, CONTROLLERS_PATHS)
     if isinstance(data.get("deploy"), dict):
         data["deploy"] = _without(data["deploy"], CONTROLLERS_DEPLOY)

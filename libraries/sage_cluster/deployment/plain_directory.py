@@ -1,4 +1,4 @@
-"""A project that is no installable package: its files are deployed as they are, with its requirements."""
+"""A project that is not an installable package: its files are deployed as they are, with its requirements."""
 
 from __future__ import annotations
 

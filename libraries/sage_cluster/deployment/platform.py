@@ -1,4 +1,4 @@
-"""What a node's Python is: for which platform wheels must be, what is there already, and whether it fits the head's."""
+"""A node's Python platform: its wheel tags, its installed packages, and its compatibility with the head."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class NodePlatform:
 
     @classmethod
     def of(cls, facts: Facts) -> NodePlatform:
-        """From what `sage_cluster.on_node.deploy.facts` found."""
+        """Build the platform from the result of `sage_cluster.on_node.deploy.facts`."""
         installed = {normal(name): version for name, version in facts["installed"]}
         return cls(
             facts["python"], facts["implementation"], facts["machine"], facts["libc"], tuple(sorted(installed.items()))
@@ -72,7 +72,7 @@ class NodePlatform:
 
     def _tags(self) -> list[str]:
         tags = []
-        glibc = re.fullmatch(r"glibc 2\.(\d{1,3})", self.libc)  # each number is a tag: no more digits
+        glibc = re.fullmatch(r"glibc 2\.(\d{1,3})", self.libc)  # limit the digits: each version yields a tag
         if glibc:
             for minor in range(int(glibc[1]), OLDEST_GLIBC - 1, -1):
                 tags.append(f"manylinux_2_{minor}_{self.machine}")
@@ -96,5 +96,5 @@ def check_versions(node: str, here: NodePlatform, head: str, there: NodePlatform
 
 
 def normal(name: str) -> str:
-    """A distribution's name as the packaging rules compare it."""
+    """Normalise a distribution's name by the packaging rules."""
     return re.sub(r"[-_.]+", "-", name).lower()

@@ -16,7 +16,7 @@ from sage_cluster.errors import DeploymentError
 
 FILE_SUFFIXES = (".txt", ".in", *SUFFIXES)
 UNSUPPORTED_FILES = ("setup.py", "setup.cfg", "pipfile", "environment.yml", "environment.yaml")
-"""These are valid package names too, which strangers may own."""
+"""File names to reject. They are also valid package names, which strangers may own."""
 _OWN_PROJECT = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
 _INCLUDE = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
 _INDEX_OPTION = re.compile(r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*")

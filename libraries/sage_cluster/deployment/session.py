@@ -36,7 +36,7 @@ SILENCE_SECONDS = 12.0  # a node that works sends a heartbeat every two seconds
 POLL_SECONDS = 0.5
 FINAL_OUTPUT_SECONDS = 2.0
 BATCH_BYTES = 1 << 16
-"""Messages are sent together: a packet of SSH for each took more time than their bytes."""
+"""Batch size for messages. One SSH packet per message cost more time than the data itself."""
 Spec = TypeVar("Spec", bound=Mapping[str, object])
 Answer = TypeVar("Answer")
 
@@ -48,12 +48,15 @@ class DeploymentNodes:
         self._pool = pool
 
     def facts(self, node: RayNode) -> Facts:
-        """The Python that has Ray there."""
+        """Query the Python in which the node's Ray is installed."""
         with self.begin(node, keep=0, timeout=FACTS_SECONDS, dry_run=True) as session:
             return session.facts()
 
     def begin(self, node: RayNode, *, keep: int, timeout: float, dry_run: bool = False) -> NodeSession[Deployed]:
-        """Begin a deployment: the node has told its facts, and awaits a package. Give it to `deploy`, or close it."""
+        """Open a session, read the node's facts, and leave it waiting for a package.
+
+        Pass it to `deploy`, or close it.
+        """
         spec: DeploySpec = {**node.spec, "keep": keep, "dry_run": dry_run, "timeout": timeout}
         with ExitStack() as failing:
             session = failing.enter_context(NodeSession(self._pool, node, deploy, spec, FACTS_SECONDS))
@@ -141,12 +144,12 @@ class NodeSession(Generic[Answer]):
             self._pool.drop(self._node.target)
 
     def allow(self, timeout: float) -> None:
-        """Let it take ``timeout`` seconds from now on."""
+        """Reset the deadline to ``timeout`` seconds from now."""
         self._timeout = timeout
         self._deadline = Deadline(timeout)
 
     def send(self, message: DeployOrder) -> None:
-        """Send a message, at the latest when one is awaited."""
+        """Queue a message. It is sent before the next read at the latest."""
         self.write(f"{json.dumps(message)}\n".encode())
 
     def write(self, data: bytes) -> None:
@@ -157,7 +160,7 @@ class NodeSession(Generic[Answer]):
             self.flush()
 
     def facts(self) -> Facts:
-        """The Python that has Ray there, once it is known."""
+        """Wait for the facts about the Python in which the node's Ray is installed."""
         while self._facts is None:
             self._read()
         return self._facts
@@ -176,13 +179,13 @@ class NodeSession(Generic[Answer]):
         return self._lacking
 
     def is_ready(self) -> bool:
-        """Whether a release works and waits for the switch; False at the command's end, when there is none to make."""
+        """Wait until a tested release is ready for the switch. Returns False if the command ends without one."""
         while not self._ready and self._answer is None:
             self._read()
         return self._ready
 
     def switch(self) -> Answer:
-        """Let the node switch to the release that waits for it, if one does. The command's answer."""
+        """Switch to the ready release, if there is one, and return the command's answer."""
         if self.is_ready():
             self.send({"switch": True})
         return self.answer()
@@ -193,7 +196,7 @@ class NodeSession(Generic[Answer]):
         return self._answer
 
     def flush(self) -> None:
-        """Let nothing that was given to `send` wait. Raises CommandTimeoutError, ConnectionLostError, NodeError."""
+        """Send all buffered data. Raises CommandTimeoutError, ConnectionLostError, NodeError."""
         if not self._unsent:
             return
         if self._deadline.passed():

@@ -144,7 +144,7 @@ def too_large(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
 
 
 def _largest_parts(sizes: dict[str, int]) -> list[tuple[str, int]]:
-    """Return the deepest files and directories that each have a notable share of the total, or else the top ones."""
+    """Return the deepest paths that each hold a notable share of the total size, or else the top-level paths."""
     totals = Counter(sizes)
     for name, size in sizes.items():
         totals.update({f"{parent}/": size for parent in Path(name).parents[:-1]})

@@ -16,7 +16,7 @@ TIMEOUT_SECONDS = 900.0
 OUTPUT_LINES = 15
 PIP = (sys.executable, "-m", "pip", "--no-input", "--disable-pip-version-check")
 launch: Callable[..., subprocess.CompletedProcess[str]] = subprocess.run
-"""A lab replaces it, because its controller runs in a network without package indexes."""
+"""The function that runs a tool. A lab replaces it, because its controller's network has no package indexes."""
 
 
 def run_tool(argv: Sequence[str], environ: Mapping[str, str], task: str, fix: str) -> subprocess.CompletedProcess[str]:

@@ -67,7 +67,7 @@ class FileRange:
 class PackageFile:
     """A file of a release: its path there, its SHA-256, its size in bytes.
 
-    ``chunks`` gives what is sent of it, ``packed`` bytes in all, piece by piece: as it is, or ``deflated``.
+    ``chunks`` yields the data to send, either raw or ``deflated``. ``packed`` is that data's total size.
     """
 
     path: str
@@ -100,9 +100,9 @@ class PackageFile:
 
 @dataclass(frozen=True)
 class Wheel:
-    """What a wheel contains. ``imports``: its top-level modules; ``scripts``: its commands, "module:function" each.
+    """A wheel's content. ``imports``: its top-level modules; ``scripts``: its commands, each "module:function".
 
-    ``requires`` is all that decides what it needs beside itself: its tags, its Python and its requirements.
+    ``requires`` has everything that determines its dependencies: its tags, Python version and requirements.
     """
 
     path: Path
@@ -193,7 +193,7 @@ def _digest(archive: zipfile.ZipFile, info: zipfile.ZipInfo, method: str) -> byt
 
 
 def _target(path: Path, name: str) -> str:
-    """Where a member belongs in a release: below site/, bin/ or data/."""
+    """A wheel member's path in a release: below site/, bin/ or data/."""
     parts = PurePosixPath(name).parts
     if name.startswith("/") or ".." in parts or "\\" in name or "\0" in name or not parts:
         raise _damaged(path, f"'{name}' would lie outside of the release")
@@ -222,7 +222,7 @@ def _requires(path: Path, archive: zipfile.ZipFile, name: str) -> tuple[str, ...
 
 
 def _entry_points(path: Path, archive: zipfile.ZipFile, name: str) -> tuple[dict[str, str], tuple[str, ...]]:
-    """The commands by name, and all entry points of every group; those that need an extra are not among them."""
+    """The scripts by name, and the entry points of all groups, except those that need an extra."""
     if name not in archive.namelist():
         return {}, ()
     parser = configparser.ConfigParser(delimiters=("=",), interpolation=None, strict=False)

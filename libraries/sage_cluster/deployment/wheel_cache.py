@@ -27,7 +27,7 @@ NOTHING = Requirements()
 
 
 class WheelCache:
-    """Wheels made or fetched, below ``directory``. With ``wheels``, a directory of wheels, pip uses no index.
+    """A cache of built and fetched wheels in ``directory``. Given a ``wheels`` directory, pip uses no index.
 
     The ``replaceable`` packages count as not installed.
     """
@@ -52,7 +52,8 @@ class WheelCache:
             def build(directory: Path) -> None:
                 self._pip(["wheel", "--no-deps", "--wheel-dir", str(directory), stage], f"build {tree.root}")
 
-            # By the copy, which is what is built: the tree itself may change meanwhile. An extension fits one Python.
+            # Key on the copy that is built, since the tree may change, and on the Python, since extensions depend on
+            # it.
             key = f"{sys.implementation.cache_tag}-{replace(tree, root=Path(stage)).digest()}"
             directory = self._entry("built", key, build)
         wheels = list(directory.glob("*.whl"))
@@ -67,15 +68,15 @@ class WheelCache:
     def needed_by(self, wheel: Wheel | None, platform: NodePlatform, more: Requirements = NOTHING) -> list[Path]:
         """The wheels that a wheel and ``more`` need on a platform, beyond those installed. Raises DeploymentError.
 
-        What is installed stays as it is, since Ray itself runs with it: a project that needs another version of it
-        is refused here, rather than breaking Ray on the node. While its requirements are the same, so is the answer.
+        Installed packages stay unchanged, since Ray runs with them: a project that needs another version is refused
+        here, rather than breaking Ray on the node. The result is cached while the requirements stay the same.
         """
         project = normal(wheel.name) if wheel else ""
         kept = tuple(one for one in platform.installed if one[0] not in {*self._replaceable, project})
         platform = replace(platform, installed=kept)
         wanted = f"{wheel.name}{wheel.requires}" if wheel else ""
         wanted += str(more) if more.specifiers else ""
-        # With the resolver's name, as earlier releases have cached answers for the controller's platform.
+        # The key names the resolver, because earlier releases cached results for the controller's platform.
         key = hashlib.sha256(f"uv{wanted}{platform}{self._offered()}".encode()).hexdigest()
 
         def fetch(directory: Path) -> None:
@@ -118,7 +119,7 @@ class WheelCache:
         return place
 
     def _offered(self) -> str:
-        """The wheels on offer, by name, size and time of change: with others the answer may be another one."""
+        """The name, size and mtime of each local wheel. They are part of the cache key, as they affect the result."""
         if not self._wheels:
             return ""
         found = sorted((one.name, one.stat()) for one in self._wheels.glob("*.whl"))
