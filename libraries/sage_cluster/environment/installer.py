@@ -51,7 +51,7 @@ class Installer:
         return False
 
     def requested(self, *, records: bool = True) -> str:
-        """The name of the environment that the configuration asks for. It is resolved unless the cluster has one."""
+        """The name of the configured environment. A new one is resolved unless the cluster has a matching one."""
         config = self._context.config.load()
         if not (versions := requested_versions(config)):
             return UNMANAGED
@@ -102,7 +102,7 @@ class Installer:
     def _locks(self) -> dict[tuple[str, ...], Lock]:
         locks = {}
         for key, value in self._context.config.compare().environments.items():
-            with suppress(ValueError):  # dropped, or no lock
+            with suppress(ValueError):  # the entry was removed, or is not a lock
                 locks[key] = Lock.model_validate(value)
         return locks
 

@@ -13,7 +13,7 @@ from sage_cluster.errors import NodeError
 
 SUBDIRS = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 GLIBCS = (28, 17)
-"""The minor versions that conda-forge and most wheels are built for."""
+"""The minor glibc versions that conda-forge and most wheels are built for."""
 # Locks come back from the nodes, so they can name no URL and no other directory.
 Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 Version = Annotated[str, Field(pattern=r"^[0-9]+(\.[0-9]+)+$")]
@@ -56,7 +56,7 @@ class Lock(BaseModel, frozen=True):
 
     @property
     def name(self) -> str:
-        """The name of the environment whose first lock this is."""
+        """The environment's name, derived from its first lock."""
         digest = hashlib.sha256(self.model_dump_json().encode()).hexdigest()
         return f"python{self.python}-ray{self.ray}-{digest[:6]}"
 

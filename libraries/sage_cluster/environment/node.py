@@ -45,7 +45,7 @@ class NodeEnvironment:
         self._home = node.spec["sage_home"].removesuffix(f"/environments/{node.spec.get('environment')}")
 
     def inspect(self) -> Inspection:
-        """Look at the node without changing it. Raises NodeError for an unsupported one."""
+        """Inspect the node without changing it. Raises NodeError for an unsupported one."""
         node = self._node
         if node.spec.get("needs_mark"):  # only the node's program can tell whether the machine is a member
             self._context.nodes.probe(node)
@@ -80,7 +80,7 @@ class NodeEnvironment:
         self._run("install", state.platform.machine, *(path.name for path in packages))
 
     def activate(self, previous: str) -> None:
-        """Link it as ``current``, and remove the unused environments except the ``previous`` one."""
+        """Link the environment as ``current``, and remove the unused environments except the ``previous`` one."""
         self._run("activate", previous)
 
     def _stream(self, packages: Mapping[Path, str]) -> Iterator[bytes]:

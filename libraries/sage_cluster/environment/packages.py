@@ -38,7 +38,7 @@ class Packages:
         self._wheels = WheelCache(self._cache, self._offline)
 
     def lock(self, python: str, ray: str, platform: Platform) -> Lock:
-        """Choose the files for these versions, once."""
+        """Resolve the files for these versions, and cache the result."""
         file = self._cache / f"locks/python{python}-ray{ray}-{platform}.json"
         with suppress(OSError, ValueError):
             return Lock.model_validate_json(file.read_bytes())
