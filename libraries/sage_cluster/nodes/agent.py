@@ -48,17 +48,17 @@ Spec = TypeVar("Spec", bound=protocol.NodeSpec)
 Answer = TypeVar("Answer")
 log = logging.getLogger(__name__)
 ASKED_AT_ONCE = 250
-"""Raylets in one command, which is one argument of the login shell: Linux allows it 128 KiB, each takes 200 to 300."""
+"""Maximum raylets per command. Each takes 200 to 300 bytes of one shell argument, which Linux limits to 128 KiB."""
 SILENT_HEARTBEATS = 10
 SILENCE_SECONDS = 20.0
-"""A watch ends after this much silence of its controller, and at least so many heartbeats."""
+"""A watch ends when its controller is silent for this long, and for at least SILENT_HEARTBEATS heartbeats."""
 REPEATED = f"{ANSWER}{new_nonce()}"
 KEPT_SECONDS = 3.0
-"""A node that is probed again and again starts one Python for it, which ends when nobody has asked for so long."""
+"""Idle timeout of the Python process that a node keeps running for repeated probes."""
 
 
 class Versions(Protocol):
-    """The source of the versions by which a node orders starts and stops."""
+    """Provides the version numbers that a node uses to order starts and stops."""
 
     @property
     def is_repairing(self) -> bool:
@@ -110,7 +110,7 @@ class RayNodes:
         return self._call_with_env(node, start, spec, _start_seconds(spec), _auth_token(node))
 
     def hold_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.Started]:
-        """Let a worker prepare its start, which takes up to ``timeout`` seconds, as does the wait for its release."""
+        """Let a worker prepare its start. ``timeout`` applies separately to the start and to the wait for release."""
         spec = self._start_spec(node, StartRequest(), timeout)
         held = PromptedCall(self._pool, node, held_start, spec, 2 * _start_seconds(spec))
         held.send(f"{json.dumps(spec['env'])}\n")
@@ -131,7 +131,7 @@ class RayNodes:
     def start_head(
         self, node: RayNode, request: StartRequest, timeout: float, on_stage: Callable[[str], None] | None = None
     ) -> protocol.HeadStarted:
-        """As `start`, for the head, and query Ray and the dashboard; all within ``timeout`` seconds.
+        """Start the head, then query Ray and the dashboard, all within ``timeout`` seconds.
 
         ``on_stage`` is called with each stage that the start announces.
         """
@@ -174,7 +174,7 @@ class RayNodes:
         """The nodes that Ray knows, queried on the head at its own ``address``.
 
         Waits up to ``timeout`` seconds until those that ``joined`` are ALIVE, and reports which of them the head does
-        not reach; the last answer is returned either way. Many are asked for in parts, each with that time.
+        not reach; the last answer is returned either way. A long list is queried in batches, each with that timeout.
         """
         nodes: list[protocol.RayRow] = []
         blocked: dict[str, str] = {}
@@ -213,7 +213,7 @@ class RayNodes:
         except NodeError:
             return  # it does not run
         if there:
-            # Not as an answer of the node's program, which is logged. Login scripts may print before it.
+            # Fetched with cat, because answers of the node's program are logged. Login scripts may print before it.
             done = self._pool.run(head.target, ["sh", "-c", 'echo && cat -- "$0"', there])
             if not done.returncode:
                 read_or_make(Path(head.auth_token_path), done.stdout.rpartition("\n")[2])
@@ -253,14 +253,14 @@ class RayNodes:
     def follow_log(
         self, node: RayNode, log: str, on_output: Callable[[str], None], seconds: float, lines: int, containing: str
     ) -> None:
-        """Pass on the last ``lines`` of a log there, as `read_log`, then all that is written after them.
+        """Pass the last ``lines`` of a node's log to ``on_output``, then follow the log.
 
-        After a restart of Ray it is that of the new session.
+        After Ray restarts, it follows the new session's log.
         """
         last = self.read_log(node, log, lines, containing)
         if last["text"]:
             on_output(last["text"])
-        # By inotify, tail would watch the directory of the session that ended, which is moved away.
+        # With inotify, tail would watch the directory of the session that ended, which is moved away.
         follow = ["tail", "---disable-inotify", "-s0.5", "-c", f"+{last['size'] + 1}", "-F", last["latest"]]
         with suppress(CommandTimeoutError):
             self._pool.run(node.target, follow, timeout=seconds, on_output=lambda text: on_output(printable(text)))
@@ -275,11 +275,11 @@ class RayNodes:
         self._pool.drop(node.target)
 
     def sshd_refuses(self, node: RayNode, timeout: float) -> bool:
-        """Whether its sshd takes no new connection; tried for up to ``timeout`` seconds."""
+        """Whether the node's sshd refuses new connections; tried for up to ``timeout`` seconds."""
         return self._pool.connection(node.target).refuses_others(timeout)
 
     def watch(self, node: RayNode) -> WatchStream:
-        """Begin to watch the node. It sends heartbeats, and ends when no line is sent to it any more."""
+        """Start a watch on the node. It sends heartbeats, and ends when the controller stops sending lines."""
         silence = max(SILENCE_SECONDS, SILENT_HEARTBEATS * node.spec["heartbeat_interval"])
         nonce = new_nonce()
         frame = f"{ANSWER}{nonce}"
@@ -321,7 +321,7 @@ class RayNodes:
         stdin: str,
         on_output: Callable[[str], None] | None = None,
     ) -> Answer:
-        """As `_call`, for a command that needs ``env``: that precedes ``stdin``."""
+        """Like `_call`, but sends the command's ``env`` on standard input ahead of ``stdin``."""
         if not spec["env"]:
             return self._call(node, command, spec, timeout, stdin, on_output=on_output)
         private = f"{json.dumps(spec['env'])}\n{stdin}\n"

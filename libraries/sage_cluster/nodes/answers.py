@@ -46,7 +46,7 @@ def find_answer(output: str, nonce: str) -> str | None:
 
 
 def messages_to(receiver: Callable[[str], None], frame: str) -> Callable[[str], None]:
-    """A reader of a command's output, piece by piece, that passes on each short message after this frame."""
+    """Return a callback that takes chunks of output and passes each message after ``frame`` to ``receiver``."""
     rest = ""
 
     def read(piece: str) -> None:
@@ -78,7 +78,7 @@ def answer_of(command: Callable[[Spec], Answer], text: str, where: str) -> Answe
 
 
 def checked(kind: Any, text: str, where: str) -> Any:  # noqa: ANN401 - a TypedDict, or a union of them
-    """The JSON of the node ``where``, checked to be of this kind, its texts `printable`. Raises NodeError."""
+    """Parse a node's JSON, validate it against ``kind``, and make its strings `printable`. Raises NodeError."""
     try:
         answer = _adapter(kind).validate_json(text, strict=True)
     except ValidationError as error:
@@ -89,7 +89,7 @@ def checked(kind: Any, text: str, where: str) -> Any:  # noqa: ANN401 - a TypedD
             where=where,
             fix="check which program python_path runs there, then try again",
         ) from error
-    # Most have neither a control character nor an escape that could be one.
+    # Fast path: most answers contain no control character, literal or escaped.
     return answer if text.isprintable() and "\\" not in text else _printable(answer)
 
 
@@ -125,13 +125,13 @@ class WatchStream:
         self._stream.send(lines)
 
     def listen(self, listener: Callable[[], float]) -> threading.Thread:
-        """As `SshStream.listen`."""
+        """Register a listener; see `SshStream.listen`."""
         return self._stream.listen(listener)
 
     def messages(self) -> Iterator[protocol.WatchMessage]:
-        """What came by now, perhaps nothing.
+        """Yield the messages received so far, if any.
 
-        What login scripts print is skipped. Raises ConnectionLostError at the end, NodeError for a wrong message.
+        Output of login scripts is skipped. Raises ConnectionLostError at the end, NodeError for a wrong message.
         """
         while self._stream.has_news():
             for line in self._stream.lines(0):

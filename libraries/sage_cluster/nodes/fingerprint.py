@@ -1,4 +1,4 @@
-"""A fingerprint of the settings that Ray is started with, by which a status finds that a configuration differs."""
+"""A fingerprint of Ray's start settings, which lets a status detect a changed configuration."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ OF_THE_HEAD = ("head_port", "ray_client_server_port", "dashboard", "dashboard_ho
 
 
 def fingerprint(node: RayNode) -> str:
-    """Sixteen bits for each setting: enough to notice a change, too few to reveal a secret in ``env``."""
+    """Hash each setting to 16 bits: enough to notice a change, too few to reveal a secret in ``env``."""
     spec: Any = node.spec
     settings = {key: spec[key] for key in (*OF_EVERY_NODE, *(OF_THE_HEAD if node.role == "head" else ()))}
     settings |= {"keep_workers": spec["gcs_storage"], "auth_token_path": node.auth_token_path is not None}

@@ -1,8 +1,8 @@
-"""What runs on a node: a function of `sage_cluster.on_node` with the modules it needs, as one Python program.
+"""Bundles a function of `sage_cluster.on_node` and the modules it needs into one Python program for a node.
 
-Their source goes to the node's own Python with the command line, so nothing is installed there, and a login script that
-reads standard input takes nothing away. In single quotes the line means the same to every login shell: it is printable
-ASCII, and where shells differ (backslashes, exclamation marks, single quotes) it has none.
+The source travels on the command line, so nothing is installed, and a login script that reads standard input cannot
+consume it. The single-quoted line works in every login shell: it is printable ASCII without the characters that shells
+treat differently (backslashes, exclamation marks, single quotes).
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ ENTRY = main.__name__
 PACKAGE = ENTRY.rpartition(".")[0]
 ANSWER = "sage-cluster-answer:"
 IMPORT = re.compile(rf"^ *from ({re.escape(PACKAGE)}[\w.]*) import (\([^)]*\)|.+)$", re.MULTILINE)
-"""Programs are made in many threads at once, where the ast module of Python 3.11 raises SystemError now and then."""
+"""Matches imports. Python 3.11's ast module sometimes raises SystemError when many threads build programs."""
 FOR_TYPE_CHECKERS = re.compile(r"^from typing import TYPE_CHECKING\n|^if TYPE_CHECKING:\n(?:(?: .*)?\n)+", re.MULTILINE)
-"""It is not sent either, so that a node need not load the module typing."""
+"""Matches code for type checkers. It is stripped, so that a node need not import typing."""
 DOCSTRING = re.compile(r'^(?P<indent> *)"""(?P<text>[A-Z`].*?)"""$', re.MULTILINE | re.DOTALL)
-"""A docstring, or a string that explains a name. It is not sent; the lines keep their numbers."""
+"""Matches docstrings, including those of attributes. They are stripped, preserving line numbers."""
 LOADER = """
 import sys
 from importlib.machinery import ModuleSpec
@@ -43,7 +43,7 @@ import {entry}, {command}
 main, command = sys.modules[{entry!r}], getattr(sys.modules[{command!r}], sys.argv[1])
 main.send(main.run(command, sys.argv[2]), {answer!r} + sys.argv[3])
 """
-"""A module is compiled when it is first imported: a command that does not need it now loses no time by it."""
+"""The loader compiles each module on first import, so unused modules cost no time."""
 OLDEST = (3, 9)
 """The oldest Python that the modules of `sage_cluster.on_node` run on: str.removeprefix is new in it."""
 UNPACK = (
@@ -62,7 +62,7 @@ RUN = (
     'command -v "$python" >/dev/null && exec "$python" -I -S -c "$program" "$command" "$spec" "$nonce"; '
     f'done; echo "{NO_PYTHON}: $*" >&2; exit 127'
 )
-"""For `sh`: the first Python that exists runs the program."""
+"""A `sh` script that runs the program with the first Python that exists."""
 DIFFERS = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 """JSON escapes for characters that some shells interpret even in single quotes."""
 
@@ -70,7 +70,7 @@ DIFFERS = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 def command_line(
     pythons: Sequence[str], command: Callable[..., object], spec: Mapping[str, object], nonce: str
 ) -> list[str]:
-    """The command that runs a function by the first of the ``pythons`` there. Its answer follows ANSWER and nonce.
+    """The command that runs a function with the first existing Python. Its answer follows ANSWER and the nonce.
 
     The specification's ``env`` is left out: it may hold secrets.
     """

@@ -1,4 +1,4 @@
-"""A node's program that asks for its input itself, after the login script has ended, and may be sent more later."""
+"""Runs a node program that prompts for its input after the login script has ended, and accepts more later."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ Answer = TypeVar("Answer")
 
 
 class PromptedCall(Generic[Answer]):
-    """It is running and has asked for its ``env``; the node ends it after ``timeout`` seconds. Close it when done."""
+    """A running command that has prompted for its ``env``.
+
+    The node ends it after ``timeout`` seconds. Close it when done.
+    """
 
     def __init__(
         self, pool: SshPool, node: RayNode, command: Callable[[Any], Answer], spec: Mapping[str, object], timeout: float
@@ -31,11 +34,11 @@ class PromptedCall(Generic[Answer]):
         self._stream = pool.stream(node.target, bounded, prompt)
 
     def send(self, lines: str) -> None:
-        """Raises ConnectionLostError."""
+        """Send input to the command. Raises ConnectionLostError."""
         self._stream.send(lines)
 
     def answer(self, timeout: float) -> Answer:
-        """Raises CommandTimeoutError, ConnectionLostError, NodeError."""
+        """Wait for the command's answer. Raises CommandTimeoutError, ConnectionLostError, NodeError."""
         deadline = Deadline(timeout)
         while not deadline.passed():
             for line in self._stream.lines(deadline.left()):

@@ -14,7 +14,7 @@ from sage_cluster.on_node.protocol import NodeSpec, Role
 from sage_cluster.ssh.target import Target
 
 KEPT_LOGS = 12
-"""Sessions. A repair that fails leaves two, and five are tried: those of the crash itself have to outlive them."""
+"""Sessions whose logs are kept. The crash's own logs must outlive five failed repairs of two sessions each."""
 SAGE_HOME = "~/.sage"
 PEERS = 5
 DEFAULT_CHECK = HealthCheck()
@@ -51,20 +51,20 @@ def head_at(config: Config, host: str, port: int) -> RayNode:
 
 
 def marking(node: RayNode, head: str) -> RayNode:
-    """A copy of a node, any request to which marks its machine as a member of this head's cluster."""
+    """A copy of a node whose requests also mark its machine as a member of this head's cluster."""
     return replace(node, spec={**node.spec, "next_cluster": head})
 
 
 def peers_of(config: Config) -> list[str]:
-    """The hosts of some workers, by which the head finds the address at which others reach it."""
+    """A few worker hosts, which the head uses to find its own reachable address."""
     return [worker.host for worker in config.workers if not is_loopback(worker.host)][:PEERS]
 
 
 def worker_node(config: Config, worker: Worker, *, beside: Sequence[Worker] = ()) -> RayNode:
-    """A worker, configured or not, with the settings that hold for it. ``beside``: those that are added with it.
+    """A worker, configured or not, with its effective settings. ``beside`` lists the workers added with it.
 
-    Its name is the configuration's, see `Config.worker_names`: it does not change when another worker is added.
-    Raises ConfigError where several workers are meant, or a new one's name is taken.
+    Its name is the configuration's, see `Config.worker_names`: it does not change when another worker is added. Raises
+    ConfigError if several workers match, or a new one's name is taken.
     """
     worker = config.configured(worker)
     return _worker_node(config, worker, config.name_of(worker, beside=beside))
@@ -168,13 +168,13 @@ def _use_environment(spec: NodeSpec, name: str) -> None:
 
 
 def _former_temp_dir(role: Role, name: str, place: tuple[str, int], settings: NodeSettings) -> str:
-    """Empty for a node with a directory or a name of its own, which the first release could not give."""
+    """The first release's default temp_dir; empty for a custom directory, or a custom name, which it lacked."""
     is_named_by_place = name in (place[0], f"{place[0]}:{place[1]}")
     return FORMER_TEMP_DIRS[role] if is_named_by_place and "temp_dir" not in settings.model_fields_set else ""
 
 
 def _pythons(settings: NodeSettings) -> list[str]:
-    """The Pythons that may run our programs there, the first that exists does: Ray's own, which is new enough."""
+    """Candidate interpreters for node programs; the first existing one is used. Ray's own is always new enough."""
     pythons = [settings.python_path] if settings.python_path else []
     if settings.ray_command and "/" in settings.ray_command:
         pythons.append(settings.ray_command.rpartition("/")[0] + "/python3")

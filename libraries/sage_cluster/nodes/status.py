@@ -28,12 +28,12 @@ def probe_or_error(nodes: RayNodes, node: RayNode) -> Probe | SageError:
 
 
 def query_all(nodes: RayNodes, config: Config) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayRow]]:
-    """Query every node at once: the head's status, the workers' in the order of the file, and Ray's rows."""
+    """Query every node in parallel: the head's status, the workers' in the order of the file, and Ray's rows."""
     return statuses_of(probe_all(nodes, config))
 
 
 def probe_all(nodes: RayNodes, config: Config) -> Probes:
-    """Query every node at once: the head first, then the workers in the order of the file."""
+    """Query every node in parallel: the head first, then the workers in the order of the file."""
     return fan_out([head_node(config), *worker_nodes(config)], nodes.probe, config.ssh.max_connections)
 
 
@@ -46,7 +46,7 @@ def statuses_of(answers: Probes) -> tuple[NodeStatus, tuple[NodeStatus, ...], li
 
 
 class RayRows:
-    """Ray's rows, found at once by node id, or by name those that are ALIVE: the first of each."""
+    """Ray's rows, indexed by node id and, if ALIVE, by name. The first of any duplicates wins."""
 
     def __init__(self, rows: Sequence[RayRow]) -> None:
         self.by_id = {row["node_id"]: row for row in reversed(rows)}
@@ -105,8 +105,8 @@ class UnknownNode:
 def unknown_nodes(rows: Sequence[RayRow], statuses: Sequence[NodeStatus]) -> tuple[UnknownNode, ...]:
     """The nodes that Ray calls ALIVE, without the given ones.
 
-    An entry with a configured name but an unknown node id is that node's dead raylet, which Ray has not noticed yet;
-    unless that node runs at another address: then it is on the machine that had the name before.
+    An entry with a configured name but an unknown node id is that node's dead raylet, which Ray has not noticed yet. If
+    the node runs at another address, however, the entry belongs to the machine that had the name before.
     """
     ids = {status.node_id for status in statuses}
     addresses = {status.name: status.address for status in statuses}
