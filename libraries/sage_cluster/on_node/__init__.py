@@ -1,1 +1,1 @@
-"""What runs on a node: standard library only, sent there over SSH, so that nothing needs to be installed first."""
+"""Code that runs on nodes. It is sent over SSH and uses only the standard library, so nothing is installed."""

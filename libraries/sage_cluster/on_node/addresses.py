@@ -32,7 +32,7 @@ def address_here(spec: StartSpec) -> str:
 
 
 def address_warnings(spec: StartSpec, address: str) -> list[str]:
-    """Warn if the head uses another ``address`` than the one that its name stands for."""
+    """Warn if the head's ``address`` differs from the one that its name resolves to."""
     named = _resolved(spec["head_host"]) if spec["role"] == "head" and not spec["bind_host"] else ""
     if named in ("", address):
         return []
@@ -104,7 +104,7 @@ def _resolved(host: str) -> str:
 
 
 def _head_address(spec: StartSpec) -> str:
-    """The first usable one of: its configured name, the address that SSH reached, its routes, the loopback."""
+    """The head's first usable address: from its configured name, the SSH connection, its routes, or the loopback."""
     named = _resolved(spec["bind_host"] or spec["head_host"])
     if named and (spec["bind_host"] or leads_here(spec, named)):
         return named

@@ -41,12 +41,12 @@ LISTEN_FILE, RUNTIME_ENV_FILE = "dashboard_agent_listen_port", "runtime_env_agen
 
 
 def is_affected(ray_version: str) -> bool:
-    """Whether the raylet of this release waits for port files of the known format; not of an unknown release."""
+    """Whether this release's raylet waits for port files of the known format. False for an unknown release."""
     return OLDEST <= minor_release(ray_version) <= NEWEST
 
 
 def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collection[int] = ()) -> list[str]:
-    """The arguments of `ray start`, with a free port for each one of the agents that Ray would choose.
+    """The arguments of `ray start`, plus a free port for each agent port that Ray would otherwise choose.
 
     A node gets the same ports at each start while they are free. The arguments stay as they are if too few are free.
     Ports of the processes that are ``ending`` count as free.
@@ -92,7 +92,7 @@ def _port_file(temp_dir: str, raylet: Process, name: str) -> str:
 
 
 def _free_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collection[int]) -> Iterator[int]:
-    """Candidates that are free and not configured for anything else, from a place that differs between nodes."""
+    """Yield free, unreserved ports, starting at an offset that differs between nodes."""
     lowest, highest = (given_port(arguments, option, default) for option, default in WORKER_PORTS.items())
     reserved = {spec["head_port"], spec["dashboard_port"], spec["ray_client_server_port"]}
     reserved |= {given_port(arguments, option) for option in ALL_PORTS}

@@ -67,7 +67,7 @@ try:
 except (click.ClickException, ValueError, AssertionError) as error:
     print("{REFUSED}", *messages or [getattr(error, "format_message", error.__str__)()])
 """
-"""Runs Ray's command up to the creation of its node. Any other failure, as of a changed interface, is no refusal.
+"""Runs `ray start` up to the creation of its node. Unrelated failures, such as a changed API, are ignored.
 
 A Ray that is running frees its memory before the next start, so free memory is not checked then.
 """

@@ -26,7 +26,7 @@ KEY = "cluster.auth_token_path"
 NONE_YET = "none yet"
 """A dry run sends this if the token file is missing. A start would fetch the token, or make one."""
 DEFAULT_SINCE = (2, 61)
-"""From this release on, Ray's programs expect a token unless they are told otherwise."""
+"""The first Ray release whose programs expect a token by default."""
 
 
 class TokenError(CannotError):
@@ -34,7 +34,7 @@ class TokenError(CannotError):
 
 
 def receive_token() -> str:
-    """The token, from standard input, as every user here can read a command line. Raises TokenError without one."""
+    """Read the token from standard input, since any user can see a command line. Raises TokenError without one."""
     token = sys.stdin.readline().strip()
     if not token:
         raise TokenError(
@@ -45,7 +45,7 @@ def receive_token() -> str:
 
 
 def usable_token(environment: RayEnvironment, temp_dir: str, token: str) -> str:
-    """The token; empty where Ray is known to have no token authentication. Any doubt keeps it."""
+    """Return the token, or "" if this Ray is known to lack token authentication."""
     from sage_cluster.on_node.versions import unknown_option
 
     is_lacking = token and not kept_token(temp_dir) and unknown_option(environment, MODE).endswith(" has not")
@@ -101,8 +101,8 @@ def remove_token(temp_dir: str) -> None:
 def ray_environ(temp_dir: str) -> dict[str, str]:
     """The environment variables that tell Ray's programs here whether there is a token, and where.
 
-    Without one it has to be turned off: a head would take the token that a `ray.init()` once left in `~/.ray`, and
-    no worker could join it.
+    Without a token, authentication must be disabled explicitly. Otherwise a head would use the token that a
+    `ray.init()` once left in `~/.ray`, and no worker could join.
     """
     if not kept_token(temp_dir):
         return dict(WITHOUT_TOKEN)
@@ -110,7 +110,7 @@ def ray_environ(temp_dir: str) -> dict[str, str]:
 
 
 def driver_advice(temp_dir: str, ray_version: str) -> str:
-    """The variables without which a driver here cannot join; empty where it needs none, or the release is unknown."""
+    """The variables that a driver on this node needs to join; empty if none are needed or the release is unknown."""
     import shlex
 
     from sage_cluster.on_node.versions import minor_release
@@ -125,7 +125,7 @@ def driver_advice(temp_dir: str, ray_version: str) -> str:
 
 
 def client_environ(spec: NodeSpec) -> Variables:
-    """As `ray_environ`, for a head whose token is configured. Raises TokenError when it was stopped."""
+    """Return `ray_environ` for a head with a configured token. Raises TokenError if the head was stopped."""
     if not kept_token(spec["temp_dir"]) and not session_processes(spec["temp_dir"]):
         raise TokenError("the head was stopped, and its token removed; start the head")
     return {"variables": ray_environ(spec["temp_dir"])}

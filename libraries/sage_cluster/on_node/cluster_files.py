@@ -51,7 +51,7 @@ def write(spec: NodeSpec, name: str, content: dict[str, Any], *, durable: bool =
 
 
 def make_directory(spec: NodeSpec) -> str:
-    """Make the directory, for this user alone; its path. Raises OSError."""
+    """Create the owner-only directory and return its path. Raises OSError."""
     directory = directory_of(spec)
     os.makedirs(directory, mode=0o700, exist_ok=True)
     return directory
@@ -84,7 +84,7 @@ def sync(directory: str) -> None:
 
 
 def names_with(spec: NodeSpec, prefix: str) -> list[str]:
-    """What follows the prefix in the names of the files that have it."""
+    """The file names that start with the prefix, with the prefix removed."""
     try:
         names = os.listdir(directory_of(spec))
     except OSError:

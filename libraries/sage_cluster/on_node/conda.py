@@ -1,4 +1,4 @@
-"""Where a conda environment lies on this node, and what its activation needs."""
+"""Locates a conda environment on this node, and the script that activates it."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ QUERY_SECONDS = 30.0
 def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
     """The directory of an environment, and conda's script that activates it, if there is a conda.
 
-    The usual places come first, since they cost no process. Then a login shell's conda counts, and last conda itself
-    is asked. Raises EnvironmentNotFoundError.
+    The usual locations are tried first, since that needs no subprocess; then a login shell's conda; then conda itself
+    is queried. Raises EnvironmentNotFoundError.
     """
     looked: dict[Path, None] = {}
     roots: list[Path] = []
@@ -34,7 +34,7 @@ def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
             looked[place] = None
             if (place / "bin").is_dir():
                 home = place.absolute()
-                # An environment of micromamba is not for an unrelated conda to activate.
+                # An unrelated conda must not activate a micromamba environment.
                 others = () if home.parent.parent in roots else roots
                 scripts = (root / CONDA_SCRIPT for root in (home, home.parent.parent, *others))
                 return home, next((script for script in scripts if script.is_file()), None)
@@ -44,7 +44,7 @@ def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
 
 
 def variables_of(home: Path) -> dict[str, str]:
-    """What `conda env config vars set` has set."""
+    """The variables set by `conda env config vars set`."""
     with suppress(OSError, ValueError, AttributeError):
         state = json.loads((home / "conda-meta/state").read_text(encoding="utf-8"))
         return {str(name): str(value) for name, value in state.get("env_vars", {}).items()}
@@ -52,7 +52,7 @@ def variables_of(home: Path) -> dict[str, str]:
 
 
 def _searches(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path], list[Path]]]:
-    """The installations, and the places where the environment may be, by ever more expensive means."""
+    """Yield conda installations and candidate environment directories, cheapest search first."""
     if "/" in name:
         yield _roots(environ), [Path(name).expanduser()]
         return
@@ -63,14 +63,14 @@ def _searches(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path
 
 
 def _roots(environ: Mapping[str, str]) -> list[Path]:
-    """Where conda, mamba and micromamba are, or would be."""
+    """Candidate installation directories of conda, mamba and micromamba."""
     active = [Path(conda).resolve().parent.parent] if (conda := _conda_program(environ)) else []
     prefixes = (environ.get("MAMBA_ROOT_PREFIX"), *CONDA_PREFIXES)
     return [*active, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
 
 
 def _places(name: str, environ: Mapping[str, str]) -> list[Path]:
-    """In a directory that a variable names, of an installation, the user's own, or as conda has registered it."""
+    """Candidate environment paths, from variables, installations, the user's home and conda's registry."""
     named = [place for key in ("CONDA_ENVS_PATH", "CONDA_ENVS_DIRS") for place in environ.get(key, "").split(":")]
     places = [Path(place, name).expanduser() for place in named if place]
     places += [root if name == "base" else root / "envs" / name for root in _roots(environ)]

@@ -1,4 +1,4 @@
-"""What keeps this node from running tasks although its raylet answers, and what is likely to do so soon."""
+"""Detects conditions that stop this node from running tasks, now or soon, although its raylet answers."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.sessions import Process
 
 FILES_MISSING = "files missing"
-"""The health of such a raylet."""
+"""The health of a raylet whose sockets or log directory were deleted."""
 SHARED_MEMORY = "/dev/shm"  # noqa: S108 - where Ray keeps its object store
 OOM_KILLS = "session_latest/sage_cluster_oom_kills"
 """The file below temp_dir with the count of OOM kills at Ray's start."""
 LOW_BYTES = 200_000_000
 LOW_SHARE = 0.05
-"""With less of the disk free, Ray refuses to spill objects."""
+"""Fraction of free disk space below which Ray refuses to spill objects."""
 
 
 def has_lost_files(raylet: Process) -> bool:
@@ -90,7 +90,7 @@ def oom_warnings(temp_dir: str) -> list[str]:
 
 
 def warnings_of(spec: NodeSpec, raylet: Process | None) -> list[str]:
-    """Of the disk, and of the object store of the raylet that runs or, without one, would be started."""
+    """Warnings about the disk, and about the object store of the running or planned raylet."""
     found = []
     directory = raylet.options.get("--temp-dir", spec["temp_dir"]) if raylet else spec["temp_dir"]
     free, total = disk_space(directory)

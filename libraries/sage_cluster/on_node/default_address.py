@@ -1,4 +1,4 @@
-"""The file by which `ray.init()` and `ray status` find a cluster without an address, as `ray start --head` leaves it.
+"""The address file of `ray start --head`, which lets `ray.init()` and `ray status` find the cluster.
 
 Ray reads it only from its default directory, and writes it only into the ``temp_dir`` that it was given.
 """
@@ -22,7 +22,7 @@ def address_file() -> Path:
 
 
 def announce(address: str) -> list[str]:
-    """Name this GCS in the file, unless that names another one that runs. Returns a warning when it does not."""
+    """Write this GCS address to the file, unless it names another running GCS. Returns a warning if not written."""
     path, named = address_file(), _named_address()
     advice = f"ray.init() here needs RAY_ADDRESS={address}"
     if named == address:

@@ -34,15 +34,16 @@ ACTIVATE = '. "$0" && conda activate "$1" && shift && exec "$@"'
 ACTIVATE_WITHOUT_CONDA = (
     'for script in "$0"/etc/conda/activate.d/*.sh; do [ -r "$script" ] && . "$script"; done; exec "$@"'
 )
-"""As `conda activate` does; micromamba and pixi environments have no conda."""
+"""Shell code that imitates `conda activate`, because micromamba and pixi environments have no conda."""
 USERS_BIN = "~/.local/bin"
-"""Where `pip install --user`, `uv tool` and `pipx` put programs."""
+"""The directory in which `pip install --user`, `uv tool` and `pipx` put programs."""
 
 
 class RayEnvironment:
-    """How to run Ray here: ``ray`` and ``python`` are paths, ``activate`` precedes a command.
+    """The paths of ``ray`` and ``python`` on this node, and the ``activate`` prefix for commands.
 
-    ``shell_state`` precedes that for Ray itself: the limits, umask and directory after the ``setup_commands``.
+    For Ray itself, the ``shell_state`` prefix comes first. It restores the limits, umask and directory that the
+    ``setup_commands`` set.
     """
 
     def __init__(self, ray: str, python: str, activate: tuple[str, ...], environ: dict[str, str]) -> None:
@@ -71,7 +72,7 @@ def run(
 
 
 def environment_of(spec: NodeSpec) -> RayEnvironment:
-    """As `find_environment`, by a node's specification, and with its ``env``. Raises EnvironmentNotFoundError."""
+    """Call `find_environment` for a node's specification, and add its ``env``. Raises EnvironmentNotFoundError."""
     if "environment" in spec and not (Path(spec["python_path"]).expanduser().parents[1] / ".complete").exists():
         raise EnvironmentNotFoundError(f"{spec['environment']} is not installed here; 'sage-cluster start' installs it")
     commands, network = tuple(spec["setup_commands"]), _network_variables(spec)
@@ -89,12 +90,12 @@ def environment_of(spec: NodeSpec) -> RayEnvironment:
 def find_environment(
     ray_command: str, python_path: str, conda_env: str, setup_commands: tuple[str, ...] = ()
 ) -> RayEnvironment:
-    """Find Ray by what the configuration names; an empty string means "not configured".
+    """Find Ray from the configured settings; an empty string means "not configured".
 
-    ``setup_commands`` are run first, by a login shell, and what they change of the environment holds for all that
-    follows. A conda environment is activated when one is named; an explicit ``ray_command`` still determines which Ray
-    is run, and may have a launcher such as ``uv run``. Where nothing is named, the PATH is searched, then that of a
-    login shell. Raises EnvironmentNotFoundError.
+    ``setup_commands`` are run first, by a login shell, and their changes to the environment are kept. A conda
+    environment is activated when one is named; an explicit ``ray_command`` still determines which Ray is run, and may
+    have a launcher such as ``uv run``. Where nothing is named, the PATH is searched, then that of a login shell. Raises
+    EnvironmentNotFoundError.
     """
     launcher, ray_command = _split_launcher(ray_command)
     environ = login_environ(setup_commands, launcher) if setup_commands or launcher else {}
@@ -128,7 +129,7 @@ def find_environment(
 
 
 def python_of_script(program: str, path: str | None) -> str:
-    """The Python in the first line of a program; nothing when it names another interpreter or none."""
+    """The Python in a script's shebang line; empty if it names another interpreter or none."""
     with Path(program).open("rb") as file:
         line = file.readline(1000).decode(errors="replace")
     interpreter = line[2:].split() if line.startswith("#!") else []
@@ -156,14 +157,14 @@ def _conda(ray_command: str, name: str, environ: Mapping[str, str], path: str) -
 
 
 def _split_launcher(ray_command: str) -> tuple[str, str]:
-    """``uv run ray`` as the launcher and the program; a program alone, even one with a space, has no launcher."""
+    """Split ``uv run ray`` into launcher and program. A plain path, even with a space, has no launcher."""
     launcher, _, program = ray_command.strip().rpartition(" ")
     is_launched = launcher and Path(program).name == "ray" and not Path(ray_command).expanduser().exists()
     return (launcher, program) if is_launched else ("", ray_command)
 
 
 def _expanded(variables: Mapping[str, str], known: Mapping[str, str]) -> dict[str, str]:
-    """With ``$NAME``, ``${NAME}`` and ``~`` replaced as by a shell; ``$$`` is a dollar sign."""
+    """Expand ``$NAME``, ``${NAME}`` and ``~`` as a shell would; ``$$`` is a dollar sign."""
     found: dict[str, str] = {}
 
     def value_of(reference: re.Match[str]) -> str:
@@ -177,7 +178,7 @@ def _expanded(variables: Mapping[str, str], known: Mapping[str, str]) -> dict[st
 
 
 def _beside(python: Path, path: str) -> Path:
-    """The `ray` beside a Python; or where pip puts that of a system's Python, when it is run by this one."""
+    """Find the `ray` next to a Python, or in pip's script directories if its shebang names that Python."""
     if not (python.parent / "ray").exists():
         for ray in (Path(directory).expanduser() / "ray" for directory in (USERS_BIN, "/usr/local/bin")):
             if ray.is_file() and Path(python_of_script(str(ray), path)).resolve() == python.resolve():
@@ -186,7 +187,7 @@ def _beside(python: Path, path: str) -> Path:
 
 
 def _python_of(ray: Path, path: str) -> Path:
-    """The Python that has a `ray`: beside it, or the one that runs it."""
+    """Find the Python for a `ray`: next to it, or in its shebang line."""
     for name in ("python", "python3"):
         if (ray.parent / name).exists():
             return ray.parent / name

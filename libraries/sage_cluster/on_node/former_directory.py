@@ -1,4 +1,4 @@
-"""Finds a Ray that the first release started in its default directory, which is not today's."""
+"""Finds a Ray that still runs in the first release's default directory."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     Spec = TypeVar("Spec", bound=NodeSpec)
 
 CONFIGURED = "configured_temp_dir"
-"""Where a specification keeps its own ``temp_dir`` once that was replaced."""
+"""Specification key that holds the configured ``temp_dir`` after it was replaced."""
 
 
 def with_directory_in_use(spec: Spec) -> Spec:
-    """The specification, with its ``former_temp_dir`` as ``temp_dir`` while its session lies there, running or crashed.
+    """Replace ``temp_dir`` by ``former_temp_dir`` while the latter holds a session, running or crashed.
 
     A stop removes that session, so the next start uses the configured directory. May be applied again, later.
     """

@@ -1,6 +1,6 @@
 """The GCS's table of nodes, read and changed by direct calls; field numbers are those of Ray's gcs.proto.
 
-The calls are Ray's internals and know no TLS, so whoever uses them falls back on Ray's own client.
+The calls are Ray's internals and do not support TLS, so callers fall back on Ray's own client.
 """
 
 from __future__ import annotations

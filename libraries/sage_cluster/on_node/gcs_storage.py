@@ -1,4 +1,4 @@
-"""The GCS's tables on disk, by Ray's RocksDB storage: a new GCS that finds them knows the nodes of the one that died.
+"""Stores the GCS's tables in RocksDB, so that a new GCS knows the nodes of a crashed one.
 
 Ray keeps the session's name beside the tables, so that a head which finds them goes on in the old session.
 """
@@ -17,7 +17,7 @@ from sage_cluster.on_node.versions import unknown_option
 DIRECTORY = "sage_cluster_gcs_storage"
 OPTION = "gcs_storage_path"
 RECONNECT = {"RAY_gcs_rpc_server_reconnect_timeout_s": "600"}
-"""How long workers wait for a head that reboots, as under KubeRay. By Ray's default they end after 60 s."""
+"""The time that workers wait for a rebooting head, as under KubeRay. By default they exit after 60 s."""
 
 
 class StorageNotSupportedError(CannotError):
@@ -25,7 +25,7 @@ class StorageNotSupportedError(CannotError):
 
 
 def remove_storage(temp_dir: str) -> bool:
-    """Remove the tables of this user's GCS. Whether there were any."""
+    """Remove the tables of this user's GCS. Returns whether there were any."""
     directory = state_files.find(temp_dir, DIRECTORY)
     if not directory or not Path(directory).is_dir():
         return False

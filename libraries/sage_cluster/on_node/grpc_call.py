@@ -18,14 +18,14 @@ DATA, HEADERS, RST_STREAM, SETTINGS, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 7, 8
 END_STREAM, END_HEADERS = 1, 4
 FRAME_HEADER, MESSAGE_HEADER = 9, 5
 INITIAL_WINDOW_SIZE, WINDOW = 4, 1 << 30
-"""The window is so large that no reply has to be acknowledged."""
+"""The HTTP/2 window setting, and a size so large that no reply has to be acknowledged."""
 VARINT, LENGTH_DELIMITED = 0, 2
 FIXED_SIZES = {1: 8, 5: 4}
 LOW_BITS, CONTINUES = 0x7F, 0x80
 
 
 def call(address: str, port: int, method: str, request: bytes, timeout: float, token: str = "") -> bytes:
-    """The reply to a short request, over HTTP/2 without TLS, within ``timeout`` seconds.
+    """Send a short request and return the reply, over HTTP/2 without TLS, within ``timeout`` seconds.
 
     Raises socket.timeout, another OSError when the connection fails, and ValueError when the call is rejected.
     """
@@ -55,14 +55,14 @@ def call(address: str, port: int, method: str, request: bytes, timeout: float, t
 
 
 def field(number: int, value: int | bytes) -> bytes:
-    """One field of a message: a number that is not negative, or bytes, text or a message."""
+    """Encode one protobuf field: a non-negative integer, or bytes, text or a message."""
     if isinstance(value, int):
         return _varint(number << 3 | VARINT) + _varint(value)
     return _varint(number << 3 | LENGTH_DELIMITED) + _varint(len(value)) + value
 
 
 class Message:
-    """The fields of a message by their numbers; a missing one has its default. Raises ValueError for other bytes."""
+    """A decoded protobuf message. Missing fields have their defaults. Raises ValueError for malformed input."""
 
     def __init__(self, encoded: bytes) -> None:
         self._integers: dict[int, int] = {}
@@ -101,7 +101,7 @@ class Message:
 
 
 def _read_body(connection: socket.socket, deadline: float) -> bytes:
-    """The response's headers are not decoded: a call that failed has no body."""
+    """Read the response body. The headers are not decoded, since a failed call simply has no body."""
     body = bytearray()
     header = _read(connection, FRAME_HEADER, deadline)
     if header[3] != SETTINGS:

@@ -1,4 +1,4 @@
-"""Before Ray 2.55 a worker ignores ``--temp-dir``, and keeps its session at the path that the head has.
+"""Supports Ray before 2.55, whose workers ignore ``--temp-dir`` and use the head's session path.
 
 The worker's ``temp_dir`` then holds a link to that session, so that its logs are found after a crash too. Nodes on one
 machine share the session; `sage_cluster.on_node.session_files` removes it with the last of them.
@@ -68,7 +68,7 @@ def joining(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
 
 
 def _lock(descriptor: int) -> bool:
-    """Try for the lock; False while another has it. A file system without locks does not prevent a start."""
+    """Try to take the lock; False if it is held. A file system without locks does not prevent a start."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

@@ -10,7 +10,7 @@ SENDER = "sage-cluster"
 
 
 def http_get(address: str, port: int, path: str, timeout: float, token: str = "") -> bytes:
-    """The body of an answer with status 200, by HTTP/1.0 (RFC 1945), so that it comes in one piece.
+    """Return the body of a 200 response. Uses HTTP/1.0 (RFC 1945) to avoid chunked encoding.
 
     ``timeout`` in seconds, for each wait. A ``token`` is sent as in RFC 6750.
     Raises OSError when no server answers HTTP, ValueError for another status.

@@ -29,7 +29,7 @@ UNPACKED_BYTES = 10_000_000
 
 
 def merged(*copies: Mapping[str, Entry]) -> Entries:
-    """The latest entry of each key, without those of nodes that a later stop of all nodes overrides."""
+    """Merge copies, keeping each key's latest entry. Node entries older than the last cluster stop are dropped."""
     latest: Entries = {}
     for copy in copies:
         for key, entry in copy.items():
@@ -50,7 +50,7 @@ def tag_of(entries: Mapping[str, Entry]) -> str:
 
 
 def parsed(content: object) -> Entries:
-    """The entries in what JSON gave. Raises ValueError for anything else."""
+    """Validate decoded JSON as entries. Raises ValueError if it is malformed."""
     if not isinstance(content, dict):
         raise ValueError("it is not a mapping")  # noqa: TRY004 - a wrong content, not a wrong call
     for key, entry in content.items():
@@ -61,7 +61,7 @@ def parsed(content: object) -> Entries:
 
 
 def packed(entries: Mapping[str, Entry]) -> str:
-    """The entries as a short text: those of a thousand nodes have to fit into a command line."""
+    """Compress the entries into text, so that those of a thousand nodes fit on a command line."""
     return binascii.b2a_base64(zlib.compress(json.dumps(entries).encode()), newline=False).decode()
 
 

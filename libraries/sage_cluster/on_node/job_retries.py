@@ -75,7 +75,10 @@ def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any
 
 
 def _error_of(run: dict[str, Any], raylet: Process) -> str:
-    """Ray's message, after the driver's last exception if it lacks that: a lost node's error ends with a long log."""
+    """Ray's error message, preceded by the driver's last exception if it omits that.
+
+    This is needed because the error for a lost node ends with a long log.
+    """
     reason, path = (
         reason_in(run.get("message")),
         f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log",

@@ -22,7 +22,7 @@ FAILURES = "job-failures"
 
 
 def identity_of(name: str, job: dict[str, Any]) -> str:
-    """A job with another definition is another job."""
+    """The job's name plus a checksum of its definition, so that a changed job counts as a new one."""
     return f"{name}-{zlib.crc32(json.dumps(job, sort_keys=True).encode()):08x}"
 
 

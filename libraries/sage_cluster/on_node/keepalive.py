@@ -1,4 +1,4 @@
-"""Sets the gRPC keepalive by which a caller learns that a machine has lost its power.
+"""Sets the gRPC keepalive, which lets a caller detect that a machine has lost power.
 
 Ray's servers answer "too many pings" to a client with a shorter interval than their own. The head's system config
 reaches every raylet and driver, whoever starts them, so their intervals cannot differ as environment variables could.
@@ -18,7 +18,7 @@ OPTION = "--system-config"
 INTERVAL = "grpc_client_keepalive_time_ms"
 TIMEOUT = "grpc_client_keepalive_timeout_ms"
 TIMEOUT_MS = 90_000
-"""Longer than Ray's five health checks of 13 s, so that no caller gives up on a node that Ray still calls ALIVE."""
+"""Keepalive timeout. It exceeds Ray's five health checks of 13 s, so no caller gives up on an ALIVE node."""
 
 
 def keepalive_arguments(seconds: float | None, ray_args: Sequence[str], environ: Mapping[str, str]) -> list[str]:

@@ -1,8 +1,7 @@
-"""Runs `ray start` with half of its imports, and can do those ahead, while a worker waits for its head.
+"""Speeds up `ray start` by skipping half of its imports, and by preloading the rest while the head starts.
 
-It is Ray's own script, run by its own Python after that has imported Ray's command line: without `ray serve`,
-`ray job` and `ray list`, which Ray treats as optional. Whenever that fails, or may differ from a plain `ray start`, the
-plain one is run.
+Ray's own Python imports Ray's command line without the optional `ray serve`, `ray job` and `ray list`, then runs Ray's
+own script. If that fails or might behave differently, a plain `ray start` runs instead.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
     from typing import IO
 
 ENTRY = b"from ray.scripts.scripts import main"
-"""What pip's script has. Any other `ray`, such as a wrapper or one of a release that differs, is run as it is."""
+"""The line that identifies pip's `ray` script. Any other `ray`, such as a wrapper, is run directly."""
 SCRIPT_BYTES = 1000
 READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH", ADDRESS, INTERFACE, GLOO})
 """Variables that Ray does not read while it is imported."""
@@ -54,14 +53,14 @@ if "ray.scripts.scripts" not in sys.modules:
     os.execv(sys.argv[0], sys.argv)
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
-"""Its arguments are Ray's script and that one's own; without the latter it waits for them on standard input.
+"""The launcher program. It takes Ray's script and its arguments, or waits for the arguments on standard input.
 
 Once released it shows as `ray start` in the process table: arg_start and arg_end of proc_pid_stat(5).
 """
 
 
 def launcher_prefix(environment: RayEnvironment, environ: Mapping[str, str]) -> list[str]:
-    """What precedes a command of Ray for the launcher to run it; nothing where `ray` is not pip's plain script."""
+    """The prefix that runs a Ray command through the launcher; empty unless `ray` is pip's plain script."""
     with suppress(OSError), open(environment.ray, "rb") as file:
         script = file.read(SCRIPT_BYTES)
         python = python_of_script(environment.ray, environ.get("PATH"))
@@ -98,7 +97,7 @@ class Launcher:
         return None
 
     def release(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:
-        """Let it run the command. False when it has ended, or has imported Ray with another environment."""
+        """Run the command in the launcher. Returns False if it has exited, or imported Ray in another environment."""
         changed = {name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)}
         if changed - READ_LATER or command[0] != self._ray or self.process.poll() is not None or not self.process.stdin:
             return False
@@ -112,7 +111,7 @@ class Launcher:
         return True
 
     def discard(self) -> None:
-        """End it unless it was released, and close its output."""
+        """Kill the launcher unless it was released, and close its output."""
         if not self._is_released and self.process.poll() is None:
             with suppress(ProcessLookupError):
                 os.killpg(self.process.pid, signal.SIGKILL)

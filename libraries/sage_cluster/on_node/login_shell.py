@@ -1,4 +1,4 @@
-"""What a login shell has after the ``setup_commands``: variables, limits, umask and working directory."""
+"""Captures a login shell's state after the ``setup_commands``: variables, limits, umask and working directory."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class EnvironmentNotFoundError(CannotError):
 def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, str]:
     """The environment of a login shell after these commands, such as ``module load python``.
 
-    With a ``launcher`` such as ``uv run`` it is the environment that this gives to a program.
-    Raises EnvironmentNotFoundError when a command fails; without commands a shell that fails has no environment.
+    With a ``launcher`` such as ``uv run``, returns the environment that the launcher gives to a program. Raises
+    EnvironmentNotFoundError if a command fails. Without commands, a failing shell yields an empty result.
     """
     is_configured = bool(commands or launcher)
     # A status or a dry run must not let uv change the environment of a Ray that runs.
@@ -46,7 +46,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, st
         if is_configured
         else [os.environ.get("SHELL") or "sh", "-lc", PRINT]
     )
-    # Not through pipes: their end would come with that of a program which a login script leaves running.
+    # Use files, not pipes: a background program from a login script would keep a pipe open.
     with scratch_file() as output, scratch_file() as errors:
         try:
             done = subprocess.run(
@@ -77,7 +77,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, st
 
 
 def shell_state(environ: Mapping[str, str]) -> tuple[str, ...]:
-    """What precedes a command to give it the limits, umask and directory of the shell that had this environment."""
+    """A command prefix that restores the limits, umask and directory recorded in this environment."""
     if STATE not in environ:
         return ()
     limits: dict[str, list[str]] = {}
@@ -89,7 +89,7 @@ def shell_state(environ: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def scratch_file() -> IO[bytes]:
-    """In memory, as the disk may be full; on a disk where this Python cannot, such as conda's."""
+    """A temporary file in memory, since the disk may be full; on disk if this Python (conda's) lacks memfd."""
     if hasattr(os, "memfd_create"):
         return open(os.memfd_create("output"), "w+b")
     import tempfile

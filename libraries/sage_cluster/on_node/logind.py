@@ -26,7 +26,7 @@ FIRST_ORDINARY_USER = 1000
 
 
 def logout_warnings() -> list[str]:
-    """What happens to Ray when its user logs out; nothing without logind, or when it does not answer."""
+    """Warn if a logout would harm Ray. Empty without logind, or if it does not answer."""
     if not RUNS.is_dir():
         return []
     try:

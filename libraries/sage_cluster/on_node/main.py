@@ -39,7 +39,7 @@ def answer(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - t
 
 
 def _user() -> str:
-    """The user, for a path that has to be short: the uid where the name is long or has other characters."""
+    """The user name for use in a short path; the uid if the name is long or has special characters."""
     uid = os.geteuid()
     try:
         name = pwd.getpwuid(uid).pw_name
@@ -49,7 +49,7 @@ def _user() -> str:
 
 
 def run(command: Callable[[Any], Any], specification: str) -> str:
-    if os.isatty(0):  # where a login script reads its input to the end; from here on it is this program's
+    if os.isatty(0):  # a terminal is used if a login script consumes all input; take it over now
         import signal
         import tty
 

@@ -1,8 +1,8 @@
-"""One program at a time changes this node's Ray: a newer one ends an older one, whose controller has died.
+"""Lets one program at a time change this node's Ray. A newer program kills an older one whose controller died.
 
-The cluster's lock lets only one controller work at a time. But when that one is killed or cut off, what it began here
-goes on: it may start Ray after the next controller stopped it, or clear away what the next one started. A program that
-begins late, when its controller is gone already, or when a newer one works here, does nothing.
+The cluster's lock admits only one controller at a time. But if that controller is killed or cut off, its program here
+keeps running: it could start Ray after the next controller stopped it, or remove what the next one started. A program
+that starts late does nothing if its controller is already gone or a newer program is running.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class NodeBusyError(CannotError):
 
 
 def alone(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
-    """Let a command be the one program that changes the Ray of its ``temp_dir``. It raises NodeBusyError too."""
+    """Decorate a command to hold the node lock for its ``temp_dir``. The command then also raises NodeBusyError."""
 
     @wraps(command)
     def locked(spec: Spec) -> Answer:
@@ -51,7 +51,7 @@ def alone(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
 
 
 def unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
-    """As `alone`, for a start. One that is older than the node's last stop neither runs nor ends that stop."""
+    """Like `alone`, for starts. A start older than the node's last stop does not run and does not kill that stop."""
 
     @wraps(command)
     def checked(spec: Spec) -> Answer:
@@ -65,10 +65,10 @@ def unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer
 
 @contextmanager
 def node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
-    """Be the one program that changes the Ray of this node, which is in this directory. Raises NodeBusyError.
+    """Hold the node lock for the Ray in this directory. Raises NodeBusyError.
 
-    A program marks what it works on in its process name (proc_pid_comm(5)): that leaves no file and
-    vanishes with the process. Only programs of this user count, so that others cannot interfere.
+    The lock is a mark in the process name (proc_pid_comm(5)): that leaves no file and vanishes with the process. Only
+    programs of this user count, so that others cannot interfere.
     """
     if _controller_is_gone():
         raise NodeBusyError("the controller of this command is gone; nothing was done")
@@ -82,7 +82,7 @@ def node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
 
 
 def _end_older(mark: str, temp_dir: str) -> None:
-    """Each program gives its mark before it looks for others, so of two at least one sees the other."""
+    """Kill older programs. Each sets its mark before checking for others, so at least one of two sees the other."""
     deadline = time.monotonic() + WAIT_SECONDS
     while others := _others(mark):
         newest = max(others, key=_age)
@@ -96,7 +96,7 @@ def _end_older(mark: str, temp_dir: str) -> None:
 
 
 def _others(mark: str) -> list[ProcessStat]:
-    """This user's other programs of that mark, without what they are just about to run, which has it for a moment."""
+    """This user's other programs with the mark, excluding forked children, which inherit it until they exec."""
     marked = {p.pid: p for p in all_processes() if p.command == mark and p.pid != os.getpid()}
     return [p for p in marked.values() if p.parent not in marked and owner(p.pid) == os.geteuid()]
 
@@ -113,7 +113,7 @@ def _controller_is_gone() -> bool:
 
 
 def is_used_by_another(temp_dir: str, node: str) -> bool:
-    """Whether a program works on this directory for a node of another name: two configured nodes are this machine."""
+    """Whether a program uses this directory under another node name: two configured nodes would share the machine."""
     mark = _mark(temp_dir, node)
     return any(p.command[:PLACE] == mark[:PLACE] and p.command != mark for p in all_processes())
 
@@ -132,7 +132,7 @@ def _network(pid: int) -> str:
 
 
 def _mark(temp_dir: str, node: str = "") -> str:
-    """In the 15 letters that the kernel keeps: the directory, then the node."""
+    """The process name that acts as the lock: checksums of directory and node, within the kernel's 15 characters."""
     # A node in a container is seen from its host, whose programs must not end those of the node.
     place = f"{Path('/proc/self/ns/pid').readlink()} {Path(temp_dir)}"
     return f"sage{zlib.crc32(place.encode()):08x}{zlib.crc32(node.encode()) & 0xFFF:03x}"

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 LISTEN = "0A"
 LOOPBACK = ("7F", "00000000000000000000000001000000")
-"""How the kernel's tables write 127.0.0.0/8, also within IPv6, and ::1, on a little-endian machine."""
+"""Loopback addresses in the kernel's little-endian tables: 127.0.0.0/8, also within IPv6, and ::1."""
 ANYWHERE = "192.0.2.1"
 """An address for documentation (RFC 5737), which has no host: it selects the default route."""
 CONNECT_SECONDS = 3.0
@@ -50,7 +50,7 @@ def with_port(address: str, port: int) -> str:
 
 
 def blocked(raylet: ReachedRaylet, own: str) -> str:
-    """What blocks connections from this node's ``own`` address to Ray on another one; empty when nothing does.
+    """Why this node's ``own`` address cannot reach Ray on another node; empty if it can.
 
     Ray's nodes exchange objects by the ports of their raylets and of their workers. On a worker's port nothing has to
     listen yet, but packets have to pass.
@@ -72,7 +72,7 @@ def blocked(raylet: ReachedRaylet, own: str) -> str:
 
 
 def all_blocked(raylets: Sequence[ReachedRaylet], own: str) -> dict[str, str]:
-    """As `blocked`, for many at once: the problem of each unreachable raylet, by its node id."""
+    """Run `blocked` in parallel, and return the problem of each unreachable raylet by node id."""
     import threading
 
     problems: dict[str, str] = {}
@@ -112,9 +112,9 @@ def port_owner(port: int) -> str:
 
 
 def listening_ports(pids: Iterable[int], *, for_others: bool = False, sockets: Sequence[Socket] = ()) -> dict[int, int]:
-    """The TCP ports on which the given processes listen, each with a pid that does; or only those ``for_others``.
+    """Map the TCP ports on which these processes listen to their pids. ``for_others`` omits loopback ports.
 
-    ``sockets`` are those of `listening_sockets`, where they are known already: the kernel takes milliseconds for them.
+    Pass ``sockets`` to reuse a result of `listening_sockets`, which takes milliseconds.
     """
     inodes = {inode: port for port, inode, local in sockets or listening_sockets() if not (local and for_others)}
     ports = {}
@@ -146,7 +146,7 @@ def _listener(port: int) -> str:
 
 
 def listening_sockets() -> list[Socket]:
-    """Port, inode, and whether only this machine reaches it."""
+    """The listening TCP sockets, each as (port, inode, whether it is loopback only)."""
     sockets = []
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:

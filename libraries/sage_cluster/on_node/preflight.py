@@ -1,4 +1,4 @@
-"""Checks before a start: what would prevent Ray from starting is found before anything is changed."""
+"""Checks that find obstacles to starting Ray before anything is changed."""
 
 from __future__ import annotations
 
@@ -50,10 +50,10 @@ OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
 
 @dataclass(frozen=True)
 class Found:
-    """The present state: the ``raylet`` that may stay, or else what is ``running`` or left, and has to end first.
+    """The preflight result: a ``raylet`` that can be kept, or the ``running`` processes that must end first.
 
-    ``keep`` are environment variables for a GCS that keeps its tables on disk, ``versions`` those of a head to be.
-    ``token`` is the one that Ray gets.
+    ``keep`` has the environment variables for a GCS that stores its tables on disk. ``versions`` are those of a head
+    that is about to start. ``token`` is the token for Ray.
     """
 
     raylet: Process | None
@@ -67,7 +67,7 @@ class Found:
 def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
     """Check whether Ray may start here, and change nothing. Raises the CannotError with the reason.
 
-    The process ``launcher`` is no leftover.
+    The process ``launcher`` is not treated as a leftover.
     """
     temp_dir = spec["temp_dir"]
     running, foreign = find_processes(temp_dir)
@@ -83,7 +83,7 @@ def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
         return Found(raylet, running, environment, {}, {})
     _refuse_other_cluster(spec, running)
     _refuse_moved(spec, running)
-    # Ray's raylet starts its agents by a shell, in whose lines a path with a space falls apart (Ray 2.60).
+    # The raylet starts its agents through a shell, which splits a path that has a space (Ray 2.60).
     place = os.path.realpath(environment.ray)
     if any(letter.isspace() for letter in place):
         raise StartError(f"Ray cannot start its own processes from '{place}', since the path has a space; move it")
@@ -112,7 +112,7 @@ def other_ray_warnings(spec: StartSpec) -> list[str]:
 
 
 def make_directory(temp_dir: str) -> None:
-    """Make Ray's directory, or see that the one there is this user's or the system's. Raises StartError."""
+    """Create Ray's directory, or check that an existing one belongs to this user or the system. Raises StartError."""
     try:
         Path(temp_dir).mkdir(parents=True, exist_ok=True)
         _check_owner(temp_dir)
@@ -124,9 +124,9 @@ def make_directory(temp_dir: str) -> None:
 
 
 def check_directory_to_be(temp_dir: str) -> None:
-    """As `make_directory` and `check_directory`, for a dry run. Raises StartError."""
+    """Make the checks of `make_directory` and `check_directory` without changing anything. Raises StartError."""
     above = (Path(temp_dir), *Path(temp_dir).parents)
-    place = next(path for path in above if os.path.exists(path))  # Path's raises where it may not look
+    place = next(path for path in above if os.path.exists(path))  # Path.exists() raises on EACCES
     if not os.access(place, os.W_OK | os.X_OK):
         is_read_only = os.statvfs(place).f_flag & os.ST_RDONLY
         reason = f"{place} is on a read-only file system" if is_read_only else f"no right to write to {place}"
@@ -154,7 +154,7 @@ def _check_owner(temp_dir: str) -> None:
 
 
 def close_directory(temp_dir: str) -> None:
-    """Ray makes its directory writable for everyone, who could then replace the session."""
+    """Remove other users' write access. Ray makes its directory world-writable, so anyone could replace a session."""
     mode = Path(temp_dir).stat().st_mode & 0o7777
     if mode & OTHERS_WRITE and is_own(Path(temp_dir).resolve()):
         Path(temp_dir).chmod(mode & ~OTHERS_WRITE)
@@ -188,7 +188,7 @@ def _check_space(temp_dir: str, existing: str) -> None:
 
 
 def check_ports(spec: StartSpec, environment: RayEnvironment, ending: Sequence[Process] = ()) -> None:
-    """Raise StartError for a port that Ray cannot have: Ray's own message says neither who holds it nor what to do.
+    """Raise StartError if a port is unavailable. Ray's own message names neither its holder nor a fix.
 
     The ports of processes that are ``ending`` count as free.
     """
@@ -219,7 +219,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, ending: Sequence[P
 
 
 def _is_free(port: int) -> bool:
-    """Whether Ray could have the port; one for root alone is not free."""
+    """Whether Ray could bind the port. A port that needs root's privileges counts as taken."""
     try:
         return not ports.port_owner(port)
     except PermissionError:
@@ -237,7 +237,7 @@ def _healthy_raylet(spec: StartSpec, running: list[Process]) -> Process | None:
 
 
 def _refuse_namesake(spec: StartSpec, running: list[Process]) -> None:
-    """Two configured nodes on one machine would mistake each other's Ray for their own, and end it."""
+    """Refuse a directory that another configured node uses, because each node would kill the other's Ray."""
     names = {text.removeprefix("--node-name=") for p in running for text in p.argv if text.startswith("--node-name=")}
     temp_dir = spec["temp_dir"]
     if names and not any(is_node(name, spec) for name in names):
@@ -253,7 +253,7 @@ def _refuse_namesake(spec: StartSpec, running: list[Process]) -> None:
 
 
 def _refuse_other_cluster(spec: StartSpec, running: list[Process]) -> None:
-    """A raylet whose head runs elsewhere is no leftover: it works for another cluster of this user."""
+    """Refuse to replace a raylet whose head runs elsewhere: it belongs to another cluster of this user."""
     own = ports.with_port(spec["head_host"], spec["head_port"])
     for raylet in (p for p in running if p.role == "raylet" and p.gcs_address not in ("", own)):
         host, _, port = raylet.gcs_address.rpartition(":")
@@ -267,7 +267,7 @@ def _refuse_other_cluster(spec: StartSpec, running: list[Process]) -> None:
 
 
 def _refuse_moved(spec: StartSpec, running: list[Process]) -> None:
-    """A raylet that Ray counts on has not ended where another temp_dir or user was configured: its work goes on."""
+    """Refuse to start while this node's raylet is still working under another temp_dir or user."""
     if not spec["counts_on"]:
         return
     known = {process.pid for process in running}
@@ -294,7 +294,7 @@ def _has_client(environment: RayEnvironment) -> bool:
 
 
 def _missing_modules(environment: RayEnvironment, *modules: str) -> list[str]:
-    """Those that Ray's Python lacks; all of them when it does not answer."""
+    """The given modules that Ray's Python lacks; all of them if it does not answer."""
     python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
     with suppress(OSError, subprocess.TimeoutExpired):
         done = run([python, "-c", FIND_MISSING, *modules], environment.environ, QUERY_SECONDS)

@@ -8,17 +8,17 @@ import sys
 from sage_cluster.on_node.errors import CannotError
 
 KEY = "env_prompt"
-"""In a specification whose ``env`` follows as a line of JSON: what to send first, if anything."""
+"""Specification key that says ``env`` follows as a JSON line. Its value is the prompt to send first, if any."""
 END_OF_INPUT = "\x04"
-"""Sent to login scripts on a terminal; the last ones may reach this program instead."""
+"""EOF character for login scripts on a terminal. The last ones sent may reach this program instead."""
 
 
 class InputLostError(CannotError):
-    """A login script has read standard input, and nothing was done. On a terminal it can be sent after a prompt."""
+    """A login script consumed standard input, so nothing was done. The input can be resent on a terminal."""
 
 
 def receive_env(prompt: str) -> dict[str, str]:
-    """Raises InputLostError."""
+    """Print the prompt, if any, and read ``env`` from standard input. Raises InputLostError."""
     if prompt:
         sys.stdout.write(f"{prompt}\n")
         sys.stdout.flush()

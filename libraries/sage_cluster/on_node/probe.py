@@ -1,6 +1,6 @@
 """This node's view of itself: its Ray processes, their health, its load and free space.
 
-A status costs each node little more than the start of a Python, and most of that is what is imported here.
+A status costs each node little more than a Python startup, most of which is spent on this module's imports.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ STDIN = 0
 
 
 def probe(spec: ProbeSpec) -> Probe:
-    """Describe the Ray session here, on the head with Ray's view of all nodes, or the ``ray_problem`` that there is."""
+    """Describe this node's Ray session. The head adds Ray's view of all nodes, or a ``ray_problem``."""
     temp_dir = spec["temp_dir"]
     processes, foreign = find_processes(temp_dir)
     raylet = next((p for p in processes if p.role == "raylet"), None)

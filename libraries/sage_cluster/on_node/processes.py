@@ -45,7 +45,7 @@ def read_process(pid: int) -> ProcessStat | None:
         return None
     before, _, after = text.rpartition(")")
     fields = after.split()
-    # Killed with many threads, its first one may end before the others, which hold its ports until then.
+    # A killed process's main thread may exit before its other threads, which still hold its ports.
     state = "D" if fields[0] == "Z" and int(fields[17]) > 1 else fields[0]
     return ProcessStat(pid, int(fields[19]), int(fields[1]), state, before.partition("(")[2])
 
@@ -123,7 +123,7 @@ class ProcessHandle:
                 raise
 
     def send(self, number: signal.Signals) -> None:
-        """Raises OSError."""
+        """Send a signal to the process. Raises OSError."""
         if self.descriptor is None:
             os.kill(self._pid, number)
         else:
@@ -135,12 +135,12 @@ class ProcessHandle:
 
 
 def open_process(pid: int) -> int:
-    """As os.pidfd_open, which conda's Pythons do not have, as they are built for old systems. Raises OSError."""
+    """Like os.pidfd_open, which conda's Pythons lack as they target old systems. Raises OSError."""
     return os.pidfd_open(pid) if hasattr(os, "pidfd_open") else _system_call(PIDFD_OPEN, pid, 0)
 
 
 def send_to_open(descriptor: int, number: signal.Signals) -> None:
-    """As signal.pidfd_send_signal, which they do not have either. Raises OSError."""
+    """Like signal.pidfd_send_signal, which conda's Pythons also lack. Raises OSError."""
     if hasattr(signal, "pidfd_send_signal"):
         signal.pidfd_send_signal(descriptor, number)
     else:
@@ -157,5 +157,5 @@ def _system_call(*numbers: int) -> int:
 
 
 def await_end(processes: Sequence[ProcessStat], deadline: float) -> bool:
-    """Whether all of them have ended before the deadline (of the monotonic clock)."""
+    """Wait for the processes to exit. Returns whether all did before the monotonic deadline."""
     return wait_until(lambda: not any(map(is_alive, processes)), deadline, every=POLL_SECONDS)

@@ -1,4 +1,4 @@
-"""The types of what is sent to a node and back, as JSON, for the controller and type checkers only."""
+"""Types of the JSON messages to and from nodes. Only the controller and type checkers import them."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ def _few(value: object) -> object:
 
 
 Many = Annotated[list[Value], Field(fail_fast=True)]
-"""A list whose check stops at the first wrong value: each costs memory, and a hostile node may send millions."""
+"""A list whose validation stops at the first error. Errors cost memory, and a hostile node may send millions."""
 Few = Annotated[dict[str, Value], BeforeValidator(_few)]
 Role = Literal["head", "worker"]
 Versions = Few[str]
-"""The versions of "ray" and "python", each with all its parts: Ray compares them so."""
+"""The full versions of "ray" and "python", because Ray compares every part."""
 
 
 class LogLimits(TypedDict):
@@ -105,7 +105,7 @@ class NodeSpec(TypedDict):
 class ReachedRaylet(TypedDict):
     """A raylet's address, its ``ports``, and the first port of workers on its node, 0 if they use any.
 
-    A head's has the ``temp_dir`` in which it runs.
+    For a head it also has the ``temp_dir`` in use.
     """
 
     node_id: str
@@ -116,15 +116,17 @@ class ReachedRaylet(TypedDict):
 
 
 class StartSpec(NodeSpec):
-    """``timeout`` in seconds. ``session`` that a raylet which runs must be of, any when empty.
+    """A request to start Ray within ``timeout`` seconds.
 
-    With ``fence`` what runs is ended first; with ``token_authentication`` the token comes by standard input.
-    A head gets its ``peers``, the hosts of others that have to reach it, and may ``recover`` the GCS's tables; a
-    worker the ``head_raylet``, which it has to reach, in ``head_host`` the address of the head, the ``head_versions``,
-    without which it is refused, and the raylets that Ray ``counts_on`` by its name: the address of each by its id.
-    Ray keeps the ``fingerprint`` of its settings. With ``token_fallback`` a Ray that has no tokens starts without one.
-    A ``stage_frame`` precedes each line by which the start announces its progress.
-    ``head_network`` is the ``network`` in the plan of a head that does not run yet.
+    A running raylet must belong to ``session``, unless that is empty. ``fence`` kills running processes first. With
+    ``token_authentication`` the token arrives on standard input; with ``token_fallback`` a Ray without token support
+    starts without one. Ray keeps the ``fingerprint`` of its settings. ``stage_frame`` prefixes each progress line.
+
+    For a head, ``peers`` are hosts that must reach it, and ``recover`` reuses the GCS's tables.
+
+    A worker must reach the ``head_raylet`` and match the ``head_versions``. ``head_host`` is the head's address.
+    ``counts_on`` maps the id of each raylet that Ray lists under this worker's name to its address. ``head_network`` is
+    the ``network`` in the plan of a head that is not running yet.
     """
 
     session: str
@@ -144,19 +146,19 @@ class StartSpec(NodeSpec):
 
 
 class StopSpec(NodeSpec):
-    """``grace`` in seconds between SIGTERM and SIGKILL."""
+    """A stop request, with ``grace`` seconds between SIGTERM and SIGKILL."""
 
     grace: float
 
 
 class ProbeSpec(NodeSpec):
-    """Whether the node's ``versions`` are wanted too, which costs it a Python start."""
+    """A probe request. Asking for ``versions`` costs the node another Python startup."""
 
     versions: bool
 
 
 class RepeatedProbeSpec(ProbeSpec):
-    """What begins each answer. After ``silence`` seconds without a request nobody is considered to wait for one."""
+    """A repeated probe. ``message_frame`` prefixes each answer; it exits after ``silence`` idle seconds."""
 
     message_frame: str
     silence: float
@@ -177,33 +179,33 @@ class RayViewSpec(HeadSpec):
 
 
 class DrainSpec(HeadSpec):
-    """The node that gets no more work; running work has ``timeout`` seconds to end."""
+    """A request to drain a node. Running work has ``timeout`` seconds to finish."""
 
     node_id: str
     timeout: float
 
 
 class TimedSpec(NodeSpec):
-    """How long to wait, or to try a release, in seconds."""
+    """A request with a ``timeout`` in seconds, for a wait or for testing a release."""
 
     timeout: float
 
 
 class RollbackSpec(TimedSpec):
-    """A node goes back only once for one ``operation_id``, however often it is asked."""
+    """A rollback request. A node rolls back only once per ``operation_id``."""
 
     operation_id: str
 
 
 class WatchSpec(NodeSpec):
-    """What begins each message. After ``silence`` seconds without a ping the controller is considered gone."""
+    """A watch request. ``message_frame`` prefixes each message; it exits after ``silence`` seconds without a ping."""
 
     message_frame: str
     silence: float
 
 
 class LogSpec(NodeSpec):
-    """The name of the log, and how many of its last ``lines``, or of those ``containing`` a text."""
+    """A request for the last ``lines`` of a log, optionally only those ``containing`` a text."""
 
     log: str
     lines: int
@@ -211,7 +213,7 @@ class LogSpec(NodeSpec):
 
 
 class DeploySpec(NodeSpec):
-    """How many releases to ``keep``, and the deadline of a try in seconds. With ``dry_run`` nothing is changed."""
+    """A deployment request: the releases to ``keep``, and the test's timeout. ``dry_run`` changes nothing."""
 
     keep: int
     dry_run: bool
@@ -219,7 +221,7 @@ class DeploySpec(NodeSpec):
 
 
 class WorkSpec(TimedSpec):
-    """``env`` has the declaration. Whoever ``restores`` work uses the one that the head has kept, if there is one."""
+    """A request to apply the work declared in ``env``. With ``restores``, the head's stored copy is preferred."""
 
     restores: bool
 
@@ -239,7 +241,7 @@ class StoredPackage(TypedDict):
 
 
 class WorkRow(TypedDict):
-    """A declared "application" or "job", its ``state`` in Ray's words, and Ray's ``message`` if it is not well."""
+    """A declared "application" or "job", with its ``state`` in Ray and, if it is unhealthy, Ray's ``message``."""
 
     kind: str
     name: str
@@ -293,7 +295,7 @@ class Holder(TypedDict):
 
 
 class LeaseHolder(Holder):
-    """A lease's holder. ``controller`` stands for a configuration file on a ``machine``, ``id`` for one holding."""
+    """A lease's holder. ``controller`` identifies a configuration file on a ``machine``; ``id`` one acquisition."""
 
     id: str
     controller: str
@@ -304,7 +306,7 @@ class LeaseHolder(Holder):
 class LeaseRequest(TypedDict):
     """Take or renew a lease for ``seconds``, or release it with 0.
 
-    The holder that it ``replaces`` is known to have ended. A requester that ``waits`` tells the present holder so.
+    ``replaces`` names a holder that is known to have exited. ``waits`` tells the current holder of the requester.
     """
 
     name: str
@@ -317,7 +319,10 @@ class LeaseRequest(TypedDict):
 
 
 class LeaseState(TypedDict):
-    """A lease on a node; ``age``: min seconds since its renewal; ``clock``: the highest of earlier holders."""
+    """A lease on a node.
+
+    ``age`` is a lower bound of the seconds since its renewal. ``clock`` is the highest clock of earlier holders.
+    """
 
     holder: LeaseHolder
     age: float
@@ -390,14 +395,14 @@ class RayRow(TypedDict):
 
 
 class RayView(TypedDict):
-    """All nodes that Ray knows; and what keeps the head from those that it does not reach, by node id."""
+    """All nodes that Ray knows and, by node id, why the head cannot reach some of them."""
 
     nodes: Many[RayRow]
     blocked: dict[str, str]
 
 
 class Dashboard(TypedDict):
-    """Where the dashboard is, and what it answered: ``ray_version`` and ``session``, or the ``problem``."""
+    """The dashboard's URL and its answer: ``ray_version`` and ``session``, or the ``problem``."""
 
     url: str
     ray_version: NotRequired[str]
@@ -406,7 +411,7 @@ class Dashboard(TypedDict):
 
 
 class RayletIdentity(TypedDict):
-    """Which raylet it is, and the ``ports`` at which other nodes reach it."""
+    """A raylet's identity, and the ``ports`` at which other nodes reach it."""
 
     node_id: str
     session: str
@@ -432,7 +437,7 @@ class ProcessRow(TypedDict):
 
 
 class Started(RayletIdentity):
-    """A raylet runs; ``cleared`` is what an earlier, unclean end had left, ``command`` what was run, if anything."""
+    """A successful start. ``cleared`` lists the leftovers of a crash; ``command`` is the command run, if any."""
 
     already_running: bool
     cleared: Many[str]
@@ -444,9 +449,9 @@ class Started(RayletIdentity):
 
 
 class StartPlan(TypedDict):
-    """What a start would do: nothing when Ray is ``already_running``; else what ``ends`` first, and the ``command``.
+    """A start's plan: the processes that it ``ends`` and its ``command``, unless Ray is ``already_running``.
 
-    ``address`` is the node's own, at which the others reach it, ``versions`` those of a head that would start.
+    ``address`` is where other nodes reach this one. ``versions`` are set for a head that would start.
     """
 
     already_running: bool
@@ -460,7 +465,7 @@ class StartPlan(TypedDict):
 
 
 class HeadStarted(Started):
-    """With Ray's ``nodes``, and the dashboard's answer where one is wanted.
+    """A started head, with Ray's ``nodes`` and the dashboard's answer, if a dashboard is configured.
 
     ``driver_advice`` names the variables that `ray.init()` needs there, if any.
     """
@@ -489,7 +494,7 @@ class StopPlan(TypedDict):
 
 
 class OptionalProbe(TypedDict, total=False):
-    """On a head that runs Ray's ``nodes``, or why Ray could not be queried; ``versions`` if requested."""
+    """Optional probe fields: a running head's ``nodes`` or the query's error, and ``versions`` if requested."""
 
     nodes: Many[RayRow]
     ray_problem: str
@@ -527,7 +532,7 @@ class Killed(TypedDict):
 
 
 class Drained(TypedDict):
-    """Ray gives the node no more work."""
+    """Confirmation that Ray schedules no more work on the node."""
 
     accepted: bool
 
@@ -539,9 +544,9 @@ class Ended(TypedDict):
 
 
 class LogText(TypedDict):
-    """Where the log lies, its last lines (the very last may be half-written), its size then, and all logs' names.
+    """A log's path, last lines (the final one may be partial) and size, and the names of all logs.
 
-    ``latest``: where this log of the latest session lies, also after Ray was restarted.
+    ``latest`` is a path that leads to this log in the newest session, even after Ray restarts.
     """
 
     path: str
@@ -552,7 +557,7 @@ class LogText(TypedDict):
 
 
 class Problem(TypedDict):
-    """Instead of an answer: why the request failed, and the name of the node's error."""
+    """An error response: why the request failed, and the name of the node's error class."""
 
     problem: str
     kind: str
@@ -613,7 +618,7 @@ class Ready(TypedDict):
 
 @final
 class Working(TypedDict):
-    """A heartbeat of a deployment that works."""
+    """A heartbeat of a running deployment."""
 
     heartbeat: bool
 
@@ -630,7 +635,7 @@ class Facts(TypedDict):
 
 @final
 class Found(TypedDict):
-    """What a package for this node has to suit."""
+    """The facts about a node that its package must match."""
 
     facts: Facts
 
@@ -639,7 +644,7 @@ DeployMessage = Found | NeedsManifest | Lacking | Ready | Working
 
 
 class Manifest(TypedDict):
-    """What a release consists of: of each file its path, SHA-256, bytes, and whether it is a program."""
+    """A release's content: each file's path, SHA-256, size and executable flag."""
 
     name: str
     files: list[tuple[str, str, int, bool]]
@@ -651,8 +656,8 @@ class Manifest(TypedDict):
 class DeployOrder(TypedDict, total=False):
     """The controller's messages in a deployment, in this order.
 
-    To ``begin``, with Ray's ``env``; the ``manifest_digest``; on request the manifest's ``length``; of each missing
-    file the digest (``blob``), whether it is ``deflated``, and its ``length``; to ``switch``. A message with a
+    First ``begin``, with Ray's ``env``. Then the ``manifest_digest`` and, on request, the manifest's ``length``. Then,
+    for each missing file, its digest (``blob``), ``deflated`` and ``length``. Last ``switch``. A message with a
     ``length`` is followed by that many raw bytes.
     """
 
@@ -666,9 +671,9 @@ class DeployOrder(TypedDict, total=False):
 
 
 class OptionalDeployed(TypedDict, total=False):
-    """``unchanged``, ``removed`` and ``seconds`` per step are a deployment's, the rest that of a switch too.
+    """Optional result fields. Only a deployment sets ``unchanged``, ``removed`` and ``seconds`` (per step).
 
-    ``restart_needed``: a Ray runs that was started without the release. A dry run has only the releases.
+    ``restart_needed`` means that the running Ray was started without the release. A dry run sets only the releases.
     """
 
     unchanged: bool
@@ -679,7 +684,7 @@ class OptionalDeployed(TypedDict, total=False):
 
 
 class Deployed(OptionalDeployed):
-    """The current release and the one before the call; directories of releases."""
+    """The directory names of the current release and of the release before the call."""
 
     release: str
     previous: str

@@ -9,7 +9,7 @@ RAYS_PORTS = {CLIENT_PORT: 10001, AGENT_PORT: 52365}
 """Arguments that name a port of the head, with Ray's defaults (2.60)."""
 AGENTS_OTHER_PORTS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
 MORE_PORTS = (*AGENTS_OTHER_PORTS, "--node-manager-port", "--object-manager-port")
-"""Those that name a port which Ray chooses otherwise."""
+"""Arguments for ports that Ray chooses itself by default."""
 ALL_PORTS = (*RAYS_PORTS, *MORE_PORTS)
 WORKER_PORTS = {"--min-worker-port": 10002, "--max-worker-port": 19999}
 WORKER_PORT_LIST = "--worker-port-list"
@@ -31,7 +31,7 @@ def argument(arguments: Sequence[str], option: str) -> str | None:
 
 
 def given_port(arguments: Sequence[str], option: str, default: int = 0) -> int:
-    """The port that an option gives; the default where it gives none, or what is no number."""
+    """The port that an option sets; the default if the option is missing or not a number."""
     text = argument(arguments, option) or ""
     return int(text) if text.isdecimal() else default
 

@@ -76,7 +76,7 @@ class RayDoesNotAnswerError(CannotError):
 
 
 def ray_view(spec: RayViewSpec) -> RayView:
-    """The nodes Ray knows; see `query_ray`. And which raylets the head cannot reach."""
+    """The nodes that Ray knows (see `query_ray`), and the raylets that the head cannot reach."""
     nodes = query_ray(spec, spec["address"], await_alive=spec["await_alive"], timeout=spec["timeout"])
     return {"nodes": nodes, "blocked": all_blocked(spec["reach"], spec["address"])}
 
@@ -112,7 +112,7 @@ def dashboard(spec: HeadSpec) -> Dashboard:
 
 
 def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
-    """As `dashboard`, on the head whose own ``address`` is given."""
+    """Query the dashboard of the head at ``address``; see `dashboard`."""
     host, port, patience = dashboard_host(spec, address), spec["dashboard_port"], _patience(spec)
     url = f"http://{with_port(host, port)}"
     try:
@@ -123,7 +123,7 @@ def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
 
 
 def dashboard_host(spec: NodeSpec, address: str) -> str:
-    """Where the dashboard listens, as configured: on one address, or on all of IPv4 or IPv6."""
+    """The address at which to reach the dashboard, which may listen on one address or on a wildcard."""
     host = spec["dashboard_host"]
     if host not in LOOPBACK_OF:
         return host
@@ -140,8 +140,8 @@ def drain(spec: DrainSpec) -> Drained:
 def report_ended(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
     """Report to Ray that these raylets have ended, as each does itself unless it is killed.
 
-    Ray notices it after 13 s, after a power cut even later, and until then restarts none of their actors
-    elsewhere. Returns the outcome, nothing without any.
+    Otherwise Ray notices only after 13 s, or later after a power cut, and until then restarts none of their actors.
+    Returns the outcome; empty if there are no raylets to report.
     """
     if not node_ids:
         return []
@@ -170,7 +170,7 @@ def _unregister(spec: StartSpec, node_ids: Sequence[str]) -> None:
 
 def _query(spec: NodeSpec, address: str) -> list[RayRow]:
     problem = "the dashboard is off"
-    deadline = time.monotonic() + 2.5 * _patience(spec)  # what is left of the time for an answer carries it back
+    deadline = time.monotonic() + 2.5 * _patience(spec)  # leave some of the timeout for sending the answer
     if spec["dashboard"]:
         try:
             return _query_state_api(spec, address)
@@ -195,7 +195,7 @@ def _query(spec: NodeSpec, address: str) -> list[RayRow]:
 
 
 def _patience(spec: NodeSpec) -> float:
-    """How long one try may take: a query over HTTP, or starting a Python with Ray and querying the GCS."""
+    """The timeout of one attempt: an HTTP query, or starting a Python with Ray and querying the GCS."""
     return spec["answer_timeout"] / 3
 
 

@@ -62,7 +62,7 @@ def exchange(spec: ExchangeSpec) -> Record:
 
 
 def read_record(spec: NodeSpec) -> Record | None:
-    """The record as it is; None on a node that is no witness."""
+    """Read the record without changing it; None if this node is not a witness."""
     entries, leases = _entries(spec), cluster_files.read(spec, LEASES)
     return _with_definition(spec, _record(entries, leases), None) if entries or leases else None
 
@@ -94,7 +94,7 @@ def _entries(spec: NodeSpec) -> intent.Entries:
 
 
 def _serve(leases: dict[str, Any], request: LeaseRequest) -> str:
-    """Change the leases by a request. Returns "kept" if nobody else has had it since, "taken" or "refused"."""
+    """Apply a lease request. Returns "kept" (no other holder in between), "taken", "refused" or "released"."""
     lease, asking = leases.get(request["name"]), request["holder"]
     is_own = lease is not None and lease["holder"]["id"] == asking["id"]
     if not request["seconds"]:

@@ -80,7 +80,7 @@ class RestApi:
     def latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
         """The latest run of each declared job, by the job's identity. ``runs`` has their submission ids, if known.
 
-        Ray's list has no pages, and takes seconds on a cluster that has run thousands of jobs.
+        Ray's list is not paginated, and takes seconds on a cluster that has run thousands of jobs.
         """
         found = self.jobs() if runs is None else [self.call("GET", f"{JOBS}{run}") for run in runs]
         return {job["metadata"]["sage_job"]: job for job in found if job}

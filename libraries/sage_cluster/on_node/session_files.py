@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 SESSION_NAME = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
 WAITING = "saved_"
 MOVE_SECONDS = 10.0
-"""Logs may be large, and a shared home slow when all nodes write there at once: they must not use up a stop's time."""
+"""Time limit for moving logs. Large logs, or all nodes writing to a shared home, must not time out a stop."""
 CHUNK_BYTES = 2**20
 MOUNTS = Path("/proc/self/mounts")
 LATEST = "session_latest"
@@ -35,13 +35,13 @@ def session_directories(temp_dir: str) -> list[Path]:
 
 
 def session_logs(temp_dir: str) -> list[Path]:
-    """Where this user's sessions below ``temp_dir`` have their logs, the newest last."""
+    """The log directories of this user's sessions below ``temp_dir``, newest last."""
     linked = [Path(link) for link, target in linked_sessions(temp_dir).items() if _is_own_directory(Path(target))]
     return [one / "logs" for one in sorted(session_directories(temp_dir) + linked) if (one / "logs").is_dir()]
 
 
 def link_session(temp_dir: str, session: str) -> None:
-    """Let ``temp_dir`` lead to a session that Ray has, or will have, elsewhere. Raises OSError."""
+    """Create links in ``temp_dir`` to a current or future session directory elsewhere. Raises OSError."""
     mark = _mark(temp_dir, Path(session))
     mark.parent.mkdir(parents=True, exist_ok=True)
     mark.touch()
@@ -51,7 +51,7 @@ def link_session(temp_dir: str, session: str) -> None:
 
 
 def adopt_sessions(temp_dir: str, processes: Sequence[Process]) -> None:
-    """Link the sessions that these processes have elsewhere, as after a start by an earlier release."""
+    """Link any sessions that these processes keep outside ``temp_dir``, as after a start by an earlier release."""
     for session in {process.imposed_session for process in processes} - {"", *linked_sessions(temp_dir).values()}:
         if _is_own_directory(Path(session)):
             with suppress(OSError):  # a full disk must not prevent a stop
@@ -74,12 +74,12 @@ def _own_directories(place: str, pattern: str) -> list[Path]:
 
 
 def remove_sessions(temp_dir: str, log_dir: str, keep: int, limits: LogLimits | None = None) -> list[str]:
-    """Delete every session directory of this user below ``temp_dir``, its logs moved to ``log_dir``.
+    """Delete this user's session directories below ``temp_dir``, and move their logs to ``log_dir``.
 
     Only names that Ray itself makes are touched. Of the saved logs the newest ``keep`` sessions stay. Logs that cannot
     be moved wait in ``temp_dir`` for the next time: see `waiting_logs`. Returns the names of the removed sessions;
-    one in which another user has files, such as the root of a container, stays with these. A linked session
-    stays while another node of this machine uses it. The ``limits`` apply to saved and waiting logs together.
+    files of another user, such as a container's root, stay with their session directory. A linked session stays while
+    another node of this machine uses it. The ``limits`` apply to saved and waiting logs together.
     """
     earlier = waiting_logs(temp_dir)
     linked = linked_sessions(temp_dir).items()
@@ -146,9 +146,10 @@ def _link_or_copy(source: str, target: str) -> None:
 
 
 def _remove(directory: Path) -> None:
-    """Delete a session, with directories that a job made read-only, as Go and conda do with what they download.
+    """Delete a session, including directories that a job made read-only, as Go and conda do with downloads.
 
-    What cannot be deleted stays. So does a file system that a job has mounted there: its files are not the session's.
+    Anything that cannot be deleted stays. So does a file system that a job has mounted there: its files are not the
+    session's.
     """
     mounts, here = MOUNTS.read_text(errors="replace"), " " + str(directory.resolve()).replace(" ", "\\040")
     if f"{here} " in mounts:
@@ -169,14 +170,15 @@ def _remove(directory: Path) -> None:
 
 
 def waiting_logs(temp_dir: str) -> list[Path]:
-    """Logs of sessions that have ended which could not be moved to where logs are kept, the newest last."""
+    """Logs of finished sessions that could not be moved to the log directory yet, newest last."""
     return _own_directories(temp_dir, f"{WAITING}{SESSION_NAME}")
 
 
 def _keep_logs(temp_dir: str, log_dir: Path, keep: int) -> None:
-    """Move waiting logs to their place. A home that is full, away or not writable must not keep Ray from ending.
+    """Move waiting logs to ``log_dir``.
 
-    Nor must a slow one: what takes over MOVE_SECONDS waits on.
+    A full, unavailable, read-only or slow home must not block a stop, so logs that cannot be moved within MOVE_SECONDS
+    wait for the next time.
     """
     deadline = time.monotonic() + MOVE_SECONDS
 
@@ -187,7 +189,7 @@ def _keep_logs(temp_dir: str, log_dir: Path, keep: int) -> None:
     def copy(source: str, target: str) -> None:
         check_time()  # shutil goes on with the next file after an error, and there may be thousands
         if not Path(source).is_file():
-            return  # a pipe would be waited for
+            return  # a pipe would block
         with open(source, "rb") as file, open(target, "wb") as copied:
             while chunk := file.read(CHUNK_BYTES):
                 check_time()
@@ -209,7 +211,7 @@ def _keep_logs(temp_dir: str, log_dir: Path, keep: int) -> None:
 
 
 def _new_name(path: Path) -> Path:
-    """The path, numbered after those there are: a head that recovers goes on in a session that has saved logs."""
+    """The path, with a numeric suffix if it is taken. A recovered head reuses a session that has saved logs."""
     taken = sorted(other.name for other in path.parent.glob(f"{path.name}*"))
     if not taken:
         return path

@@ -1,4 +1,4 @@
-"""Which processes on this node belong to the Ray sessions below one temporary directory, and whose they are.
+"""Finds the processes of the Ray sessions below one temporary directory, and their owners.
 
 A process of this user belongs to a session when it is one of Ray's own programs and names the session's directory, or
 the node id of such a process, in one of Ray's options; when it is an agent of Ray, whose title has wiped its options
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 COOKIE = "SAGE_CLUSTER_TEMP_DIR"
 HEAD = "SAGE_CLUSTER_HEAD"
-"""The variable that names the head, as configured, for which Ray was started: another one is another cluster's."""
+"""The variable with the configured head that Ray was started for. A different value means another cluster."""
 FINGERPRINT = "SAGE_CLUSTER_FINGERPRINT"
 """The variable with a digest of each setting that Ray was started with."""
 DASHBOARD_COMMAND = "sage_cluster_dashboard.json"
@@ -34,7 +34,7 @@ SESSION_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-
 RAYLET_PID = "RAY_RAYLET_PID"
 OTHER = "other"
 AGENTS = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
-"""Their titles. An actor's is of its class, and may be alike."""
+"""The process titles of Ray's agents. An actor's title comes from its class name, and may look similar."""
 SERVER_ROLES = {"raylet": "raylet", "gcs_server": "gcs"}
 NAMING = {OTHER, *SERVER_ROLES.values()}
 """Roles whose command line names the session, so that their node id is not needed."""
@@ -52,7 +52,7 @@ class ForeignRayError(CannotError):
 
 
 class Process(ProcessStat):
-    """A process that may be of a session below ``temp_dir``. Unknown values are empty.
+    """A process that may belong to a session below ``temp_dir``. Unknown values are empty.
 
     Its ``role`` is "other" unless it is one of Ray's own programs.
     """
@@ -66,7 +66,7 @@ class Process(ProcessStat):
         self.session = ""
         self.started_for = variable(self.environ, COOKIE)
         self.imposed_session = ""
-        """The path of the session of a raylet that was started for ``temp_dir``, and has not put it there."""
+        """The session path of a raylet that was started for ``temp_dir`` but keeps its session elsewhere."""
         if self.role != OTHER:
             self.session = _session([options.get(name, "") for name in SESSION_OPTIONS], temp_dir)
         # A Ray that a task has started inherits the directory's variable too.
@@ -81,7 +81,7 @@ class Process(ProcessStat):
         self.address = options.get("--node-ip-address", "")
         self.gcs_address = options.get("--gcs-address", "")
         self.options = options
-        """Its arguments of the form ``--name=value``, with hyphens for the underscores of a name."""
+        """The ``--name=value`` arguments, with underscores in names replaced by hyphens."""
 
     @property
     def is_beside_gcs(self) -> bool:
@@ -95,7 +95,7 @@ def session_processes(temp_dir: str) -> list[Process]:
 
 
 def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
-    """As `session_processes`, and beside them Ray's own processes of other users' sessions there."""
+    """Return the `session_processes`, and the Ray processes of other users' sessions in the same directory."""
     everything = {process.pid: process for process in readable_processes(temp_dir)}
     me = os.geteuid()
     named = [p for p in everything.values() if p.session and not _is_of_neighbour(p, everything, temp_dir)]
@@ -120,7 +120,7 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
 
 
 def linked_sessions(temp_dir: str) -> dict[str, str]:
-    """This user's links in ``temp_dir`` to sessions of the same name elsewhere: the target of each by its path."""
+    """Map this user's session links in ``temp_dir`` to their targets, which are sessions of the same name."""
     links = {}
     with suppress(OSError):
         for name in sorted(os.listdir(temp_dir)):
@@ -131,12 +131,12 @@ def linked_sessions(temp_dir: str) -> dict[str, str]:
 
 
 def named(processes: Sequence[Process]) -> list[str]:
-    """Each with its role and pid."""
+    """Describe each process by its role and pid."""
     return [f"{process.role} {process.pid}" for process in processes]
 
 
 def refuse_foreign(foreign: Sequence[Process], temp_dir: str) -> None:
-    """Raise ForeignRayError when there are any: see `find_processes`."""
+    """Raise ForeignRayError if `find_processes` found another user's Ray processes."""
     if foreign:
         first = foreign[0]
         raise ForeignRayError(
@@ -154,7 +154,7 @@ def user_name(uid: int) -> str:
 
 
 def is_own(path: str | os.PathLike[str]) -> bool:
-    """Whether a file or directory is there and this user's; a link counts as itself."""
+    """Whether the path exists and belongs to this user. Links are not followed."""
     try:
         return os.lstat(path).st_uid == os.geteuid()
     except OSError:
@@ -168,7 +168,7 @@ def write_private(path: str, text: str) -> None:
 
 
 def readable_processes(temp_dir: str) -> list[Process]:
-    """Every process with a command line, whether or not it is of a session below ``temp_dir``."""
+    """Every process with a command line, whether or not it belongs to a session below ``temp_dir``."""
     found = ((process, read_strings(process.pid, "cmdline")) for process in all_processes())
     return [Process(process, argv, temp_dir) for process, argv in found if argv]
 
@@ -185,7 +185,7 @@ def _raylet_above(process: Process, everything: dict[int, Process]) -> Process |
 
 
 def _is_of_neighbour(process: Process, everything: dict[int, Process], temp_dir: str) -> bool:
-    """Whether it was started for another node of this machine, which shares the session."""
+    """Whether the process was started for another node of this machine, which shares the session."""
     raylet = _raylet_above(process, everything) if process.role == "agent" else None
     started_for = (raylet or process).started_for
     return bool(started_for) and not _is_same(started_for, temp_dir)
@@ -199,7 +199,7 @@ def _orphaned_agents(everything: dict[int, Process], temp_dir: str) -> list[Proc
 
 
 def _session(paths: Sequence[str], temp_dir: str) -> str:
-    """The session below ``temp_dir`` in which the first of the paths is that are in one; empty without any."""
+    """The first session below ``temp_dir`` that one of the paths points into; empty if none does."""
     place = temp_dir.rstrip("/") + "/"
     names = (path.removeprefix(place).partition("/")[0] for path in paths if path.startswith(f"{place}session_"))
     return next(names, "")
@@ -215,7 +215,7 @@ def _options(argv: tuple[str, ...]) -> dict[str, str]:
 
 
 def _role(argv: tuple[str, ...]) -> str:
-    """Which of Ray's own programs it is: a server, a script of Ray's package, or an agent by its title."""
+    """Identify a Ray process from its command line: a server, one of Ray's scripts, or an agent."""
     program = os.path.basename(argv[0])
     if program.startswith("python"):
         scripts = (role for argument in argv[1:5] for end, role in SCRIPT_ROLES.items() if argument.endswith(end))

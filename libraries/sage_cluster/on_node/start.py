@@ -68,27 +68,30 @@ STACK_FRAME = re.compile(r"\(\+0x[0-9a-f]+\) \[0x|\(__libc_start_main\+0x")
 FATAL = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 """A line of the highest severity in the log of a raylet or a GCS: why it aborted."""
 DASHBOARD_FAILURE = re.compile(r"Failed to start the dashboard.*|Module \w+ failed to start.*")
-"""Ray follows these lines with the dashboard's log, which pushes them out of the last lines."""
+"""Matches dashboard failures. Ray prints the dashboard's log after them, so the output's tail would miss them."""
 LOOK_SECONDS = 0.5
 EARLY_LOOKS = 2400
-"""In the time for a start, until the raylet is there: it waits for a file that is written when it has been seen."""
+"""Polls per start timeout until the raylet appears. It waits for a file that is written once it is detected."""
 BEGUN, REGISTERED = "begun", "registered"
-"""The stages that a head announces: `ray start` runs; workers can join, though the head's agents are not ready yet."""
+"""A head's start stages. BEGUN: `ray start` runs. REGISTERED: workers can join, but the agents are not ready."""
 GONE_SECONDS = 1.0
 NOT_YET = 1 / 24
-"""Of the time for a start: the raylet's log is there before it is, on a busy or slow machine for many seconds."""
+"""Fraction of the start timeout for which a server may be missing. On a slow machine its log appears well before it."""
 SERVERS = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
 """The servers that `ray start` waits for, by their role, and the log that each creates first."""
 ROLE_NAMES = {"raylet": "raylet", "gcs": "GCS"}
 DASHBOARD_TIMEOUTS = ("RAY_DASHBOARD_STARTUP_TIMEOUT_S", "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT")
-"""By default Ray gives up on a slow head's dashboard after 30 s, however long the start may take."""
+"""Ray's dashboard timeouts. By default it gives up on a slow dashboard after 30 s, whatever the start timeout."""
 RETRIES = {"RAY_raylet_client_connect_timeout_milliseconds": "100", "RAY_raylet_client_num_connect_attempts": "100"}
-"""A raylet connects to its own object store, mostly a moment too early, and tries again for 10 s. By Ray's defaults
-(2.60) it sleeps for a second in between, so each start took that much longer. Tasks inherit this, and try as long."""
+"""Faster retries for the raylet's connection to its object store, still for 10 s in total.
+
+The first attempt usually comes too early, and Ray's default (2.60) then sleeps for a second, which delayed every start.
+Tasks inherit these settings.
+"""
 
 
 class RayStartFailedError(StartError):
-    """`ray start` itself failed; what it left was cleared."""
+    """`ray start` failed. Its leftovers were removed."""
 
     def __init__(self, message: str, oom_kills_before: int) -> None:
         super().__init__(message)
@@ -110,7 +113,7 @@ def start_head(spec: StartSpec) -> HeadStarted:
     def is_over(found: Dashboard) -> bool:
         return "problem" not in found or all(p.role != "dashboard" for p in session_processes(spec["temp_dir"]))
 
-    # `ray start` waits for it, but where the GCS kept its tables the former one's address is enough for it (2.60).
+    # `ray start` waits for the dashboard, but with kept GCS tables it accepts the old one's address (2.60).
     dashboard = wait_until(partial(query_dashboard, spec, address), deadline, is_over) if spec["dashboard"] else None
     warnings = [*started.get("warnings", ()), *default_address.announce(with_port(address, spec["head_port"]))]
     has_token = bool(kept_token(spec["temp_dir"]))
@@ -129,14 +132,14 @@ def start_head(spec: StartSpec) -> HeadStarted:
 def start(spec: StartSpec) -> Started:
     """Start the head or a worker by its ``spec``, unless it runs already.
 
-    A head with ``gcs_storage`` keeps the GCS's tables on disk; it begins with empty ones, or to ``recover`` with those
-    that its predecessor left. After a CannotError, no new process is left.
+    A head with ``gcs_storage`` keeps the GCS's tables on disk. It starts with empty tables or, with ``recover``, with
+    those of its predecessor. After a CannotError, no new process is left.
     """
     return start_node(spec)
 
 
 def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
-    """As `start`, for a caller that has the node's lock. A ``launcher`` is used if it fits. Raises CannotError."""
+    """Run `start` with the node lock already held, using the ``launcher`` if possible. Raises CannotError."""
     temp_dir = spec["temp_dir"]
     token = receive_token() if spec["token_authentication"] else ""
     if spec["role"] == "worker":
@@ -171,7 +174,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     preflight.check_ports(spec, found.environment)
     address = addresses.address_here(spec)
     command = _command(spec, found, address)
-    # One elsewhere is on the machine that had this node's name before, and has not ended.
+    # One at another address is a live raylet on the machine that had this name before.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
     oom_kills = cgroups.oom_kills()
     turn = head_directory.joining(imposed, spec, time.monotonic() + spec["timeout"])
@@ -204,9 +207,9 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
 
 
 def plan_start(spec: StartSpec) -> StartPlan:
-    """What `start` would do here now, found by the same checks; nothing is changed. Raises what it raises.
+    """Plan a `start` with the same checks, changing nothing. Raises the same errors.
 
-    Where several nodes share a machine, the ports in the command may be others then.
+    If several nodes share a machine, the real start may use different ports.
     """
     token = receive_token() if spec["token_authentication"] else ""
     if token == NONE_YET:
@@ -287,12 +290,12 @@ def _command(spec: StartSpec, found: preflight.Found, address: str, ending: Coll
 
 
 def _waits_for_port_files(spec: StartSpec, found: preflight.Found) -> bool:
-    """A worker has the head's release; without the check of versions, none is known."""
+    """Whether this Ray waits for port files. A worker has the head's release, unknown if version checks are off."""
     return agent_ports.is_affected((found.versions or spec["head_versions"]).get("ray", ""))
 
 
 def _free_ports(spec: StartSpec, ending: Collection[int] = ()) -> list[str]:
-    """Ray's usual ports are those of the first node on a machine; for another one, arguments that let it choose.
+    """Arguments that let Ray choose its ports if another node on this machine has the default ones.
 
     Processes that are ``ending`` do not count.
     """
@@ -370,14 +373,14 @@ def _spawn(
 
 
 def _announce(spec: StartSpec, stage: str) -> None:
-    """Tell the controller, if it asked and is still there: a start goes on without it."""
+    """Report a stage to the controller, if it asked for that. The start continues if the controller is gone."""
     if frame := spec.get("stage_frame"):
         with suppress(OSError):
             send(stage, frame)
 
 
 def _await_agents(temp_dir: str, deadline: float) -> str:
-    """Wait until jobs and runtime environments work, or the raylet has ended; what went wrong, else nothing."""
+    """Wait until jobs and runtime environments work, or the raylet exits. Returns the problem, or ""."""
     raylets = [process for process in session_processes(temp_dir) if process.role == "raylet"]
 
     def is_over() -> bool:
@@ -393,9 +396,9 @@ def _await_end(
     on_raylet: Callable[[Process], None],
     earlier_logs: Collection[str],
 ) -> str:
-    """Wait until `ray start` ends; what went wrong, nothing when it ended well.
+    """Wait for `ray start` to exit. Returns the problem, or "" on success.
 
-    It waits 30 s for a raylet that has died, longer for a GCS, so it is ended here once one was missing for some time.
+    `ray start` waits 30 s for a dead raylet, and longer for a GCS, so it is killed once either stays missing.
     """
     began = time.monotonic()
     seen: dict[str, Process] = {}
@@ -426,14 +429,14 @@ def _await_end(
 
 
 def _server_logs(temp_dir: str) -> dict[str, str]:
-    """The role of each server by its first log, which Ray numbers in a shared session: raylet.1.out."""
+    """Map each server's first log to its role. In a shared session Ray numbers the logs: raylet.1.out."""
     places = session_logs(temp_dir)  # not those of other users, whose servers have nothing to do with this
     patterns = {role: name.replace(".", "*.") for role, name in SERVERS.items()}
     return {str(log): role for place in places for role, pattern in patterns.items() for log in place.glob(pattern)}
 
 
 def _ends_soon(process: subprocess.Popen[bytes], handle: ProcessHandle, seconds: float) -> bool:
-    if handle.descriptor is not None:  # Popen.wait() with a timeout looks only every 50 ms
+    if handle.descriptor is not None:  # Popen.wait() with a timeout polls only every 50 ms
         return bool(select.select([handle.descriptor], [], [], seconds)[0])
     return wait_until(lambda: process.poll() is not None, time.monotonic() + seconds)
 
@@ -445,7 +448,7 @@ def _given_up(process: subprocess.Popen[bytes], seconds: float, why: str = "") -
 
 
 def _causes(temp_dir: str) -> str:
-    """The line with which the raylet or the GCS aborted: the last lines of a log are those of its stack."""
+    """The fatal log line of the raylet or the GCS. The end of the log has only the stack trace."""
     logs = [place / name for place in session_logs(temp_dir)[-1:] for name in SERVERS.values()]
     lines = [FATAL.search(log.read_text(errors="replace")) for log in logs if log.is_file()]
     return "".join(f"\n{line[0]}" for line in lines if line)
@@ -460,5 +463,5 @@ def _log_tails(temp_dir: str) -> str:
 
 
 def _last_lines(text: str) -> str:
-    """The end of a text without the frames of a stack, which hide the line above them that tells why Ray aborted."""
+    """The last lines of a text, without stack frames, which would crowd out the reason for Ray's abort."""
     return "\n".join([line for line in text.splitlines() if not STACK_FRAME.search(line)][-LOG_LINES:])

@@ -1,4 +1,4 @@
-"""The files that a running or recovering cluster needs from us on this node, out of the reach of temp cleaners.
+"""State files that a running or recovering cluster needs on this node, kept away from temp cleaners.
 
 They lie below ``~/.sage/state``, in a directory for this machine and ``temp_dir``, since a home may be shared. They lie
 in ``temp_dir`` itself where the home cannot be written, and for clusters that an earlier release has started.
@@ -26,7 +26,7 @@ def find(temp_dir: str, name: str) -> str:
 
 
 def write(temp_dir: str, name: str, text: str) -> str:
-    """Replace a file that only this user can read, and return its path. Raises OSError when no place takes it."""
+    """Replace a file that only this user can read, and return its path. Raises OSError if no location works."""
     remove(temp_dir, name)
     try:
         os.makedirs(directory_of(temp_dir), mode=0o700, exist_ok=True)
@@ -38,7 +38,7 @@ def write(temp_dir: str, name: str, text: str) -> str:
 
 
 def place_for(temp_dir: str, name: str) -> str:
-    """The path of a directory of that name: where it is, or else where `write` would put a file. Nothing is made."""
+    """The path of a state directory: the existing one, else where `write` would put it. Nothing is created."""
     if path := find(temp_dir, name):
         return path
     existing = directory_of(temp_dir)

@@ -49,7 +49,7 @@ def stop(spec: StopSpec) -> Stopped:
     adopt_sessions(temp_dir, before)
     orphans = {p.pid for p in before if p.role == "raylet" and _gcs_is_gone(p)}
     for process in before:
-        # Without nodes of its own to end it has nothing to do, and takes a second for it (Ray 2.60).
+        # An autoscaler with no nodes to stop has nothing to do, yet takes 1 s to exit (Ray 2.60).
         idle = process.role == "autoscaler" and argument(process.argv, "--autoscaling-config") is None
         # A raylet and its agents would wait for their GCS until the time is over.
         if idle or process.pid in orphans or (process.role == "agent" and orphans):
@@ -79,7 +79,7 @@ def stop(spec: StopSpec) -> Stopped:
 
 
 def plan_stop(spec: NodeSpec) -> StopPlan:
-    """What `stop` would end now; nothing is changed. Raises ForeignRayError, OtherClusterError."""
+    """List the processes that `stop` would end; nothing is changed. Raises ForeignRayError, OtherClusterError."""
     processes, foreign = find_processes(spec["temp_dir"])
     refuse_foreign(foreign, spec["temp_dir"])
     _refuse_other_cluster(processes, spec)
@@ -87,7 +87,7 @@ def plan_stop(spec: NodeSpec) -> StopPlan:
 
 
 def kill_raylet(spec: NodeSpec) -> Killed:
-    """SIGKILL the raylet, as a crash would. Answers its pid, or None when there was none. Raises ForeignRayError."""
+    """SIGKILL the raylet, as a crash would. Returns its pid, or None when there was none. Raises ForeignRayError."""
     processes, foreign = find_processes(spec["temp_dir"])
     refuse_foreign(foreign, spec["temp_dir"])
     raylets = [p for p in processes if p.role == "raylet"]
@@ -97,7 +97,7 @@ def kill_raylet(spec: NodeSpec) -> Killed:
 
 
 def force_stop(temp_dir: str) -> list[int]:
-    """SIGKILL what is left, again while new ones appear, for at most FORCE_SECONDS. Returns the pids."""
+    """SIGKILL the remaining processes, and any new ones, for at most FORCE_SECONDS. Returns the pids."""
     forced: set[int] = set()
     deadline = time.monotonic() + FORCE_SECONDS
     while time.monotonic() < deadline:
@@ -131,7 +131,7 @@ def _gcs_is_gone(raylet: Process) -> bool:
 
 
 def _is_same(host: str, other: str) -> bool:
-    """Whether both lead to one machine, or that cannot be told from here, as of "localhost"."""
+    """Whether two hosts are the same machine. Also true if that cannot be determined, as for "localhost"."""
     try:
         addresses = {resolve(host), resolve(other)}
     except OSError:

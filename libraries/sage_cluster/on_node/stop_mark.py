@@ -1,6 +1,6 @@
 """The mark that an intended stop leaves on a node. It refuses every start that was decided before that stop.
 
-It is an empty file whose name has the stop's version, so that a full disk can take it.
+It is an empty file whose name has the stop's version, so it can be created on a full disk.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def versions(spec: NodeSpec) -> list[list[int]]:
 
 
 def mark(spec: NodeSpec) -> None:
-    """Record the stop of this specification, if it is an intended one. A disk that refuses does not hinder the stop."""
+    """Record this stop, if it is intended. A write error does not prevent the stop."""
     if version := spec.get("version"):
         earlier = [other for other in versions(spec) if other != version]
         with suppress(OSError):

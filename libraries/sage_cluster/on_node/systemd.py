@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 BOOTED = "/run/systemd/system"
-"""It exists where systemd is the init process: sd_booted(3)."""
+"""This directory exists if systemd is the init process: sd_booted(3)."""
 LINGERING = "/var/lib/systemd/linger"
 SECONDS = 60.0
 UNIT = """\
@@ -44,7 +44,7 @@ class SystemdError(CannotError):
 
 
 def prepare() -> None:
-    """See that this user's services can start at boot. Raises SystemdError with the command that allows it."""
+    """Ensure that this user's services can start at boot. Raises SystemdError with the command that allows it."""
     if not os.path.isdir(BOOTED):
         raise SystemdError("systemd does not run here; let your init system run 'sage-cluster supervise --service'")
     if _is_root():
@@ -87,7 +87,7 @@ def remove(unit: str) -> bool:
 
 
 def quoted(argument: str) -> str:
-    """An argument of ExecStart that means itself: systemd.service(5), "Command lines"."""
+    """Quote an ExecStart argument so that it is taken literally: systemd.service(5), "Command lines"."""
     for special, escaped in (("\\", "\\\\"), ('"', '\\"'), ("\n", "\\n"), ("%", "%%"), ("$", "$$")):
         argument = argument.replace(special, escaped)
     return f'"{argument}"'

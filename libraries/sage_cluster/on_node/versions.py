@@ -26,7 +26,7 @@ found = {{}}
 with open(find_spec("ray").submodule_search_locations[0] + "/_version.py") as file:
     exec(file.read(), found)
 print(found["version"])"""
-"""By the file that Ray itself goes by: importlib.metadata takes four times as long to load."""
+"""Reads the version from Ray's own version file, because importlib.metadata takes four times as long to load."""
 FIND_OPTION = """
 import importlib.metadata, importlib.util, mmap, pathlib, sys
 ray = pathlib.Path(importlib.util.find_spec("ray").origin).parent
@@ -46,7 +46,7 @@ class VersionMismatchError(CannotError):
 
 
 def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
-    """Compare what would be run here with ``spec["head_versions"]``, or with nothing where there are none.
+    """Compare this node's Ray and Python with ``spec["head_versions"]``, if those are given.
 
     On the head itself, where the managers query Ray by ``python_path``, that Python has to have the same Ray as the
     program `ray`. Returns the versions of a head, which workers need; empty without a check. Raises
@@ -66,7 +66,7 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
 
 
 def minor_release(ray_version: str) -> tuple[int, ...]:
-    """The first two numbers of a version, such as (2, 54); none of an unknown one."""
+    """The first two numbers of a version, such as (2, 54); empty if the version is unknown."""
     found = re.match(r"(\d+)\.(\d+)\.", ray_version)
     return tuple(map(int, found.groups())) if found else ()
 
@@ -77,15 +77,15 @@ def versions_in(environ: Iterable[str]) -> Versions:
 
 
 def as_environ(versions: Versions) -> dict[str, str]:
-    """The variable by which `versions_in` finds these."""
+    """Encode the versions as the environment variable that `versions_in` reads."""
     return {RUNNING: f"{versions['ray']} {versions['python']}"} if versions else {}
 
 
 def ray_versions(environment: RayEnvironment) -> Versions:
     """The versions behind the program `ray`. Raises VersionMismatchError when they cannot be determined.
 
-    By the Python in the program's first line, which is fast. Where there is none, or it does not find Ray, by
-    `ray --version`, which loads Ray and takes a second or more.
+    Asks the Python in the program's shebang line, which is fast. If there is none, or it does not find Ray, runs `ray
+    --version`, which loads Ray and takes a second or more.
     """
     python = python_of_script(environment.ray, environment.environ.get("PATH"))
     if python:
@@ -98,9 +98,9 @@ def ray_versions(environment: RayEnvironment) -> Versions:
 
 
 def unknown_option(environment: RayEnvironment, option: str) -> str:
-    """Why an option of the GCS is missing, "Ray 2.40 has not"; empty when the GCS knows it.
+    """A message fragment such as "Ray 2.40 has not" if the GCS lacks an option; else empty.
 
-    It is searched for in the program itself, which ignores unknown ones silently.
+    The GCS binary is searched for the name, because it silently ignores unknown options.
     """
     try:
         done = run([environment.python, "-c", FIND_OPTION, option], environment.environ, QUERY_SECONDS)

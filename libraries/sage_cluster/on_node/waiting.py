@@ -1,4 +1,4 @@
-"""How the programs on a node wait for a condition."""
+"""Polling for the programs on a node."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 def wait_until(
     look: Callable[[], Seen], deadline: float, good: Callable[[Seen], bool] = bool, *, every: float = 0.1
 ) -> Seen:
-    """Poll ``look`` until its value is ``good`` or the monotonic clock has reached the deadline; the last value."""
+    """Poll ``look`` until its value is ``good`` or the monotonic deadline passes. Returns the last value."""
     while not good(seen := look()) and time.monotonic() < deadline:
         time.sleep(every)
     return seen

@@ -35,7 +35,7 @@ WATCHED = ("raylet", "gcs", "dashboard")
 LOOK_SECONDS = 0.5
 QUERY_SECONDS = 1.0
 SERVES_NOTHING = "--disable-frontend"
-"""With it Ray runs the dashboard's process where it was started without a dashboard (2.60)."""
+"""The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
 OOM_HEARTBEATS = 3
 """An OOM kill within this many heartbeats is reported with the end of a process."""
 STDIN = 0
@@ -50,7 +50,7 @@ class Watch:
         self._spec = spec
         self._poll = select.poll()
         self._known: dict[int, Process] = {}
-        """By pidfd or, without one, by the negative pid."""
+        """The watched processes, keyed by pidfd or, without one, by negated pid."""
         self._oom_kills = [oom_kills()] * OOM_HEARTBEATS
         self._health = "none"
         self._nodes: list[RayRow] | None = None
@@ -86,7 +86,7 @@ class Watch:
                 looked = time.monotonic()
 
     def _live_on(self) -> None:
-        """Let the kernel end this process after the silence, even while it waits for room to write."""
+        """Reset the timer that kills this process after the silence timeout, even if it is blocked in a write."""
         signal.setitimer(signal.ITIMER_REAL, self._spec["silence"])
 
     def _look(self) -> None:
@@ -126,7 +126,7 @@ class Watch:
         self._send(message)
 
     def _keep_command(self, dashboard: Process) -> None:
-        """Note how Ray runs the dashboard, for this user alone: it may end while nobody watches."""
+        """Save the dashboard's command in a private file, because the dashboard may die while no watch runs."""
         environ = dict(variable.split("=", 1) for variable in dashboard.environ if "=" in variable)
         with suppress(OSError):  # a disk without room for this has none for a dashboard
             state_files.write(self._spec["temp_dir"], DASHBOARD_COMMAND, json.dumps([dashboard.argv, environ]))

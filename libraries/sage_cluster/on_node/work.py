@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 FILE = "work"
 RECORDED = "recorded"
-"""In ``env``: the work in the cluster's record, for a head that has not run it yet."""
+"""The ``env`` key for the work in the cluster's record, used by a head that has not run it yet."""
 KEPT = "the work that was accepted before stays in effect"
 ACTIVE = ("PENDING", "RUNNING")
 UNSETTLED = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
@@ -82,7 +82,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
 def _change_or_revert(
     spec: WorkSpec, ray: RestApi, declared: Work, previous: Work | None, working: Work | None, *, is_applied: bool
 ) -> list[str]:
-    """Apply a declaration, or else the ``previous`` one, which ``is_applied`` on this head or not."""
+    """Apply a declaration, or revert to ``previous`` on failure. ``is_applied``: this head runs ``previous``."""
     current = previous if is_applied else None
     try:
         if declared["serve"]:
@@ -132,7 +132,7 @@ def _settled(spec: WorkSpec, ray: RestApi, declared: Work, runs: list[str]) -> l
 
 
 def _failed_change(ray: RestApi, rows: list[WorkRow], runs: list[str], declared: Work, working: Work) -> WorkRow | None:
-    """A new or changed part that Ray could not start. It answers such a request with 200, and fails the part later."""
+    """Find a new or changed part that Ray could not start. Ray accepts the request with 200 and fails it later."""
     now, before = ((work["serve"] or {}).get("applications", ()) for work in (declared, working))
     failed = {("DEPLOY_FAILED", app.get("name", "default")) for app in now if app not in before}
     latest = ray.latest_runs(runs)
@@ -144,7 +144,7 @@ def _failed_change(ray: RestApi, rows: list[WorkRow], runs: list[str], declared:
 
 @contextmanager
 def locked_work(spec: NodeSpec) -> Iterator[dict[str, Any]]:
-    """Yield the stored work under a lock, as an interrupted controller's call may still run. Raises WorkError."""
+    """Yield the stored work under a lock, since an interrupted controller's call may still run. Raises WorkError."""
     try:
         with open(f"{cluster_files.make_directory(spec)}/{FILE}.lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -158,7 +158,7 @@ def locked_work(spec: NodeSpec) -> Iterator[dict[str, Any]]:
 def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
     """The state of the work that was declared last. Raises WorkError.
 
-    A head that has not got it yet is not asked: the first question about Serve makes its dashboard load Serve.
+    A head without applied work is not queried, because the first Serve query makes its dashboard load Serve.
     """
     stored = cluster_files.read(spec, FILE)
     ray = RestApi(spec, raylet, spec["answer_timeout"] / 6) if stored.get("applied_on") == raylet.node_id else None
@@ -178,7 +178,7 @@ def _apply_jobs(spec: WorkSpec, ray: RestApi, declared: dict[str, Any], deadline
     if left := wait_until(outdated, deadline, lambda found: not found, every=POLL_SECONDS):
         raise WorkError(f"the job {left[0]} did not stop in time, so no job was submitted; try again")
     submitted = ray.jobs()
-    finished = finished_jobs(spec)  # after Ray's list: a job that ends in between is in one of the two
+    finished = finished_jobs(spec)  # after listing, so a job that ends in between is not missed
     latest, failures = {}, read_failures(spec)
     for identity, job in wanted.items():
         runs = [run for run in submitted if run["metadata"]["sage_job"] == identity]
