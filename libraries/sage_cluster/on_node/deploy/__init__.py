@@ -1,1 +1,1 @@
-"""What a deployment does on a node."""
+"""The node's side of a deployment."""

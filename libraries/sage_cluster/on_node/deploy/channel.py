@@ -26,7 +26,7 @@ SILENCE_SECONDS = 20.0
 HEARTBEAT_SECONDS = 2.0
 CHUNK_BYTES = 1 << 16
 END_OF_INPUT = b"\x04"
-"""Sent to login scripts, where this program has a terminal; the last one may reach this program instead."""
+"""EOF character for login scripts on a terminal. The last one sent may reach this program instead."""
 
 
 class Channel:
@@ -99,7 +99,7 @@ def _read(limit: int, seconds: float | None) -> bytes:
 
 
 def with_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec], Answer]:
-    """Let a command exchange messages with the controller as it works; an error of the system is a DeployError."""
+    """Decorate a command to give it a channel to the controller. System errors become a DeployError."""
 
     @wraps(command)
     def connected(spec: Spec) -> Answer:

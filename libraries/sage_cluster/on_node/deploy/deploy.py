@@ -29,7 +29,7 @@ RAW_DEFLATE = -15
 
 @with_channel
 def deploy(spec: DeploySpec, channel: Channel) -> Deployed:
-    """Take part in a deployment.
+    """Run the node's side of a deployment.
 
     The messages: facts out, the manifest's digest in, the manifest on request, missing files out, blobs in,
     ready out, switch in.
@@ -52,7 +52,8 @@ def deploy(spec: DeploySpec, channel: Channel) -> Deployed:
 def rollback(spec: RollbackSpec, channel: Channel) -> Deployed:
     """Switch to the release before the current one, if it still works. Answers as `deploy`. Raises DeployError.
 
-    The messages: ready out, switch in. Without a controller it would go back unseen, and once more at the next try.
+    The node sends "ready" and waits for "switch". Otherwise it could roll back after the controller has gone, and then
+    roll back again on the retry.
     """
     store = Store(spec["sage_home"])
     environment = _environment(spec, store)
@@ -64,7 +65,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> Deployed:
             raise DeployError(f"there is no release before {current or 'the first'}; releases here: {known}")
         is_same_project = current.partition("-")[2] == before.partition("-")[2]
         if is_same_project and len(nodes := store.nodes_of(current, before)) > 1:
-            # Each has a release of it there. Where the projects differ, the node may have got another name since.
+            # Both nodes deployed this project here. With different projects, one node may just have been renamed.
             raise DeployError(
                 f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot go back one by one; "
                 "deploy the former project again, and give each node its own directory (sage_home: ~/.sage/{name})"
@@ -77,9 +78,9 @@ def rollback(spec: RollbackSpec, channel: Channel) -> Deployed:
 
 
 def _environment(spec: NodeSpec, store: Store) -> RayEnvironment:
-    """Ray's environment here, with the variables that Ray is started with: the project may need them to be loaded.
+    """Ray's environment with its start variables, which the project may need on import.
 
-    A user may have the current release on the PYTHONPATH. It is left out: what it has is to be in the next one too.
+    The current release is removed from a user's PYTHONPATH, because the next release must work without it.
     """
     environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}
@@ -111,7 +112,7 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
         received = time.monotonic()
         files = install.lay_out(store, directory, manifest, environment.python, blobs)
         Signatures(key, files, blobs).write(directory)
-        # The same package came again for its configuration or a repair: to go back to it would change nothing.
+        # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
         again = previous.partition("-")[2] == manifest["name"] and store.nodes_of(previous) == {spec["name"]}
         (directory / BEFORE).write_text((again and store.before(previous)) or previous, encoding="utf-8")
         (directory / NODE).write_text(spec["name"], encoding="utf-8")

@@ -24,7 +24,7 @@ LIBC = "CS_GNU_LIBC_VERSION"
 
 
 def facts(environment: RayEnvironment) -> Facts:
-    """What this environment's Python is, and has. Raises DeployError."""
+    """Query this environment's Python for its version, platform and packages. Raises DeployError."""
     argv = [*environment.activate, environment.python, "-c", QUERY]
     try:
         done = run(argv, environment.environ, 60)
@@ -44,10 +44,10 @@ def facts(environment: RayEnvironment) -> Facts:
 
 
 def installed(places: list[str]) -> list[tuple[str, str]]:
-    """The name and version of each package in these directories; of several with one name the first counts.
+    """The name and version of each package in these directories. The first of any duplicates wins.
 
-    By the names of `*.dist-info` and `*.egg-info`: importlib.metadata takes ten times as long. What an interrupted
-    removal left does not count: `~ame-1.0.dist-info`, or a directory without METADATA.
+    Reads the names of `*.dist-info` and `*.egg-info`, because importlib.metadata takes ten times as long. Leftovers of
+    an interrupted removal are ignored: `~ame-1.0.dist-info`, or a directory without METADATA.
     """
     found: dict[str, str] = {}
     for place in filter(None, places):

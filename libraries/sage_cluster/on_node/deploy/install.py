@@ -100,7 +100,7 @@ def _link_or_copy(blob: str, target: str, mode: int) -> bool:
 def verify(
     store: Store, release: str, manifest: Manifest, python: str, blobs: Mapping[str, str]
 ) -> dict[str, str] | None:
-    """Return the signatures of a release's files, or None unless `lay_out` would make the same of the manifest."""
+    """Return the signatures of a release's files, or None if they differ from what `lay_out` would create."""
     if store.manifest(release) != manifest:
         return None
     directory = store.releases / release
@@ -161,7 +161,7 @@ def finish(directory: Path, manifest: Manifest) -> None:
 
 
 def link_configuration(store: Store) -> str:
-    """Let ``<sage_home>/config.yaml`` be the current release's, unless the user has one; returns the outcome."""
+    """Link ``<sage_home>/config.yaml`` to the current release, unless the user has their own. Returns the outcome."""
     place = store.root.parent / CONFIG
     target = Path(DEPLOY) / "current" / CONFIG
     if not (store.root.parent / target).is_file():

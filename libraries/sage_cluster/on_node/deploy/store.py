@@ -1,4 +1,4 @@
-"""What is deployed on this node: blobs by their digests, releases made of them, and the one that is current.
+"""This node's deployment store: blobs by digest, the releases built from them, and the current release.
 
 <sage_home>/deploy/blobs/<sha256>              each file's bytes, once
 <sage_home>/deploy/releases/<number>-<name>/   site/, bin/, config.yaml, before, node, signatures.json,
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 
 MANIFEST = "manifest.json"
 FORMAT_VERSION = 3
-"""Of a manifest, as in `sage_cli.formats`, which is not sent to nodes."""
+"""The manifest's format version. Repeated from `sage_cli.formats`, which is not sent to nodes."""
 BEFORE = "before"
-"""In each release, the name of the one that it replaced, with another content than the configuration."""
+"""File in each release that names its predecessor, skipping releases that differ only in configuration."""
 NODE = "node"
-"""In each release, the name of the node that it was sent to: several may share a home."""
+"""File in each release that names the node it was sent to, because nodes may share a home."""
 RELEASE = re.compile(r"[0-9]{4,}-.+")
 BLOB = re.compile(r"[0-9a-f]{64}")
 HALF_BLOB = re.compile(r"\.[0-9a-f]{64}")
@@ -58,7 +58,7 @@ class Store:
 
     @contextmanager
     def locked(self, wait: float) -> Iterator[None]:
-        """Hold the store, at most until this process ends.
+        """Lock the store. The lock is also released if this process dies.
 
         Raises DeployError after ``wait`` seconds, or when it has a release of a newer format.
         """
@@ -100,7 +100,7 @@ class Store:
     def before(self, release: str) -> str:
         """The release that this one replaced, or the next older one where that is gone; empty without one.
 
-        Not simply the next older one: that one may have been rolled back, so that it was current no more.
+        The next older release is only a fallback, because it may have been rolled back.
         """
         complete = self.complete()
         with suppress(FileNotFoundError):
@@ -112,7 +112,7 @@ class Store:
     def rollback_origin(self, operation_id: str) -> str:
         """The release that was current when this rollback was first asked for.
 
-        The note is a link, which a full disk can take as long as it can take the switch.
+        It is recorded as a symlink, so this works on a full disk whenever the switch itself does.
         """
         note, current = self.root / ".rollback", self.current()
         with suppress(OSError):
@@ -130,7 +130,7 @@ class Store:
         return {file.read_text("utf-8") for file in files if file.is_file()}
 
     def manifest(self, release: str) -> Manifest:
-        """What a release consists of. Raises DeployError when a newer release of the managers deployed it."""
+        """Read a release's manifest. Raises DeployError if a newer version of the managers wrote it."""
         path = self.releases / release / MANIFEST
         content = json.loads(path.read_text("utf-8"))
         if content.pop("format_version", 0) > FORMAT_VERSION:
@@ -141,7 +141,7 @@ class Store:
         return manifest
 
     def new_release(self, name: str) -> Path:
-        """Where the next release goes; the directory is not made."""
+        """The path for the next release. The directory is not created."""
         numbers = [int(path.name.split("-")[0]) for path in self._release_directories()]
         return self.releases / f"{max(numbers, default=0) + 1:04d}-{name}"
 
@@ -175,9 +175,9 @@ class Store:
         flush(self.root)
 
     def remove_partial(self) -> None:
-        """Remove what an interrupted deployment left; complete blobs stay.
+        """Remove the leftovers of an interrupted deployment, but keep complete blobs.
 
-        What cannot be removed stays too: caches that root's Python wrote there, files that are in use on an NFS.
+        Files that cannot be removed are skipped, such as caches written by root's Python and open files on NFS.
         """
         whole = self.complete()
         for path in self._release_directories():
@@ -187,7 +187,7 @@ class Store:
             os.unlink(f"{self.blobs}/{name}")
 
     def prune(self, keep: int) -> list[str]:
-        """Remove all releases but the current one with those before it, ``keep`` in all, and those in use.
+        """Remove old releases. Keep those in use, and the current one with its predecessors (``keep`` in total).
 
         Unused blobs go too. Returns the names of the removed releases.
         """
@@ -220,7 +220,7 @@ class Store:
     def is_outdated(self, release: str, temp_dir: str) -> bool:
         """Whether the cluster of this ``temp_dir`` runs here and was not started with this release.
 
-        By the raylet and the GCS: Ray's Python processes overwrite their environment with their titles.
+        Checks the raylet and the GCS, because Ray's Python processes overwrite their environment with their titles.
         """
         site = str(self.releases.resolve() / release / "site")
         started = [one.environ for one in session_processes(temp_dir) if one.role in {"raylet", "gcs"}]
