@@ -1,4 +1,4 @@
-"""What was done on a cluster: one event a line, by every process that manages it."""
+"""The cluster's journal: one event per line, written by every process that manages the cluster."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 
 
 class JournalEvent(TypedDict):
-    """Wall and monotonic time, process and kind of an event, and of its details those that are read again."""
+    """An event's wall and monotonic time, process and kind, and the details that readers use."""
 
     time: str
     monotonic: float
@@ -59,7 +59,7 @@ class Journal(CallableJournal):
         self._lock = Lock(paths.journal_lock)
         self._warned = False
         self.observers: list[Callable[[Mapping[str, Any]], None]] = []
-        """Each is called with every event that this object records, and must not block."""
+        """Callbacks for every event that this object records. They must not block."""
 
     def record(self, event: str, **details: Any) -> None:  # noqa: ANN401
         """Append one event. A failure to write is only a warning: the operation goes on."""
@@ -86,7 +86,7 @@ class Journal(CallableJournal):
                 with os.fdopen(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
                     found = os.fstat(file.fileno())
                     if newer and os.path.samestat(newer, found):
-                        break  # it became the older half just now
+                        break  # it was rotated just now
                     newer = found
                     lines = _last_lines(file, count - len(lines)) + lines
             except FileNotFoundError:
@@ -101,7 +101,7 @@ class Journal(CallableJournal):
         return events
 
     def _newer_format(self) -> str:
-        """Why the journal is not for this release, by its last line; empty when it is."""
+        """An error message if a newer release wrote the journal's last line; else empty."""
         try:
             with os.fdopen(os.open(self.path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
                 file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
@@ -116,16 +116,16 @@ class Journal(CallableJournal):
                 held.enter_context(self._lock.held("write the journal", LOCK_SECONDS))
                 self._rotate()
             except NotFreeError:
-                pass  # a line at the end is safe without the lock, only a rotation is not
+                pass  # appending is safe without the lock; only rotation needs it
             descriptor = open_private(self.path, os.O_RDWR | os.O_APPEND)
             held.callback(os.close, descriptor)
             size = os.fstat(descriptor).st_size
             # A writer that was killed may have left half a line; this event gets a line of its own.
             whole = not size or os.pread(descriptor, 1, size - 1) == b"\n"
             line = line if whole else b"\n" + line
-            # By one call, into which no neighbour's line comes. Of what a full disk cuts off the reader makes nothing.
+            # A single write, so that lines cannot interleave. Readers skip a line truncated by a full disk.
             if (written := os.write(descriptor, line)) < len(line):
-                os.write(descriptor, line[written:])  # says why, if there is no room
+                os.write(descriptor, line[written:])  # raises the reason if the disk is full
 
     def _rotate(self) -> None:
         try:

@@ -26,7 +26,7 @@ from sage_cluster.waiting import Deadline
 
 GIVE_WAY = signal.SIGUSR1
 GIVE_WAY_SECONDS = 20.0
-"""A repair yields to an operator at this signal, and within this time."""
+"""The signal that asks a repair to yield to an operator, and the time that it has to do so."""
 Work = Callable[[], Iterable[NodeResult | OperationResult]]
 
 
@@ -47,9 +47,9 @@ def result_of(label: str, work: Work, *, dry_run: bool = False) -> OperationResu
 class Operations:
     """The lock and the journal of one cluster, beside its configuration file.
 
-    The lock is released when its process ends, however that happens. Only an operation of another machine, which shares
-    the directory, counts as running as long as the lock's file names it: its end cannot be seen from here.
-    The ``coordination`` excludes controllers with a configuration file of their own.
+    The lock is released when its process ends, however that happens. An operation of another machine that shares the
+    directory counts as running while the lock file names it, because its end cannot be seen from here. The
+    ``coordination`` excludes controllers with a configuration file of their own.
     """
 
     def __init__(
@@ -123,7 +123,7 @@ class Operations:
         return self._lock.current()
 
     def interrupted(self) -> Holder | None:
-        """The last operation, when its process ended before it did; None once another began."""
+        """The last operation, if its process died before finishing it; None once another has begun."""
         return self._lock.left_behind()
 
     @contextmanager
@@ -147,7 +147,7 @@ class Operations:
             yield interrupted
 
     def _gives_way(self, holder: Holder | None) -> bool:
-        """Whether it is a supervisor's repair, which is asked to let this operation go first."""
+        """Ask the holder to yield if it is a supervisor's repair. Returns whether to wait for it."""
         if not holder or kind_of(holder) is not Kind.REPAIR or holder["pid"] == os.getpid():
             return False
         if "format_version" not in holder:  # the signal would kill the supervisor of the first release
