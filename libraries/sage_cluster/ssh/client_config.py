@@ -30,17 +30,17 @@ MATTERS = re.compile(
     r"\b",
     re.IGNORECASE | re.MULTILINE,
 )
-"""Without any of these options `ssh -G`, a process for each node, is not needed."""
+"""The relevant options. If none is set, `ssh -G`, which costs a process per node, is skipped."""
 FILES = re.compile(r" (?=[/~$%])")
-"""What separates files in the output of `ssh -G`, which leaves out the quotes round a path with a space."""
+"""The separator between files in the output of `ssh -G`, which does not quote paths with spaces."""
 
 
 @dataclass(frozen=True)
 class Route:
-    """How a node is reached.
+    """The SSH settings for reaching a node.
 
-    ``key_path`` is the one key to use; without it the agent's keys (unless ``only_files``) and those ``key_files`` that
-    exist. ``known_as`` replaces the host in known hosts files. ``proxy`` is a command that connects there.
+    ``key_path`` is the only key to use. Without it, the agent's keys (unless ``only_files``) and the existing
+    ``key_files`` are tried. ``known_as`` replaces the host in known hosts files. ``proxy`` is the proxy command.
     """
 
     host: str
@@ -116,7 +116,7 @@ def _options_for(host: str, port: int, settings: SshConfig) -> Mapping[str, str]
 
 
 def _file() -> tuple[str, ...]:
-    """The option that names the user's file, where ssh would not look: it goes by the password file, not by HOME."""
+    """The `-F` option for the user's SSH configuration if ssh would miss it: ssh uses the passwd entry, not HOME."""
     own = Path("~/.ssh/config").expanduser()
     try:
         home = Path(pwd.getpwuid(os.getuid()).pw_dir)
@@ -165,7 +165,7 @@ def _expand(text: str, tokens: Mapping[str, str]) -> str:
 
 
 def _paths(texts: list[str] | tuple[str, ...], tokens: Mapping[str, str]) -> tuple[Path, ...]:
-    """The files, without what is "none". Variables of the environment are expanded, as `ssh -G` leaves some."""
+    """The paths, except "none". Environment variables are expanded, because `ssh -G` leaves some unexpanded."""
     expanded = (os.path.expandvars(_expand(text.strip('"'), tokens)) for text in texts if text != "none")
     return tuple(Path(path).expanduser() for path in expanded)
 

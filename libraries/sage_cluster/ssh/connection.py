@@ -1,7 +1,7 @@
 """One SSH connection to one node, and commands on it, each with a deadline.
 
-Where paramiko waits without one, the connection is shut down when the time is over (`sage_cluster.ssh.watchdog`): a
-node that does not answer the protocol itself in time has no connection that could still be used.
+Where paramiko has no timeout, the connection is shut down at the deadline (`sage_cluster.ssh.watchdog`). A connection
+on which the node does not answer the SSH protocol in time is unusable anyway.
 """
 
 from __future__ import annotations
@@ -38,18 +38,18 @@ AGAIN_SECONDS = 0.5
 SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 OUTPUT_BYTES = 10_000_000
 LINE_BYTES = 10_000_000
-KILLED = -1  # what paramiko gives for a command that a signal ended, and for one whose connection broke
+KILLED = -1  # paramiko's exit status for a command killed by a signal, or whose connection broke
 UNEXPLAINED = "Unable to open channel."
-"""What paramiko says of a channel that was not opened, when it has no reason, or has told it another thread."""
+"""paramiko's message for a failed channel if it has no reason, or gave the reason to another thread."""
 OUT_OF_TIME = (124, 137, KILLED)
-"""How timeout(1) ends: after SIGTERM, and after the SIGKILL that it sends to itself as well."""
+"""Exit statuses of timeout(1): after SIGTERM, and after the SIGKILL that it also sends to itself."""
 UNREACHABLE = {errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ETIMEDOUT, errno.EHOSTDOWN}
 """The errors of a host that does not answer: which of them comes depends on timing."""
 
 
 @dataclass(frozen=True)
 class CommandResult:
-    """A command that ended, by a signal if its status is -1. ``truncated``: more than OUTPUT_BYTES came."""
+    """A finished command. Status -1 means killed by a signal; ``truncated``, that output exceeded OUTPUT_BYTES."""
 
     returncode: int
     stdout: str
@@ -67,7 +67,7 @@ class SshConnection:
         self.answer_timeout = answer_timeout
         self._transport = transport
         self._sessions = _Sessions()
-        # Weakly, also from the kept streams: a cycle would keep an ended connection until a full garbage collection.
+        # A weak reference, also for kept streams: a cycle would keep a closed connection until a full collection.
         self._kept = KeptCommands(partial(SshConnection._begin, weakref.proxy(self), terminal=False))
         self._input_is_read = False
 
@@ -103,7 +103,7 @@ class SshConnection:
             ) from error
 
     def refuses_others(self, timeout: float) -> bool:
-        """Whether its server takes no new connection, though this one lives on; tried for up to ``timeout`` seconds.
+        """Whether the server refuses new connections while this one still works; tried for ``timeout`` seconds.
 
         False behind a proxy, where this cannot be seen.
         """
@@ -119,7 +119,7 @@ class SshConnection:
 
     def close(self) -> None:
         """Close it; running commands fail with ConnectionLostError."""
-        self.abort()  # its thread notices this at once, a close only when it wakes up
+        self.abort()  # the transport thread notices an abort at once, but a close only when it wakes up
         self._transport.close()
 
     def abort(self) -> None:
@@ -147,7 +147,7 @@ class SshConnection:
             except _SessionRefusedError:
                 if self._kept.end():
                     continue
-                # Only the second time: the last other one may just have ended, and the server not have noticed yet.
+                # Give up only when alone twice: the server may not yet have noticed that the last other session ended.
                 was_alone, alone = alone, not self._sessions.await_end_of_another(AGAIN_SECONDS)
                 if was_alone and alone:
                     raise
@@ -169,7 +169,7 @@ class SshConnection:
                 channel.shutdown_write()
                 reader = _Reader(channel, began + timeout + MARGIN_SECONDS, on_output)
                 ended = reader.read()
-                if ended and channel.exit_status == KILLED:  # or the connection is ending: only an answer shows which
+                if ended and channel.exit_status == KILLED:  # or the connection is closing; a reply tells which
                     self._transport.global_request("keepalive@openssh.com")
             except BROKEN as error:
                 if watchdog.passed:
@@ -188,7 +188,7 @@ class SshConnection:
         return CommandResult(returncode, reader.text("stdout"), reader.text("stderr"), elapsed, reader.truncated)
 
     def ask_again(self, argv: Sequence[str], marker: str) -> str | None:
-        """As `KeptCommands.ask`. It counts as a running command, for whose end others wait where few are allowed."""
+        """Like `KeptCommands.ask`. It counts as a running command, so others wait for it if sessions are limited."""
         if not self._sessions.begin(0):
             return None
         try:
@@ -240,7 +240,7 @@ class SshConnection:
         try:
             return self._transport.open_session(timeout=timeout)
         except BROKEN as error:
-            # Of several that are refused at once, paramiko tells only one why.
+            # If several channels are refused at once, paramiko gives the reason to only one.
             refused = isinstance(error, paramiko.ChannelException) or (str(error) == UNEXPLAINED and self.is_open)
             raise self.lost(error, _SessionRefusedError if refused else StaleConnectionError) from error
 
@@ -265,7 +265,7 @@ def _send(channel: paramiko.Channel, stdin: str | Iterable[bytes]) -> None:
 
 
 class _SessionRefusedError(StaleConnectionError):
-    """The connection is well, but its server takes no further session on it."""
+    """The connection works, but its server refuses another session on it."""
 
 
 class _Sessions:
@@ -276,7 +276,7 @@ class _Sessions:
         self._ended = threading.Condition()
 
     def begin(self, timeout: float) -> bool:
-        """Wait up to ``timeout`` seconds for room for one more; whether there is."""
+        """Wait up to ``timeout`` seconds for a free session slot. Returns whether one was taken."""
         with self._ended:
             if not self._ended.wait_for(lambda: self._running < SESSIONS_PER_CONNECTION, timeout):
                 return False
@@ -289,7 +289,7 @@ class _Sessions:
             self._ended.notify_all()
 
     def await_end_of_another(self, seconds: float) -> bool:
-        """Wait until another one ends, for ``seconds`` at most; False when none ran."""
+        """Wait up to ``seconds`` for another command to end. Returns False if no other was running."""
         with self._ended:
             others = self._running > 1
             self._ended.wait(seconds)
@@ -297,7 +297,7 @@ class _Sessions:
 
 
 class SshStream:
-    """A command that runs on: send to it, and read what it writes, line by line. Closing it ends its input."""
+    """A long-running command with line-based input and output. Closing the stream ends the command's input."""
 
     def __init__(self, connection: SshConnection, channel: paramiko.Channel, transport: ClientTransport) -> None:
         self._connection = connection
@@ -308,7 +308,7 @@ class SshStream:
         self._unread: list[str] = []
 
     def is_ready(self, marker: str, seconds: float, meanwhile: str) -> bool:
-        """Whether a line with this ``marker`` comes in time, left to be read. ``meanwhile`` is sent until then."""
+        """Wait for a line with ``marker`` and leave it unread; False on timeout. ``meanwhile`` is sent repeatedly."""
         deadline = Deadline(seconds)
         while not deadline.passed():
             if meanwhile:
@@ -319,15 +319,15 @@ class SshStream:
         return False
 
     def listen(self, listener: Callable[[], float]) -> threading.Thread:
-        """Leave the stream to a ``listener``, which the connection's own thread calls from now on. Returns that thread.
+        """Register a ``listener`` to be called by the connection's thread, and return that thread.
 
-        It calls whenever something came, when nothing came for the seconds that the last call answered, and at the end.
+        It is called when data arrives, when the timeout that it last returned expires, and when the connection ends.
         """
         self._transport.listeners[self._channel] = listener
         return self._transport
 
     def has_news(self) -> bool:
-        """Whether `lines` would not have to wait: something came, or the stream has ended."""
+        """Whether `lines` would return at once, because data has arrived or the stream has ended."""
         channel = self._channel
         return bool(self._unread or channel.recv_ready() or channel.eof_received or channel.closed)
 
@@ -342,7 +342,7 @@ class SshStream:
             raise self._connection.lost(error) from error
 
     def lines(self, timeout: float) -> list[str]:
-        """The lines that came by now, or within ``timeout`` seconds, perhaps none. ConnectionLostError at the end."""
+        """The lines received within ``timeout`` seconds, if any. Raises ConnectionLostError at the stream's end."""
         if self._unread:
             unread, self._unread = self._unread, []
             return unread
@@ -422,7 +422,7 @@ class _Reader:
         return f"'{printable(lines[-1][-200:])}'" if lines else "none"
 
     def _take(self) -> bool:
-        """Take one piece of each output. False when nothing had come."""
+        """Read one chunk each from stdout and stderr. Returns False if neither had data."""
         out, err = self._channel.recv_ready(), self._channel.recv_stderr_ready()
         if out:
             chunk = self._channel.recv(65536)

@@ -52,7 +52,7 @@ BANNER_BYTES = 8192  # OpenSSH's limit for a line before the banner
 def open_connection(
     target: Target, settings: SshConfig, slot: AbstractContextManager[object] | None = None
 ) -> SshConnection:
-    """Connect and log in once, within ``settings.connect_timeout`` seconds a step. Raises the SshError that fits.
+    """Connect and log in once, within ``settings.connect_timeout`` seconds a step. Raises a specific SshError.
 
     ``slot`` is entered for the handshake, once the host has sent its banner: a silent one does not occupy it.
     """
@@ -111,7 +111,7 @@ def _handshake(target: Target, route: Route, sock: socket.socket, settings: SshC
     known_hosts = KnownHosts(*route.known_hosts)
     host, port = (route.known_as, SSH_PORT) if route.known_as else (route.host, route.port)
     transport = ClientTransport(sock, partial(known_hosts.algorithms, host, port))
-    sock.settimeout(IDLE_SECONDS)  # after paramiko, which would have every idle connection wake up ten times a second
+    sock.settimeout(IDLE_SECONDS)  # override paramiko, which wakes idle connections ten times a second
     seconds = settings.connect_timeout
     try:
         _exchange_keys(target, transport, seconds)
@@ -149,7 +149,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
 
 
 def _end(transport: paramiko.Transport) -> None:
-    shut(transport.sock)  # its thread notices this at once, a close only when it wakes up
+    shut(transport.sock)  # the transport thread notices this at once, but a close only when it wakes up
     transport.close()
     transport.sock.close()
 
@@ -204,7 +204,7 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
 
 
 def _dial(target: Target, route: Route, deadline: Deadline) -> socket.socket:
-    """The first of the host's addresses that takes the connection; a silent one leaves time for the others."""
+    """Connect to the first of the host's addresses that accepts. A silent address leaves time for the others."""
     reason: OSError | None = None
     addresses = _resolve(target, route, deadline)
     for number, (family, kind, protocol, _, address) in enumerate(addresses):
@@ -301,7 +301,7 @@ def _unanswered(where: str, reason: str) -> ConnectTimeoutError:
 def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds: float) -> None:
     """Try the keys, one after another. sshd hangs up after some (MaxAuthTries)."""
     where, user = str(target), route.user
-    transport.auth_timeout = 2 * seconds  # the watchdog's turn is first: paramiko calls silence a refused key
+    transport.auth_timeout = 2 * seconds  # the watchdog must fire first: paramiko reports silence as a refused key
     wanted: list[str] = []
     refused = False
     with closing(Identities(route, where, seconds)) as identities:

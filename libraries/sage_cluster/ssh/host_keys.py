@@ -1,7 +1,7 @@
 """Checks host keys against known hosts files, as OpenSSH's client does (sshd(8), ssh(1)).
 
-The known keys also decide which type of key a host is asked for: a machine has several, and one of another
-type than the known one is not an attack.
+The known keys also decide which key type is requested. A host has several keys, and presenting another type than the
+known one is not an attack.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def _fingerprint(blob: bytes) -> str:
 
 @dataclass(frozen=True)
 class HostKey:
-    """A key that a host showed: its public part, and the certificate that it came in, if any."""
+    """A key that a host presented: its public part, and the certificate that it came in, if any."""
 
     type: str
     blob: bytes
@@ -112,7 +112,7 @@ class _Line:
 
 @dataclass(frozen=True)
 class _Entry:
-    """A readable key that a line has for a host."""
+    """A parsed key from a known hosts line that matches the host."""
 
     place: str
     marker: str
@@ -135,7 +135,7 @@ class KnownHosts:
         self._files = (own, *others)
 
     def algorithms(self, host: str, port: int, supported: Sequence[str]) -> tuple[str, ...]:
-        """Which keys to ask a host for: all that are ``supported``, and their certificates, those known here first."""
+        """The host key algorithms to request: the ``supported`` ones and their certificates, known types first."""
         offered = (*(f"{one}{CERTIFICATE}" for one in supported), *supported)
         entries = self._entries(known_name(host.lower(), port))
         revoked = {entry.blob for entry in entries if entry.marker == REVOKED}
@@ -200,7 +200,7 @@ class KnownHosts:
         self._record(name, key)
 
     def _status(self, host: str, port: int, key: HostKey) -> _Status:
-        """A certificate that does not hold is a key like any other; a line without a port vouches for all ports."""
+        """Check a host key. An invalid certificate counts as a plain key; a line without a port covers all ports."""
         entries = self._entries(known_name(host, port))
         plain = HostKey(key.type, key.blob)
         status = _Status.NEW
@@ -264,7 +264,7 @@ def _lock(file: int) -> bool:
             return False
         except OSError as error:
             if error.errno not in (errno.ENOLCK, errno.ENOSYS):
-                raise  # where the disk has no locks it is written all the same, as by OpenSSH, which takes none
+                raise  # without lock support the file is written anyway, as OpenSSH does
         return True
 
     return wait_until(taken, LOCK_SECONDS)
@@ -281,9 +281,9 @@ def _lines_of(path: Path, name: str) -> list[_Line]:
 
 @lru_cache(maxsize=8)
 def _index(path: Path, _version: tuple[int, ...]) -> tuple[dict[str, list[_Line]], list[_Line]]:
-    """The lines of a file: by name where names are plain, and those that have to be tried one by one.
+    """Index a known hosts file: plain names in a mapping, and the other lines in a list to be scanned.
 
-    Cached for each version of the file: made at each connection, its cost would grow with the square of the nodes.
+    Cached per file version, because indexing for each connection would be quadratic in the number of nodes.
     """
     by_name: dict[str, list[_Line]] = {}
     tried: list[_Line] = []
@@ -312,7 +312,7 @@ def _parse(text: str, number: int) -> _Line | None:
 
 
 def _is_for(names: str, name: str) -> bool:
-    """Whether the first field of a line means a host: a hash of its name, or patterns and none against it."""
+    """Whether a line's first field matches a host: by hash, or by a pattern with no matching negation."""
     if names.startswith("|"):
         return _hash(name, names) == names
     found = False
@@ -330,7 +330,7 @@ def _matches(text: str, pattern: str) -> bool:
 
 
 def _hash(name: str, like: str) -> str:
-    """The name hashed with the salt of another; empty when that is none."""
+    """Hash a name with the salt of the entry ``like``; empty if that salt is malformed."""
     try:
         salt = base64.b64decode(like.removeprefix("|1|").partition("|")[0], validate=True)
     except binascii.Error:

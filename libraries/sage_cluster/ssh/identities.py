@@ -26,7 +26,7 @@ OTHERS = 0o077
 class Identities:
     """The keys for one login; close it when done. Every method raises AuthenticationError.
 
-    Without a ``key_path`` they are those of the agent, first the ones of which there is a file, then the files. A file
+    Without a ``key_path`` the order is: agent keys that match a key file, other agent keys, then the key files. A file
     that is not readable without its passphrase is used through the agent.
     """
 
@@ -106,7 +106,7 @@ class _Agent(AgentSSH):
         self._sock: socket.socket | None = None
 
     def keys(self, where: str) -> tuple[AgentKey, ...]:
-        """The keys that it holds, none without an agent. Raises AuthenticationError for one that does not answer."""
+        """The agent's keys; empty without an agent. Raises AuthenticationError if the agent does not answer."""
         path = self._path
         if self._sock is None and path:
             self._sock = sock = socket.socket(socket.AF_UNIX)
@@ -121,7 +121,7 @@ class _Agent(AgentSSH):
                     where=where,
                     fix="restart the agent, or unset SSH_AUTH_SOCK and set ssh.key_path",
                 ) from error
-            except BROKEN:  # a socket that an agent left behind: as if there were none
+            except BROKEN:  # treat a stale socket as no agent
                 sock.close()
         return tuple(self.get_keys())
 

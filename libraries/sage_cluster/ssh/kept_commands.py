@@ -1,4 +1,4 @@
-"""Commands that stay on a node and answer there again and again, as each start of a program costs the node time."""
+"""Long-lived commands that answer repeated requests on a node, to save the cost of starting a program."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from sage_cluster.ssh.connection import SshStream
 
 ANSWER_SECONDS = 3.0
-"""None comes where a login script reads its input to the end, and takes the requests too; nor from a frozen node."""
+"""Answer timeout. No answer comes from a frozen node, or if a login script consumes the requests."""
 
 
 class KeptCommands:
@@ -24,10 +24,10 @@ class KeptCommands:
         self._refused = False
 
     def ask(self, argv: Sequence[str], marker: str) -> str | None:
-        """The answer of a command that sends one at once, and one more for each line it reads: a line with ``marker``.
+        """Return a kept command's next answer, a line with ``marker``. It answers on start and per input line.
 
-        It begins at the second request, as most are the only one. None when the caller has to run a command for this
-        answer, which also shows what is wrong with a node that is silent. Raises StaleConnectionError.
+        The command is started only at the second request, since most are never repeated. None means that the caller
+        must run an ordinary command instead, which also diagnoses a silent node. Raises StaleConnectionError.
         """
         command = tuple(argv)
         if self._refused or command not in self._asked:
@@ -45,16 +45,16 @@ class KeptCommands:
         except ConnectionLostError as error:
             if type(error) is StaleConnectionError:  # a new connection is needed, and no further wait for this one
                 raise
-            # The server allows no further session; or nobody asked for long, and the command ended.
+            # Either the server allows no more sessions, or the command exited after being idle.
         if stream and answer and not self._refused:
-            self._streams[command] = stream  # another thread's, if there is one, ends when nobody asks it
+            self._streams[command] = stream  # a replaced stream of another thread exits when idle
         elif stream:
             stream.close()
         self._refused |= is_new and answer is None
         return answer
 
     def end(self) -> bool:
-        """End them all, and keep none from now on, so that their sessions are free. False when there were none."""
+        """End all kept commands and keep no new ones, to free their sessions. Returns False if there were none."""
         self._refused = True
         streams, self._streams = self._streams, {}
         for stream in list(streams.values()):

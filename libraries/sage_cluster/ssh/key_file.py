@@ -40,7 +40,7 @@ def load(path: Path, data: bytes) -> paramiko.PKey:
 
 
 def open_with(path: Path, passphrase: str) -> None:
-    """Have `load` know the key of this file from now on. Raises ValueError for a wrong passphrase."""
+    """Decrypt a key file and cache the key for `load`. Raises ValueError for a wrong passphrase."""
     _, opened[str(path)] = _read(path.read_bytes(), passphrase.encode())
 
 

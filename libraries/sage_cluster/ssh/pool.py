@@ -24,9 +24,9 @@ from sage_cluster.waiting import await_ends
 BACKOFF_SECONDS = 0.2
 BACKOFF_LIMIT_SECONDS = 3.0
 HANDSHAKES_AT_ONCE = 50
-"""They share the CPU: a thousand at once would all miss their deadlines."""
+"""Maximum parallel handshakes. They share the CPU, so a thousand at once would all miss their deadlines."""
 SLOT_SECONDS = 2.0
-"""A handshake that takes longer waits for its node, not for the CPU, and gives up its slot."""
+"""Time after which a handshake gives up its slot. By then it is waiting for its node, not for the CPU."""
 
 Node = TypeVar("Node")
 Answer = TypeVar("Answer")
@@ -57,17 +57,17 @@ class SshPool:
     ) -> CommandResult:
         """Run a command on a node over its kept connection; ``timeout`` in seconds, else ``ssh.command_timeout``.
 
-        A command that may have begun is never repeated. Raises the SshError that fits.
+        A command that may have begun is never repeated. Raises a specific SshError.
         """
         limit = self._settings().command_timeout if timeout is None else timeout
         return self._over(target, lambda kept: kept.run(argv, timeout=limit, stdin=stdin, on_output=on_output))
 
     def stream(self, target: Target, argv: Sequence[str], marker: str) -> SshStream:
-        """As `SshConnection.stream`, over the node's kept connection. Raises the SshError that fits."""
+        """As `SshConnection.stream`, over the node's kept connection. Raises a specific SshError."""
         return self._over(target, lambda kept: kept.stream(argv, marker))
 
     def ask_again(self, target: Target, argv: Sequence[str], marker: str) -> str | None:
-        """As `SshConnection.ask_again`; None also where there is no connection that works yet."""
+        """Like `SshConnection.ask_again`, but also returns None if there is no open connection."""
         known = self._connections.get(target)
         return known.ask_again(argv, marker) if known and known.is_open else None
 
@@ -80,10 +80,11 @@ class SshPool:
             return work(self.connection(target))
 
     def connection(self, target: Target) -> SshConnection:
-        """The open connection to a node, made if needed. Only a broken handshake is retried, for one
-        ``ssh.connect_timeout``: an sshd drops some of many connections at once (MaxStartups).
+        """Return the open connection to a node, connecting if needed.
 
-        A node whose last contact failed does not make others wait. Raises the SshError that fits.
+        Only a broken handshake is retried, for one ``ssh.connect_timeout``, because sshd drops some of many
+        simultaneous connections (MaxStartups). A node whose last contact failed does not make others wait. Raises a
+        specific SshError.
         """
         with self._guard:
             contact = self._contacts.setdefault(target, _Contact())
@@ -124,7 +125,7 @@ class SshPool:
             self._forget(target, connection)
 
     def _forget(self, target: Target, connection: SshConnection) -> None:
-        """Close this connection, and no newer one, over which another call may work already."""
+        """Close this connection, but keep a newer one, which another call may already be using."""
         with self._guard:
             if self._connections.get(target) is connection:
                 del self._connections[target]
@@ -146,7 +147,7 @@ class SshPool:
 
 @dataclass
 class _Contact:
-    """What became of the last attempt to reach a node; one is made at a time."""
+    """The outcome of the last attempt to connect to a node. Only one attempt runs at a time."""
 
     changed: threading.Condition = field(default_factory=threading.Condition)
     is_connecting: bool = False
@@ -166,7 +167,7 @@ class _Contact:
 
 @contextmanager
 def slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
-    """Do the body in one of the slots, which it gives up after SLOT_SECONDS."""
+    """Hold a handshake slot during the block, for at most SLOT_SECONDS."""
     slots.acquire()
     with within(SLOT_SECONDS, slots.release) as watchdog:
         try:
@@ -177,7 +178,7 @@ def slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
 
 
 def fan_out(nodes: Iterable[Node], work: Callable[[Node], Answer], limit: int) -> list[tuple[Node, Answer | SageError]]:
-    """Do the work for all nodes, at most ``limit`` at once, and answer in their order.
+    """Run the work on all nodes, at most ``limit`` in parallel, and return the results in the nodes' order.
 
     A node's SageError is its answer and does not stop the others; so is any other exception, as a DefectError. Ctrl-C
     ends it at once: waiting work is not started, and running work does not keep the program alive.

@@ -1,4 +1,4 @@
-"""Where a node is reached over SSH, apart from the connection: the configuration is read without paramiko."""
+"""A node's SSH address. It is separate from the connection, so that reading a configuration needs no paramiko."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ def known_name(host: str, port: int) -> str:
 
 @dataclass(frozen=True)
 class Target:
-    """Where a node's sshd listens; and the user and the key for it, where they are not those of all nodes.
+    """A node's SSH address, with its user and key if they differ from the defaults.
 
-    Several nodes may be there: each has its name in ``node``, and connections of its own.
+    Several nodes may share an address. Each has its name in ``node``, and its own connections.
     """
 
     host: str

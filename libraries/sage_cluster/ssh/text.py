@@ -6,7 +6,7 @@ import re
 import unicodedata
 
 SUSPECT = re.compile(r"[^\n\t -~]")
-"""Letters that are looked up: a log is long, and has few of them."""
+"""Characters that need a Unicode category lookup. Logs are long and have few of them."""
 CONTROL = {"Cc", "Cf", "Cs", "Zl", "Zp"}  # controls, formats (writing direction), surrogates, separators of lines
 
 

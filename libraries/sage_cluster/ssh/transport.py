@@ -16,18 +16,18 @@ from paramiko.common import MSG_CHANNEL_DATA, MSG_CHANNEL_EXTENDED_DATA
 from paramiko.packet import Packetizer
 
 PACKET_BYTES = 256 * 1024  # OpenSSH's limit (PACKET_MAX_SIZE)
-UNREAD_BYTES = 4 * 1024 * 1024  # twice the window that is offered: only who ignores it sends more
+UNREAD_BYTES = 4 * 1024 * 1024  # twice the offered window: only a peer that ignores it sends more
 READ_AHEAD_BYTES = 2048
 
 Feed = Callable[[paramiko.Channel, paramiko.Message], object]
 BROKEN = (
     OSError, EOFError, paramiko.SSHException,
     RuntimeError,  # no further thread can be made
-    # paramiko passes on what reading a malformed message raised.
+    # paramiko lets these escape when it parses a malformed message.
     ValueError, LookupError, ArithmeticError, TypeError, AttributeError, AssertionError, struct.error, InvalidSignature,
     InvalidTag,
 )  # fmt: skip
-"""What paramiko raises when a connection breaks, or when the other side does not keep to the protocol."""
+"""The exceptions that paramiko raises for a broken connection or a protocol violation."""
 
 # paramiko's problems are raised as our errors; its log would print tracebacks, gigabytes of them.
 _log = logging.getLogger("paramiko")
@@ -47,7 +47,7 @@ class ClientTransport(paramiko.Transport):
     def __init__(self, sock: socket.socket, order: Callable[[Sequence[str]], tuple[str, ...]]) -> None:
         super().__init__(sock)
         self.listeners: dict[paramiko.Channel, Callable[[], float]] = {}
-        """This thread calls them at each message, when none came for the seconds that they answered, and at its end."""
+        """Callbacks run by this thread on each message, after the timeout that they return, and when it ends."""
         self.packetizer = _BoundedPacketizer(sock, weakref.proxy(self))
         self.packetizer.set_log(self.logger)
         security = self.get_security_options()
@@ -66,7 +66,7 @@ class ClientTransport(paramiko.Transport):
         return self._host_key_algorithms
 
     def run(self) -> None:
-        """What the connection's thread does."""
+        """Run the connection's thread, and notify the listeners when it ends."""
         super().run()
         for listener in list(self.listeners.values()):
             listener()
@@ -81,7 +81,7 @@ class ClientTransport(paramiko.Transport):
             error.__traceback__ = error.__context__ = error.__cause__ = None
 
     def call_listeners(self) -> None:
-        """Call the listeners, and set the socket's timeout to the shortest time that they answer."""
+        """Call the listeners, and set the socket's timeout to the shortest time that they return."""
         # While keys are exchanged, whoever sends waits for this thread.
         if self.listeners and self.clear_to_send.is_set():
             seconds = min(listener() for listener in list(self.listeners.values()))
@@ -90,7 +90,7 @@ class ClientTransport(paramiko.Transport):
 
 
 class _ReadAhead:
-    """What paramiko's packetizer uses of a socket. It reads a packet in two parts; this makes that one system call."""
+    """A buffered socket for paramiko's packetizer, which turns its two reads per packet into one system call."""
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
@@ -112,12 +112,12 @@ class _BoundedPacketizer(Packetizer):
         """Start no timer: the watchdog limits the handshake, and paramiko's timer would keep this object alive."""
 
     def read_message(self) -> tuple[int, paramiko.Message]:
-        """Called when all that came before was handled."""
+        """Call the listeners, now that all earlier messages are handled, then read the next message."""
         self._transport.call_listeners()
         return super().read_message()
 
     def _check_keepalive(self) -> None:
-        """Called whenever nothing came for the socket's timeout."""
+        """Also call the listeners. paramiko runs this whenever the socket times out."""
         super()._check_keepalive()  # type: ignore[misc]
         self._transport.call_listeners()
 

@@ -1,4 +1,4 @@
-"""A port on this machine's loopback address that leads to a port on a node, as `ssh -L` makes one."""
+"""Forwards a local loopback port to a port on a node, like `ssh -L`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A watchdog for calls without a timeout: what they wait for is closed when their time is over.
+"""A watchdog for calls without a timeout. At the deadline it closes the resource that they wait on.
 
 paramiko waits without a limit in several places (an answer to "exec", room to send, a new exchange of keys), and where
 it has one it measures by the wall clock. All of them end when the connection's socket is shut down.
@@ -17,7 +17,7 @@ from functools import cache
 
 
 class Watchdog:
-    """A time at which something is done, unless it is cancelled before."""
+    """An action that runs at a deadline unless it is cancelled first."""
 
     def __init__(self, seconds: float, act: Callable[[], object]) -> None:
         self.at = time.monotonic() + seconds
@@ -26,7 +26,7 @@ class Watchdog:
         self._guard = threading.Lock()
 
     def cancel(self) -> bool:
-        """True when it had not passed yet, and now never will."""
+        """Cancel the action. Returns False if it has already run."""
         with self._guard:
             self._act = None
             return not self.passed
@@ -47,7 +47,7 @@ class Watchdog:
 
 @contextmanager
 def within(seconds: float, act: Callable[[], object]) -> Iterator[Watchdog]:
-    """Do the body; when it takes longer, ``act`` is called in another thread, once, and must not block."""
+    """Call ``act`` once, in another thread, if the block takes longer than ``seconds``. ``act`` must not block."""
     watchdog = Watchdog(seconds, act)
     _watch().add(watchdog)
     try:
@@ -83,7 +83,7 @@ class _Watch(threading.Thread):
             watchdog.act()
 
     def _forget_those_over(self) -> None:
-        """Nearly all are over long before their time, and each would wake this thread up."""
+        """Drop finished watchdogs. Most finish long before their deadline, and each would wake this thread."""
         while self._pending and self._pending[0][2].is_over:
             heapq.heappop(self._pending)
 
