@@ -14,12 +14,12 @@ from sage_cluster.state.writing import cannot, locked, replace_text
 LOCK_SECONDS = 10.0
 TOKEN_BYTES = 32
 TOKEN = re.compile(r"[!-~]{16,4096}")
-"""Valid in an HTTP header."""
+"""A token must be valid in an HTTP header."""
 OTHERS_READ = stat.S_IRWXG | stat.S_IRWXO
 
 
 def read_or_make(path: Path, known: str = "") -> str:
-    """The token in this file, which gets the ``known`` one or a new one if it has none.
+    """Read the token from this file. If there is none, store the ``known`` token or a new one.
 
     Raises ConfigError, also where other users can read it.
     """

@@ -49,7 +49,7 @@ def parse_holder(text: str) -> Holder | None:
 def holder_by_pid(pid: int, lock: os.stat_result) -> Holder | None:
     """The supervisor of the first release, which wrote only its pid into its ``lock``.
 
-    The pid may be another process's by now, so that one counts as alive only if the kernel shows it to hold the lock.
+    The pid may have been reused, so the process counts as alive only if the kernel shows that it holds the lock.
     """
     if not 0 < pid <= MAX_PID:
         return None
@@ -74,7 +74,7 @@ def _holds(pid: int, lock: os.stat_result) -> bool:
 
 
 def describe(holder: Holder) -> str:
-    """Its operation, process, host and start, for a message."""
+    """The holder's operation, process, host and start, for a message."""
     return f"'{holder['operation']}' by process {holder['pid']} on {holder['host']} since {holder['since']}"
 
 
@@ -84,12 +84,12 @@ def is_of_earlier_release(holder: Holder) -> bool:
 
 
 def is_here(holder: Holder) -> bool:
-    """Whether it is a process of this machine: processes of other machines cannot be seen."""
+    """Whether the holder is a process on this machine. Processes on other machines cannot be checked."""
     return holder["host"] == socket.gethostname()
 
 
 def is_alive(holder: Holder) -> bool:
-    """Whether this process of this machine still runs."""
+    """Whether the holder is a running process on this machine."""
     return is_here(holder) and holder["start"] == start_of(holder["pid"])
 
 
@@ -100,7 +100,7 @@ def start_of(pid: int) -> int:
 
 
 def send_signal(holder: Holder, number: signal.Signals, owners: set[int]) -> None:
-    """Signal exactly this process, if it runs. Raises PermissionError unless one of the ``owners`` (uid) has it."""
+    """Signal the holder, if it is running. Raises PermissionError unless its uid is among the ``owners``."""
     with suppress(ProcessLookupError):
         handle = ProcessHandle(holder["pid"])  # from here on the pid cannot mean another process
         try:

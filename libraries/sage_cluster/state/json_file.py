@@ -18,18 +18,21 @@ from sage_cluster.state.writing import locked, remove, replace_text
 LOCK_SECONDS = 10.0
 MAX_BYTES = 1 << 24
 VERSION_ENTRY = "format version"
-"""No node has this name. Its value has the form of a wanted node's, which a running earlier supervisor can read."""
+"""The key for the format version, which cannot be a node's name.
+
+Its value is shaped like a wanted node's entry, so that a running supervisor of an earlier release can read it.
+"""
 Value = TypeVar("Value", bound=Mapping[str, object])
 log = logging.getLogger(__name__)
 
 
 class JsonFile(Generic[Value]):
-    """One mapping by nodes' names in a file; several threads and processes may change it at once.
+    """A JSON file with a mapping by node name, safe for concurrent threads and processes.
 
     A file of a newer release raises NewerFormatError, and stays as it is.
 
-    ``parse`` makes the value of what JSON says, and raises ValueError for anything else. ``empty`` is the
-    value without a file, ``then`` the consequence of assuming it, for the warning about an unreadable file.
+    ``parse`` converts the decoded JSON, and raises ValueError if it is invalid. ``empty`` is the value without a file,
+    ``then`` the consequence of assuming it, for the warning about an unreadable file.
     """
 
     def __init__(self, path: Path, parse: Callable[[Any], Value], empty: Value, then: str) -> None:
@@ -54,9 +57,9 @@ class JsonFile(Generic[Value]):
             return self._empty
 
     def change(self, change: Callable[[Value], Value]) -> Value:
-        """Replace the value by what ``change`` makes of it, and return that. Raises ConfigError.
+        """Apply ``change`` to the value, then store and return the result. Raises ConfigError.
 
-        The empty value is no file: removing one needs no room on the disk.
+        The empty value is stored by removing the file, which works on a full disk.
         """
         with locked(self.path, LOCK_SECONDS) as target:
             old = self._value_or_aside()
@@ -68,7 +71,7 @@ class JsonFile(Generic[Value]):
         return new
 
     def publish(self, value: Value) -> None:
-        """Replace the value, for the only process that writes it, as long as that runs. Raises ConfigError."""
+        """Replace the value without locking or syncing, for a single writer's transient state. Raises ConfigError."""
         replace_text(self.path, json.dumps(_stamped(value)), private=True, durable=False)
 
     def _value_or_aside(self) -> Value:

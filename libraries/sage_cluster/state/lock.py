@@ -1,4 +1,4 @@
-"""A lock that names its holder. It is the kernel's (flock), which releases it when the process ends."""
+"""A file lock that records its holder. It uses flock, so the kernel releases it when the process ends."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from sage_cluster.waiting import POLL_SECONDS, Deadline
 FILE_MODE = 0o600
 HOLDER_BYTES = 1 << 16
 NAME_SECONDS = 1.0
-"""How much longer than its deadline a caller waits, at most, for the holder's name, which its error needs."""
+"""Extra time past the deadline to wait for the holder's name, which the error message needs."""
 WITHOUT_LOCKS = dict.fromkeys(
     (errno.ENOLCK, errno.ENOSYS),
     "keep the configuration on a file system with locks, such as a local disk, or mount this one with locking",
 )
-"""What helps, by the error of a file system without locks, such as Lustre mounted without its option `flock`."""
+"""Advice by errno for a file system without locks, such as Lustre mounted without `flock`."""
 log = logging.getLogger(__name__)
 
 
@@ -53,11 +53,14 @@ class Lock:
         self._believes_other_hosts = believes_other_hosts
         self._warned = False
         self._held: tuple[int, Holder] | None = None
-        """The open file and whom it names, while this object holds the lock."""
+        """The file descriptor and the holder, while this object holds the lock."""
 
     @contextmanager
     def held(self, operation: Operation | str, wait: float = 0.0) -> Iterator[Holder | None]:
-        """Hold the lock, after up to ``wait`` seconds; yields a holder that died. Raises NotFreeError, OSError."""
+        """Hold the lock, waiting up to ``wait`` seconds.
+
+        Yields the previous holder if it died with the lock. Raises NotFreeError, OSError.
+        """
         descriptor = self._acquire(wait)
         try:
             left_behind = _holder_in(descriptor)
@@ -123,7 +126,7 @@ class Lock:
         return holder if holder and not self._counts(holder) else None
 
     def owner(self) -> int:
-        """The user (uid) whose file it is. Raises OSError."""
+        """The uid of the lock file's owner. Raises OSError."""
         return self.path.lstat().st_uid
 
     def _counts(self, holder: Holder) -> bool:
@@ -176,7 +179,7 @@ class Lock:
 
 
 def open_private(path: Path, flags: int) -> int:
-    """Open a state file, made where it is missing; one of this user's is for this user alone. Raises OSError."""
+    """Open or create a state file, and make it private if this user owns it. Raises OSError."""
     descriptor = os.open(path, flags | os.O_CREAT | os.O_CLOEXEC | os.O_NONBLOCK, FILE_MODE)
     try:
         found = os.fstat(descriptor)
@@ -189,7 +192,7 @@ def open_private(path: Path, flags: int) -> int:
 
 
 def cannot_open(whose: str, path: Path, error: OSError) -> SageError:
-    """The error of a lock whose file cannot be opened; ``whose`` it is."""
+    """Build the error for a lock file that cannot be opened. ``whose`` names what it locks."""
     return SageError(
         f"the {whose}'s lock cannot be opened: {error.strerror}",
         where=str(path),

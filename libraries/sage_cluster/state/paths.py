@@ -21,11 +21,11 @@ class StatePaths:
     supervisor_states: Path
     supervisor_log: Path
     former_journal: Path | None = None
-    """Where the first release had the journal, if that is elsewhere."""
+    """The first release's journal path, if it differs."""
 
     @classmethod
     def beside(cls, config_path: Path) -> StatePaths:
-        """Those of a configuration file, which need not exist."""
+        """The state paths for a configuration file, which need not exist."""
         config = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` side by side are two clusters.
         present = cls._named(config, config.stem if config.suffix == ".yaml" else f".{config.name}")

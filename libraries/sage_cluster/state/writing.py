@@ -28,7 +28,7 @@ def identity(path: Path) -> tuple[int, ...]:
 
 
 def is_gone(path: Path) -> bool:
-    """Whether there is no such file. One that cannot be looked at now, while a network disk is away, is not gone."""
+    """Whether the file is known not to exist. A file on an unavailable network disk does not count as gone."""
     try:
         path.stat()
     except OSError as error:
@@ -37,13 +37,13 @@ def is_gone(path: Path) -> bool:
 
 
 def lock_of(path: Path) -> Path:
-    """The file whose lock lets only one write this one."""
+    """The path of the lock file that serialises writes to ``path``."""
     return path.with_name(f".{path.name}.lock")
 
 
 @contextmanager
 def locked(path: Path, timeout: float) -> Iterator[Path]:
-    """Be the only writer (thread or process) of the file; yields the path behind symbolic links.
+    """Lock the file against other writing threads and processes. Yields its path with links resolved.
 
     Waits up to ``timeout`` seconds, then raises ConfigBusyError. Makes the directory where it is missing; raises
     ConfigError when it cannot.
@@ -69,13 +69,13 @@ def locked(path: Path, timeout: float) -> Iterator[Path]:
 def replace_text(
     target: Path, text: str, *, private: bool = False, durable: bool = True, made_from: tuple[int, ...] | None = None
 ) -> None:
-    """Put the text in the file's place at once; the caller holds a lock that lets it be the only writer.
+    """Replace the file's content atomically. The caller must hold its write lock.
 
-    The write is atomic: whatever fails, the file is the old one or the new one, when ``durable`` even after a
-    power cut. It keeps its mode and owner, unless it is to be ``private`` to this user. Raises ConfigError, and
-    SavedMeanwhileError when the file is not the one any more whose `identity` the text was ``made_from``.
+    After any failure the file has the old or the new content; with ``durable``, even after a power cut. It keeps its
+    mode and owner, unless ``private`` restricts it to this user. Raises ConfigError, and SavedMeanwhileError if the
+    file's `identity` no longer equals ``made_from``.
     """
-    # One name, since the lock allows one writer: what a killed writer left is used up by the next.
+    # A fixed name is safe under the lock, and lets the next writer replace a killed writer's leftover.
     fresh = target.with_name(f".{target.name}.new")
     try:
         fresh.unlink(missing_ok=True)
@@ -100,7 +100,7 @@ def replace_text(
 
 
 def remove(target: Path) -> None:
-    """Remove the file, if it is there, for good; the caller holds its lock. Raises ConfigError."""
+    """Durably remove the file, if it exists. The caller must hold its lock. Raises ConfigError."""
     try:
         target.unlink(missing_ok=True)
         _sync_directory(target.parent)
@@ -128,7 +128,7 @@ def _copy_owner_and_mode(target: Path, descriptor: int) -> None:
 
 
 def cannot(done: str, path: Path, error: OSError | RuntimeError) -> ConfigError:
-    """The error of a file, with what can be done about it."""
+    """Build the error for a failed file operation, with a suggested fix."""
     reason = error.strerror if isinstance(error, OSError) else str(error)
     fixes = {
         errno.EACCES: "give this user write access to the file and its directory",
