@@ -1,4 +1,4 @@
-"""The workers that the addresses of `scale add` and `scale remove` stand for."""
+"""Resolves the addresses of `scale add` and `scale remove` to workers."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ class FormerHeads:
         self._nodes = context.nodes
 
     def pending(self) -> list[RayNode]:
-        """Those that have not been stopped yet."""
+        """The former heads that have not been stopped yet."""
         config = self._context.config.load()
         heads = []
         for host, port in self._coordinator.intent.values_below(FORMER_HEAD).items():
@@ -38,7 +38,7 @@ class FormerHeads:
         return True
 
     def retire_all(self) -> list[str]:
-        """Stop those that answer, within an operation; a warning for each of the others."""
+        """Stop the reachable former heads, within an operation. Returns a warning for each of the others."""
         warnings = []
         for head in self.pending():
             try:
@@ -49,11 +49,11 @@ class FormerHeads:
         return warnings
 
     def forget(self, host: str) -> None:
-        """Stop waiting for one that will not return, within an operation."""
+        """Stop waiting for a former head that will not return, within an operation."""
         self._coordinator.decide({f"{FORMER_HEAD}{host}": ""})
 
     def retire(self, head: RayNode) -> None:
-        """Stop it, within an operation. Its own record learns of the move first, for a supervisor that runs there.
+        """Stop a former head, within an operation. The move is first recorded there, for its supervisor to see.
 
         Raises NodeError, SshError.
         """

@@ -71,13 +71,13 @@ def _start_ray(context: ClusterContext, head: RayNode, request: StartRequest, on
     except RayStartError as error:
         if not request.recover:
             raise
-        # The tables of the dead GCS may be what breaks this one: better a head without its workers than none.
+        # The dead GCS's tables may be the cause. A head without its workers is better than no head.
         context.journal.record("storage given up", node=head.name, error=str(error))
         return _start_ray(context, head, replace(request, recover=False), None)
 
 
 def checked_dashboard(head: RayNode, dashboard: Dashboard) -> Dashboard:
-    """The dashboard's answer. Raises NodeError when it is a problem."""
+    """Return the dashboard's answer. Raises NodeError if it reports a problem."""
     if "problem" in dashboard:
         raise NodeError(
             f"the dashboard at {dashboard['url']} does not answer: {dashboard['problem']}",

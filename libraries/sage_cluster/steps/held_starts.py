@@ -14,7 +14,11 @@ from sage_cluster.on_node.protocol import Started
 
 
 class HeldStarts:
-    """They have connections of their own, as a node may allow one session on each. Close it to discard the rest."""
+    """Prepared worker starts.
+
+    Each has its own connection, because a node may allow only one session per connection. Close this object to discard
+    unused starts.
+    """
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context.with_own_connections()
@@ -23,14 +27,14 @@ class HeldStarts:
         self._is_closed = False
 
     def begin(self, workers: Sequence[RayNode]) -> None:
-        """Prepare these in the background. One on which that fails gets an ordinary start."""
+        """Prepare these workers in the background. A worker whose preparation fails gets an ordinary start."""
         for node in workers:
             if node.name not in self._threads:
                 self._threads[node.name] = threading.Thread(target=self._hold, args=(node,), daemon=True)
                 self._threads[node.name].start()
 
     def take(self, node: RayNode) -> PromptedCall[Started] | None:
-        """The start that is held for exactly this node, once; None if there is none by now."""
+        """Remove and return the prepared start for exactly this node; None if it is not ready."""
         prepared, held = self._held.pop(node.name, (None, None))
         return held if prepared == node else None
 

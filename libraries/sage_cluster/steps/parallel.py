@@ -1,4 +1,4 @@
-"""Work on many nodes at once: how long each took, and what became of it, as one result per node."""
+"""Runs work on many nodes in parallel, with one timed result per node."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def on_all(
     done: str,
     limit: int | None = None,
 ) -> tuple[NodeResult, ...]:
-    """Do the work on every node, at most ``limit`` at once, by default ``ssh.max_connections``.
+    """Do the work on every node, at most ``limit`` in parallel, by default ``ssh.max_connections``.
 
     A node's error, foreseen or not, becomes its failed result in the phase ``doing``; success is the phase ``done``.
     """

@@ -42,23 +42,23 @@ class Plans:
             return (first, *(NodeResult(node.name, False, CHECKING, error=f"{node.name}: {error}") for node in workers))
         if not plan["command"]:
             return (first, *self.join(workers))
-        # What runs of the present session would be ended with it; anything else is another cluster's.
+        # A restart would end the present session's processes; any others belong to another cluster.
         raylet = self._nodes.probe(head, versions=False)["raylet"] if restart else None
         session = raylet["session"] if raylet else NEW_SESSION
         request = StartRequest.joining(plan, fence=restart, session=session)
         return (first, *self._starts(workers, request, plans))
 
     def reconcile(self) -> tuple[NodeResult, ...]:
-        """A start of everything, and the end of what the configuration does not name."""
+        """Plan the start of all nodes, and the draining of nodes that are not configured."""
         unknown = self._steps.unknown()
         return (*self.start(), *(NodeResult(n.name, True, "checked", details={"steps": ["drain it"]}) for n in unknown))
 
     def join(self, workers: Sequence[RayNode], *, restart: bool = False) -> tuple[NodeResult, ...]:
-        """A start or a restart of workers, which join the head that runs."""
+        """Plan a start or restart of workers that join the running head."""
         return self._starts(workers, self._steps.join_request(fence=restart), {})
 
     def add(self, workers: Sequence[RayNode], configured: Collection[str]) -> tuple[NodeResult, ...]:
-        """An addition of workers, after the configured project; those not ``configured``, by name, will be."""
+        """Plan the addition of workers: deploy the project, start them, and add those not yet ``configured``."""
         project = self._context.config.load().deploy.content
         planned = []
         for result in self.join(workers):
@@ -69,7 +69,7 @@ class Plans:
         return tuple(planned)
 
     def roll(self, workers: Sequence[RayNode] | None = None) -> tuple[NodeResult, ...]:
-        """A rolling restart of all workers, or of these: none is touched unless each of them could start again."""
+        """Plan a rolling restart of these workers, or of all. None is touched unless all could start again."""
         planned = self.join(worker_nodes(self._context.config.load()) if workers is None else workers, restart=True)
         refused = ", ".join(result.name for result in planned if not result.success)
         why = f"{refused} would not start again"
@@ -81,7 +81,7 @@ class Plans:
         return self._all(nodes, lambda node: {"steps": _ended(self._nodes.plan_stop(node)["ends"])})
 
     def remove(self, workers: Sequence[RayNode], configured: Collection[str]) -> tuple[NodeResult, ...]:
-        """A removal of workers; those ``configured``, by name, leave the configuration too."""
+        """Plan the removal of workers. Those named in ``configured`` also leave the configuration."""
 
         def plan(node: RayNode) -> Mapping[str, object]:
             status, head_address = self._steps.look_before_removal(node, node.name in configured)

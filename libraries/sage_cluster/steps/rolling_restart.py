@@ -1,4 +1,4 @@
-"""Restart workers one after another: while one is away all others run, so that the cluster's work goes on."""
+"""Restarts workers one at a time, so that the cluster's work continues."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ WAITING = "waiting"
 
 
 class RollingRestart:
-    """The restart of some workers, in which at most one is away at a time."""
+    """The restart of some workers, in which at most one is down at a time."""
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
@@ -30,9 +30,9 @@ class RollingRestart:
     ) -> tuple[NodeResult, ...]:
         """Drain, stop and start one worker after another; the next one begins when Ray calls it ALIVE.
 
-        A worker that is away already is only started, before all others. No worker is taken down while
-        another of those ``needed`` (names) is away: the remaining ones are left alone, and their results say why.
-        The ``optional`` workers are left out if they are away at the beginning.
+        Workers that are already down are started first. No worker is stopped while another one named in ``needed`` is
+        down: the remaining workers are left alone, and their results say why. ``optional`` workers are skipped if they
+        are down at the beginning.
         """
         try:
             alive = {row["node_name"] for row in self._view()[1]}

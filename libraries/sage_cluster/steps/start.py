@@ -63,7 +63,7 @@ class ClusterStart:
         return head, None
 
     def interrupt(self) -> None:
-        """Close the connections that it has beside the context's."""
+        """Close the extra connections of the held starts."""
         self._held.close()
 
     def _start_workers(self, held: HeldStarts | None) -> OperationResult:

@@ -21,7 +21,7 @@ from sage_cluster.waiting import wait_until
 
 
 class WorkerSteps:
-    """Steps on many workers at once."""
+    """Steps that run on many workers in parallel."""
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
@@ -100,7 +100,7 @@ class WorkerSteps:
         )
 
     def running_head(self, *, versions: bool = False) -> tuple[Probe, RunningRaylet]:
-        """The head's view of itself, and its raylet. Raises NodeError when none runs."""
+        """The head's view of itself, and its raylet. Raises NodeError if the head is not running."""
         head = head_node(self._context.config.load())
         view = self._nodes.probe(head, versions=versions)
         if view["raylet"] is None:
@@ -114,7 +114,7 @@ class WorkerSteps:
         )
 
     def look_before_removal(self, node: RayNode, configured: bool) -> tuple[NodeStatus, str]:
-        """A worker's status, and the head's address if it has to be drained, or nothing. Raises NodeError, SshError."""
+        """A worker's status and, if it must be drained, the head's address. Raises NodeError, SshError."""
         config = self._context.config.load()
         view = probe_or_error(self._nodes, head_node(config))
         rows = [] if isinstance(view, SageError) else view.get("nodes", [])
@@ -131,7 +131,7 @@ class WorkerSteps:
             )
         problem = view.what if isinstance(view, SageError) else view.get("ray_problem")
         if problem and isinstance(probe, SageError):
-            raise probe  # nobody says whether Ray counts on it
+            raise probe  # unknown whether Ray still uses the worker
         if problem and status.node_id:
             raise NodeError(
                 f"it cannot be drained while the head does not answer: {problem}",
@@ -187,7 +187,7 @@ class WorkerSteps:
 
 
 def reached(node: RayNode, raylet: RayletIdentity) -> ReachedRaylet:
-    """Where others reach a node's raylet and workers."""
+    """The address and ports at which other nodes reach a node's raylet and workers."""
     port = a_worker_port(node.spec["ray_args"])
     return {"node_id": raylet["node_id"], "address": raylet["address"], "ports": raylet["ports"], "worker_port": port}
 
@@ -195,7 +195,7 @@ def reached(node: RayNode, raylet: RayletIdentity) -> ReachedRaylet:
 def _joined(
     result: NodeResult, answer: Started | None, rows: Mapping[str, RayRow], blocked: Mapping[str, str]
 ) -> NodeResult:
-    """The result of a start, failed after all when the head does not reach the node or Ray does not call it ALIVE."""
+    """The final result of a start: a failure if the head cannot reach the node or Ray does not report it ALIVE."""
     if answer is None:
         return result
     if problem := blocked.get(answer["node_id"]):
