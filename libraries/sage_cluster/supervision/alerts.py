@@ -24,11 +24,11 @@ NAMES = {
     "job failed": "job_failed",
     "job given up": "job_given_up",
 }
-"""The alerts that are journal events, by their names there."""
+"""Maps journal event names to alert names."""
 DETAILS = ("reason", "action", "seconds", "error", "tried", "job", "attempt")
 LOOK_SECONDS = 0.5
 SETTLE_HEARTBEATS = 3
-"""After an operator's operation, the nodes that it restarted have this long to be seen running."""
+"""Heartbeat intervals allowed for restarted nodes to be seen running after an operator's operation."""
 log = logging.getLogger(__name__)
 
 
@@ -85,7 +85,7 @@ class Alerts:
         elif event["event"] in NAMES and (event.get("action") != "rejoin" or kind == "repair failed"):
             self._announce(node)
             self._send(NAMES[kind], event)
-            if kind == "quarantined":  # by its health check, a node gets there without an incident
+            if kind == "quarantined":  # a health check quarantines a node without an incident
                 self._open.add(node)
 
     def _confirm(self) -> None:

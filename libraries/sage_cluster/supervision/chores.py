@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 
 class Chores:
-    """Each runs in a thread of its own, as a repair, and is retried with backoff until it succeeds."""
+    """Background tasks. Each runs in its own thread as a repair, and is retried with backoff until it succeeds."""
 
     def __init__(
         self, repairer: Repairer, leadership: Leadership, checks: HealthChecks, may_repair: Callable[[], bool]
@@ -38,7 +38,7 @@ class Chores:
         self._coordinator = self._context.coordinator
         self._retries = JobRetries(repairer)
         self.has_all_workers = False
-        """Whether no worker is missing that may yet be repaired."""
+        """False while a missing worker may still be repaired."""
         self._head = self._restored_on = ""
         self._head_changed = threading.Event()
         self._ended = threading.Event()
@@ -56,7 +56,7 @@ class Chores:
         self._head_changed.set()
 
     def head_is(self, node_id: str) -> None:
-        """Note Ray's id of the head while it runs and no repair is under way; else an empty one."""
+        """Record the head's Ray node id. It is empty while the head is down or a repair is under way."""
         if node_id != self._head:
             self._head = node_id
             self._head_changed.set()

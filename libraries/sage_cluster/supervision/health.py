@@ -43,11 +43,11 @@ class Repair(StrEnum):
 
 @final
 class Contact(TypedDict, total=False):
-    """The watcher's own observations: each key holds until the next one."""
+    """The watcher's own observations. Each value stays in effect until it is replaced."""
 
     contact_error: str
     sshd_refuses: bool
-    watch_error: str  # an unexpected one
+    watch_error: str  # an unexpected error
 
 
 NodeEvent = HeartbeatMessage | ProcessEnded | Contact
@@ -65,14 +65,14 @@ class NodeRecord:
     contact_error: str = ""
     sshd_refuses: bool = False
     oom_victims: set[str] = field(default_factory=set)  # roles that ended after an OOM kill, until they run again
-    watch_error: str = ""  # an unexpected one, until it is reported
+    watch_error: str = ""  # an unexpected error, kept until it is reported
     state: Health | None = None
     reason: str = ""
     unwell_since: float | None = None
     running_since: float | None = None
     attempts: int = 0
     next_attempt: float = 0.0
-    rejoin_by: float = 0.0  # until then a kept worker may be missing in Ray's view: its head was away
+    rejoin_by: float = 0.0  # after a head outage, a kept worker may be missing from Ray's view until then
     tried: list[str] = field(default_factory=list)
     respawns: int = 0  # of its dashboard
     next_respawn: float = 0.0
@@ -90,13 +90,13 @@ class NodeRecord:
         return {"state": str(state), "reason": self.reason or self.check_failure, "tried": self.tried}
 
     def forget_signals(self, now: float) -> None:
-        """Its raylet was replaced: earlier signals are about the former one."""
+        """Discard earlier signals, because they describe a raylet that has been replaced."""
         self.known_since, self.heartbeat, self.unwell_since = now, None, None
 
     def reset(self, now: float) -> None:
-        """An operator started it: earlier repairs no longer count, nor a heartbeat in which it was down.
+        """Forget earlier repairs, and a heartbeat that shows the node down, after an operator has started it.
 
-        One in which it ran is kept, or the end of a process would not be noticed until the next.
+        A heartbeat that shows it running is kept; otherwise a process exit would go unnoticed until the next one.
         """
         self.attempts, self.respawns, self.next_attempt, self.tried = 0, 0, 0.0, []
         last, needed = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
@@ -122,7 +122,7 @@ class NodeRecord:
 
 @dataclass(frozen=True)
 class Verdict:
-    """A state, why, and what would help."""
+    """A node's state, the reason, and the repair that it needs."""
 
     state: Health
     reason: str = ""
@@ -190,7 +190,7 @@ def _of_silence(record: NodeRecord, ray: Mapping[str, str] | None, silence: floa
 
 
 def backoff(attempt: int, settings: RecoveryConfig) -> float:
-    """How long to wait after an attempt, counted from 1, before the next; seconds, with jitter."""
+    """The delay in seconds, with jitter, after an attempt (counted from 1)."""
     delay = min(settings.backoff * 2.0 ** min(attempt - 1, MAX_DOUBLINGS), settings.backoff_limit)
     return delay * random.uniform(0.5, 1.5)  # noqa: S311 - jitter, no secret
 
@@ -208,11 +208,11 @@ class NodeSignals:
             self._process_ended.set()
 
     def update(self, records: Mapping[str, NodeRecord], seconds: float) -> set[str]:
-        """Apply the events of the next ``seconds``, or until a process has ended; the nodes on which one has.
+        """Apply events for ``seconds``, or until a process exits. Returns the nodes on which one exited.
 
         Events for a record that was replaced are dropped.
         """
-        self._process_ended.wait(seconds)  # a heartbeat can wait: to wake up for each takes more time than to apply it
+        self._process_ended.wait(seconds)  # batch heartbeats: waking up for each costs more than applying it
         self._process_ended.clear()
         ended: set[str] = set()
         for _ in range(self._queue.qsize()):

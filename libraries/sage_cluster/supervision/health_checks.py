@@ -31,7 +31,7 @@ class _Check:
 
     @property
     def needs_decision(self) -> bool:
-        """Whether it has failed often enough. One failure keeps a node that does not run from starting."""
+        """Whether the check has failed often enough to act. One failure keeps a stopped node from starting."""
         return not self.is_sick and self.failures >= (
             self.node.spec["health_check"]["failures"] if self.has_raylet else 1
         )

@@ -13,7 +13,7 @@ UNWELL = ("suspect", "lost")
 
 
 def last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
-    """By node, from the supervisor's events, oldest first."""
+    """The last incident of each node, from the supervisor's events (given oldest first)."""
     incidents: dict[str, Incident] = {}
     noticed_at: dict[str, float] = {}
     for event in events:

@@ -25,7 +25,7 @@ class _Wait:
 
 
 class JobRetries:
-    """The head counts the attempts, so another supervisor can take over at any time."""
+    """Retries failed jobs. The head counts the attempts, so another supervisor can take over at any time."""
 
     def __init__(self, repairer: Repairer) -> None:
         self._repairer = repairer

@@ -1,4 +1,4 @@
-"""Which of a cluster's supervisors repairs: the one that holds the supervisor's lease. The others stand by."""
+"""Leader election among supervisors: the holder of the supervisor's lease repairs, and the others stand by."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from sage_cluster.operation import Operation
 from sage_cluster.waiting import Deadline
 
 SOON_SECONDS = 1.0
-"""Between renewals while repairs wait for something that the witnesses will report."""
+"""Renewal interval while repairs wait for news from the witnesses."""
 SHOWN_NODES = 50
 REASON_CHARACTERS = 200
 log = logging.getLogger(__name__)
 
 
 class Leadership:
-    """Keeps or seeks the lease in a thread. Each round also brings what other controllers have decided."""
+    """Renews or acquires the lease in a thread. Each round also fetches other controllers' decisions."""
 
     def __init__(self, context: ClusterContext, operation: Operation) -> None:
         self.is_leader = False
@@ -55,7 +55,7 @@ class Leadership:
         self._coordinator.pool.close()
 
     def show(self, states: Mapping[str, SupervisorView]) -> None:
-        """Let other operators see the nodes that are not well, by a renewal that follows soon."""
+        """Publish the unhealthy nodes to other operators with the next lease renewal."""
         unwell = [(name, view) for name, view in states.items() if view["state"] != "running"][:SHOWN_NODES]
         self._note = json.dumps({name: [view["state"], view["reason"][:REASON_CHARACTERS]] for name, view in unwell})
 

@@ -49,7 +49,7 @@ class Metrics:
             self._counts[event["event"], event.get("job", event["node"])] += 1
 
     def serve(self, host: str, port: int | None) -> None:
-        """Listen there from now on, or nowhere without a port. A failure is recorded once, and retried."""
+        """Serve metrics at this address, or stop if there is no port. A failure is recorded once, and retried."""
         if (host, port) == self._place:
             return
         self.stop()
@@ -91,7 +91,7 @@ class Metrics:
         for label, counters, known in (("node", COUNTERS, states), ("job_name", JOB_COUNTERS, self._jobs())):
             for event, (name, meaning) in counters.items():
                 counter = CounterMetricFamily(f"sage_cluster_{name}", meaning, labels=[label])
-                # From zero, so that rate() sees the first one.
+                # Counters start at zero, so that rate() sees the first event.
                 for value in sorted({*known, *(value for kind, value in counts if kind == event)}):
                     counter.add_metric([value], counts[event, value])
                 yield counter

@@ -27,7 +27,7 @@ from sage_cluster.supervision.supervisor import States, Supervisor
 from sage_cluster.waiting import wait_until
 
 START_SECONDS = 60.0
-"""For Python to start on a busy machine; one that ends is not waited for."""
+"""Time allowed for Python to start on a busy machine. The wait ends early if the process exits."""
 STOP_SECONDS = 15.0
 HOLDER_SECONDS = 1.0
 KEYS_OPTION = "--keys-on-stdin"
@@ -46,9 +46,10 @@ class SupervisorProcess:
         self.log_path = paths.supervisor_log
 
     def run(self, *, is_service: bool = False) -> None:
-        """Supervise until SIGTERM, SIGINT or the configuration's end. Raises SageError when another process does.
+        """Supervise until SIGTERM, SIGINT or the configuration's removal.
 
-        One that ``is_service`` waits for that process to end instead, and outlives a stop of the cluster.
+        Raises SageError if another supervisor runs. With ``is_service`` it waits for that one to exit instead, and
+        outlives a stop of the cluster.
         """
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
@@ -56,7 +57,7 @@ class SupervisorProcess:
             log.warning("%s: another process supervises; this service waits for its end", self._config_path)
         ending = {signal.SIGTERM, signal.SIGINT}
         with ExitStack() as held:
-            # The lock's holder may be sent a signal at once: it waits until there is a handler for it.
+            # The lock's holder may be signalled at once, so block signals until their handlers are installed.
             signal.pthread_sigmask(signal.SIG_BLOCK, ending)
             held.callback(signal.pthread_sigmask, signal.SIG_UNBLOCK, ending)
             # These read the configuration, so they come before the lock, whose holder must survive a broken file.
@@ -75,7 +76,7 @@ class SupervisorProcess:
                 ) from error
             except OSError as error:
                 raise cannot_open("supervisor", self._lock.path, error) from error
-            self._states.path.unlink(missing_ok=True)  # the view of one that was killed
+            self._states.path.unlink(missing_ok=True)  # left by a killed supervisor
             for number in ending:
                 signal.signal(number, lambda *_: supervisor.stop())
             signal.signal(GIVE_WAY, lambda *_: supervisor.give_way())
@@ -99,7 +100,7 @@ class SupervisorProcess:
         return holder is not None and is_of_earlier_release(holder) and self.is_running()
 
     def end_outdated(self) -> None:
-        """End a supervisor of an earlier release, for `begin` to replace it; one that cannot be ended is a warning."""
+        """Stop a supervisor of an earlier release, so that `begin` can replace it. A failure only warns."""
         try:
             if self.is_outdated():
                 self.end()
@@ -112,7 +113,7 @@ class SupervisorProcess:
         return holder["pid"] if holder and not self.is_running() else 0
 
     def begin(self) -> subprocess.Popen[bytes] | None:
-        """Start a process that supervises, detached from this one; None when one of this release runs already.
+        """Start a detached supervisor process. Returns None if one of this release is already running.
 
         It runs in the configuration's directory, as the current one may contain another user's modules. It is
         sent the keys that were decrypted here, by a pipe.
@@ -141,7 +142,7 @@ class SupervisorProcess:
         def ended() -> bool:
             return process is not None and process.poll() is not None
 
-        # It holds its lock a moment before it writes its name there: killed in between, it would not be missed.
+        # Wait for its name, not just its lock: a supervisor killed between the two would go unnoticed.
         wait_until(lambda: self._lock.current() or ended(), START_SECONDS)
         if not self.is_running():
             log_text = self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""

@@ -1,4 +1,4 @@
-"""Repairing nodes: the same starts as an operator's, as one operation, for nodes that are still wanted."""
+"""Repairs wanted nodes in one operation, with the same start steps that an operator uses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from sage_cluster.worker_manager import WorkerManager
 
 @dataclass(frozen=True)
 class Outcome:
-    """How a repair ended: ``details`` per node; ``deferred`` when an operator's operation ran."""
+    """The result of a repair: ``details`` per node; ``deferred`` when an operator's operation ran."""
 
     details: dict[str, str] = field(default_factory=dict)
     deferred: bool = False
@@ -37,13 +37,13 @@ class Repairer:
         self._guard = threading.Lock()
         self._running = 0
         self.interruptions = 0
-        """How often `interrupt` was called. Work that fails while this changes was ended on purpose."""
+        """The number of `interrupt` calls. Work that fails while this changes was interrupted on purpose."""
         self._operation = ExitStack()
         self._cluster_start: ClusterStart | None = None
         self._workers = WorkerManager(context=context)
 
     def repair(self, due: dict[str, Repair], sick: Collection[str] = ()) -> Outcome:
-        """Start the nodes again, fencing those that need it; with the head all wanted workers get a new session.
+        """Restart the nodes, fencing them if needed. A head repair gives all wanted workers a new session.
 
         Repairs of different nodes may run at once, in threads of their own: together they are one operation.
         The ``sick`` workers are left out.
@@ -71,7 +71,7 @@ class Repairer:
         with self._guard:
             if self._running == 0:
                 self._operation.enter_context(self._operations.exclusive(Operation(Kind.REPAIR, f"repair {names}")))
-                self._operation.callback(self.context.close)  # with the head's it has made one to each node
+                self._operation.callback(self.context.close)  # a head repair connects to every node
             self._running += 1
         try:
             yield
@@ -82,7 +82,7 @@ class Repairer:
                     self._operation.close()
 
     def interrupt(self) -> None:
-        """End running repairs early by closing their connections. What a node has started it completes."""
+        """Interrupt running repairs by closing their connections. Nodes finish the commands that they have begun."""
         self.interruptions += 1
         if self._cluster_start:
             self._cluster_start.interrupt()

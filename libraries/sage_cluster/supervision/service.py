@@ -55,7 +55,7 @@ class LocalService:
         self._unit = _unit_name(path.stem, str(path))
 
     def install(self) -> list[NodeResult]:
-        """Raises NodeError."""
+        """Install and start the service. Raises NodeError."""
         began, process = time.monotonic(), SupervisorProcess(self._config.path)
         _here(systemd.prepare)
         environ = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
@@ -76,7 +76,7 @@ class LocalService:
         return [NodeResult(HERE, True, "installed", time.monotonic() - began, details={"unit": self._unit, "log": log})]
 
     def uninstall(self) -> list[NodeResult]:
-        """Nothing where there is none. Raises NodeError."""
+        """Remove the service; the result is empty if none is installed. Raises NodeError."""
         return [NodeResult(HERE, True, "uninstalled")] if _here(lambda: systemd.remove(self._unit)) else []
 
 
@@ -92,7 +92,7 @@ class HeadService:
         self._nodes = context.nodes
 
     def install(self) -> list[NodeResult]:
-        """Install or upgrade it. A first installation that fails leaves no key behind."""
+        """Install or upgrade the service. A first installation that fails leaves no key behind."""
         was_installed, began = bool(self._coordinator.intent.value(SERVICE)), time.monotonic()
         service = self._call(home.prepare_home)
         try:
@@ -108,17 +108,17 @@ class HeadService:
         return [replace(results[0], phase="installed", elapsed=time.monotonic() - began, details=details), *results[1:]]
 
     def refresh(self) -> list[NodeResult]:
-        """Give an installed service this configuration, if it has another; the nodes on which that failed."""
+        """Update an installed service's configuration if it differs. Returns the failed nodes."""
         if self._coordinator.intent.value(SERVICE) in ("", self._digest()):
             return []
         return [result for result in self._configure(self._call(home.prepare_home)) if not result.success]
 
     def revoke_on(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
-        """Revoke its key on these nodes."""
+        """Revoke the service's key on these nodes."""
         return self._authorize(nodes, "", "revoking its key", "key revoked")
 
     def uninstall(self) -> list[NodeResult]:
-        """Remove it, and revoke its key on every node."""
+        """Remove the service, and revoke its key on every node."""
         config = self._context.config.load()
         remove = on_all(
             self._context,
@@ -230,7 +230,7 @@ def _here(work: Callable[[], Answer]) -> Answer:
 
 
 def _check_reach(output: str, errors: str, where: str, fix: str, nodes: Iterable[str]) -> None:
-    """Raise NodeError unless the output of `status --json`, run as the service would run, has reached these nodes."""
+    """Raise NodeError unless `status --json`, run in the service's environment, reached these nodes."""
     try:
         status = json.JSONDecoder().raw_decode(output[output.index("{") :])[0]
         silent = {n["name"]: n["problem"] for n in (status["head"], *status["workers"]) if n["state"] in SILENT}

@@ -42,14 +42,14 @@ CONFIG_SECONDS = 1.0
 GONE_SECONDS = 3.0
 PAUSE_SECONDS = 1.0
 RESUME_SECONDS = 5.0
-"""How long a node's silence is ignored after a pause of the supervisor: it may have to reconnect."""
+"""Time for which silence is ignored after a pause of the supervisor, which may have to reconnect."""
 REPAIRS_AT_ONCE = 8
 SETTLED = (Health.RUNNING, Health.QUARANTINED)
 REST_FACTOR = 50
 """The pause after judging all nodes, as a multiple of the CPU time that it took."""
-REST_SECONDS = 1.0  # at most: after many nodes failed at once, which takes long to write down, more may follow
+REST_SECONDS = 1.0  # max pause: journaling a mass failure takes long, and more failures may follow
 SWITCH_SECONDS = 0.05
-"""With Python's own 5 ms, a thousand waiting threads would request the interpreter 200,000 times a second."""
+"""Thread switch interval. With the default 5 ms, 1,000 waiting threads request the GIL 200,000 times a second."""
 
 log = logging.getLogger(__name__)
 States = dict[str, SupervisorView]
@@ -102,7 +102,7 @@ class Supervisor:
         self._ended.set()
 
     def give_way(self) -> None:
-        """Let an operator's operation begin: repairs that run end, and none begins before it."""
+        """Yield to an operator: interrupt running repairs, and start no new ones before the operation begins."""
         self._gives_way = Deadline(GIVE_WAY_SECONDS)
 
     def run(self) -> None:
@@ -126,7 +126,7 @@ class Supervisor:
         self._journal.record("supervisor stopped", reason=reason)
 
     def _reason_to_end(self) -> str:
-        """Why it ends; empty as long as it does not. An editor that saves the configuration moves it away first."""
+        """The reason to exit, or "". The configuration may be missing briefly, as editors move it while saving."""
         if self._ended.is_set():
             return self._reason
         if not is_gone(self._context.config.path):
@@ -152,7 +152,7 @@ class Supervisor:
             self._attempt("looking at the configuration", self._look)
         # An operator who waited for the end of that operation goes first: a repair begun now would be in the way.
         free = not busy and not was_busy
-        # The end of a process is judged at once, but not all nodes each time: that would be their number squared.
+        # Judge a process exit at once, but not all nodes each time, which would take quadratic time.
         if free and self._rest.passed():
             used = time.thread_time()
             self._attempt("judging", lambda: self._judge(list(self._records.values()), self._settings))
@@ -166,7 +166,7 @@ class Supervisor:
             self._attempt("publishing", self._publish_states)
 
     def _attempt(self, part: str, work: Callable[[], None]) -> bool:
-        """Do a part of the work, which is retried in the next cycle; whether it succeeded.
+        """Run one part of a cycle, and return whether it succeeded. The next cycle retries it.
 
         Any error is reported once: the supervisor must not end.
         """
@@ -185,13 +185,13 @@ class Supervisor:
             log.warning("%s failed and is retried: %s", part, problem, exc_info=error)
 
     def _notice_pause(self) -> None:
-        """After a pause of its own (SIGSTOP, a laptop's sleep) it is not the nodes that were silent."""
+        """Detect a pause of the supervisor (SIGSTOP, laptop sleep), so that nodes are not blamed for the silence."""
         before, self._awake = self._awake, time.clock_gettime(time.CLOCK_BOOTTIME)
         pause = self._awake - before
         if pause <= max(PAUSE_SECONDS, self._settings.suspect_after / 2):
             return
         self._journal.record("paused", seconds=round(pause, 3))
-        self._awake = time.clock_gettime(time.CLOCK_BOOTTIME)  # to write it down may take long, which is no new pause
+        self._awake = time.clock_gettime(time.CLOCK_BOOTTIME)  # a slow journal write is not another pause
         for record in self._records.values():
             record.forget_signals(time.monotonic() + RESUME_SECONDS)
 
@@ -233,7 +233,7 @@ class Supervisor:
         self._starts = wanted
 
     def _look_at(self, node: RayNode, started: Collection[str]) -> None:
-        """See that the node is watched as configured. ``started``: by an operator, since the last look."""
+        """Ensure that the node is watched as configured. ``started``: an operator started it since the last check."""
         watcher = self._watchers.get(node.name)
         if watcher is None:
             self._watch(NodeRecord(node.name, node.role, time.monotonic()), node)
@@ -245,7 +245,7 @@ class Supervisor:
         if record.watch_error:
             self._report_defect(f"the watch of {node.name}", record.watch_error)
             record.watch_error = ""
-        # Repairs of a worker fail while its head is stopped: they do not count against it when there is one again.
+        # A worker's repairs fail while its head is stopped, so forget them once the head is started again.
         if watcher and (node.name in started or (record.attempts and self._configured[0].name in started)):
             self._reset(record)
 
@@ -265,14 +265,14 @@ class Supervisor:
         self._watch(record, node)
 
     def _reset(self, record: NodeRecord) -> None:
-        """An operator started the node, or its head, again: earlier repairs no longer count."""
+        """Forget a node's earlier repairs, because an operator has restarted it or its head."""
         record.reset(time.monotonic())
         if record.state is Health.QUARANTINED:
             self._set_state(record, Health.SUSPECT, "an operator started it or its head again")
         self._unpublished = True
 
     def _operator_is_active(self) -> bool:
-        """Whether an operator's operation runs: what ends now is meant to end."""
+        """Whether an operator's operation is running, in which case process exits are intended."""
         holder = self._context.operations.current()
         return (holder is not None and holder["pid"] != os.getpid()) or self._team.other_operator_is_active()
 
@@ -331,7 +331,7 @@ class Supervisor:
             self._set_state(record, Health.RECOVERING, "its quarantine has ended")
 
     def _awaits_head(self, record: NodeRecord, verdict: Verdict, settings: RecoveryConfig) -> bool:
-        """Whether a worker that still answers is unwell because its head is, so that it has no incident of its own."""
+        """Whether a responsive worker is unhealthy only because of its head, and so needs no incident of its own."""
         if (
             record.role == "head"
             or verdict.state is Health.RUNNING
@@ -353,11 +353,11 @@ class Supervisor:
         return head.heartbeat.get("node_id", "") if head and head.heartbeat and head.state is Health.RUNNING else ""
 
     def _head(self) -> NodeRecord | None:
-        """The head's record, if it is watched; the first in the configuration, so nearly always here."""
+        """The head's record, if it is watched. It is nearly always the first record, so the search is short."""
         return next((record for record in self._records.values() if record.role == "head"), None)
 
     def _note(self, record: NodeRecord, verdict: Verdict, now: float, settings: RecoveryConfig) -> None:
-        """Keep the verdict; a change of state is an event."""
+        """Store the verdict, and journal any change of state."""
         if verdict.state is Health.RUNNING:
             record.unwell_since = None
             record.running_since = record.running_since or now

@@ -1,4 +1,4 @@
-"""The supervisor as one of several controllers: its lease, its chores, and whom it tells what happened."""
+"""The supervisor's cooperation with other controllers: its lease, background tasks and alerts."""
 
 from __future__ import annotations
 

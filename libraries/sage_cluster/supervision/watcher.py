@@ -19,20 +19,20 @@ from sage_cluster.supervision.health import Contact, NodeEvent
 
 Signal = Callable[[NodeEvent], None]
 
-LOOK_SECONDS = 2.0  # at most until `stop` is noticed
-PING_SECONDS = 5.0  # so often the node is told that somebody listens
-LATE = 1.5  # intervals without a heartbeat; then pings show TCP whether the node is still there
+LOOK_SECONDS = 2.0  # max delay until `stop` is noticed
+PING_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
+LATE = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
 RETRY_SECONDS = 1.0
-SSHD_SECONDS = 5.0  # each look is a line in the log of its sshd
-SSHD_LOOKS_PER_SECOND = 20  # of a whole cluster: each is a TCP connection, which costs more than a heartbeat
-SSHD_AGAIN_SECONDS = 1.0  # an sshd that is only restarted listens again by then
+SSHD_SECONDS = 5.0  # each check adds a line to the node's sshd log
+SSHD_LOOKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
+SSHD_AGAIN_SECONDS = 1.0  # a restarting sshd listens again within this time
 SSHD_TIMEOUT = 2.0
 FIRST_WATCHES = threading.BoundedSemaphore(40)
-"""Each that begins needs a thread beside the connection's. Who failed before does not make others wait."""
+"""Limits watches that start in parallel, as each needs an extra thread. Retries are exempt, so they block none."""
 
 
 class NodeWatcher:
-    """Runs from `start` until `stop`, and begins again after any failure. Signals come from its threads."""
+    """Watches a node from `start` until `stop`, and reconnects after any failure. Signals come from its threads."""
 
     def __init__(
         self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, signal: Signal, cluster_size: int = 1
@@ -95,7 +95,7 @@ class NodeWatcher:
                 self._thread = stream.listen(lambda: self._keep_listening(stream))
 
     def _keep_listening(self, stream: WatchStream) -> float:
-        """Listen until the watch is stopped or fails; the seconds until this has to be called again."""
+        """Listen, and clean up if the watch has stopped or failed. Returns the seconds until the next call."""
         try:
             if not self._ended.is_set():
                 return self._listen(stream)
@@ -107,7 +107,7 @@ class NodeWatcher:
         return LOOK_SECONDS
 
     def _listen(self, stream: WatchStream) -> float:
-        """Pass on what came, and ping if it is time; the seconds after which a heartbeat is missing."""
+        """Forward received messages, and ping if due. Returns the seconds until a heartbeat is overdue."""
         now = time.monotonic()
         for message in stream.messages():
             self._signal(message)
@@ -124,7 +124,7 @@ class NodeWatcher:
         return min(LOOK_SECONDS, late)
 
     def _end(self, why: Contact) -> None:
-        """Begin again, unless the watch was stopped."""
+        """Report why the watch ended, and restart it unless it was stopped."""
         self._signal(why)
         if not self._keeps_connection:
             self._nodes.forget(self._node)
