@@ -1,1 +1,1 @@
-"""What a test run records, and the pages that are made of it."""
+"""The recordings of a test run, and the report pages built from them."""
