@@ -1,1 +1,1 @@
-"""What a run leaves as values: events, times, verdicts; the report draws them."""
+"""The data of a run, which the report displays: events, times and verdicts."""

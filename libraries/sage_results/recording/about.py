@@ -18,7 +18,7 @@ SECRET = re.compile(r"((?:password|passwd|secret|token|credential)[^:=]*[:=]).*"
 
 
 def about() -> dict[str, str]:
-    """Of this process and its machine, each by what it is called; what cannot be known is left out."""
+    """Details of this process and its machine, by label. Unknown details are omitted."""
     program = Path(sys.argv[0])
     memory = psutil.virtual_memory().total / 2**30
     branch = _git("branch", "--show-current")

@@ -1,4 +1,4 @@
-"""Event files: a JSON object a line, each with ``monotonic`` (seconds on this machine's clock) and ``event``."""
+"""Event files: one JSON object per line, each with ``monotonic`` (seconds on this machine's clock) and ``event``."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from pathlib import Path
 from typing import Any
 
 RUN = "run.json"
-"""Written by who runs suites on the lab: suite, test, step, number, total, passed, failed, states by node, ended; pid
-and began (seconds since the epoch) of the process that runs them."""
+"""The progress file, written by the process that runs suites on the lab.
+
+Its keys are suite, test, step, number, total, passed, failed, states (by node) and ended, plus the process's pid and
+began (seconds since the epoch).
+"""
 
 
 @dataclass(frozen=True)
@@ -40,7 +43,7 @@ def read_events(path: Path) -> EventFile:
 
 
 def of_text(text: str) -> EventFile:
-    """The events in the text of such a file."""
+    """Parse the text of an event file."""
     events: list[Event] = []
     unreadable = 0
     for line in text.splitlines():

@@ -1,4 +1,4 @@
-"""How fast a fault was noticed, by the supervisor and by Ray, decided on and repaired: in seconds after it hit."""
+"""Fault timings, in seconds after injection: detection by the supervisor and by Ray, decision and repair."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ class Kept(StrEnum):
 
 @dataclass(frozen=True)
 class Times:
-    """What one node went through: seconds after the fault hit it, None when it did not happen in the recording.
+    """One node's timings, in seconds after the fault reached it; None for events that were not recorded.
 
-    ``before`` is what the supervisor thought of the node when the fault came; empty when there was none.
+    ``before`` is the supervisor's view of the node at injection; empty if there was none.
     """
 
     before: str = UNSUPERVISED
@@ -45,10 +45,10 @@ class Times:
 
 @dataclass(frozen=True)
 class Figures:
-    """What became of one fault. ``number`` counts the faults of a recording from 1; times in seconds after the hit.
+    """The timings of one fault, in seconds after injection. ``number`` counts a recording's faults from 1.
 
-    ``watched`` is how long it could be watched: until the next fault on a target of it, or the recording's end.
-    ``ray_noticed`` is when Ray itself called the first target DEAD.
+    ``watched`` is the observation time: until the next fault on one of its targets, or the recording's end.
+    ``ray_noticed`` is when Ray itself declared the first target DEAD.
     """
 
     number: int
@@ -69,7 +69,7 @@ class Figures:
 
     @property
     def repaired(self) -> float | None:
-        """When the last of the targets that were in trouble was well again; None while one of them is not."""
+        """When the last affected target had recovered; None until all have."""
         counted = [t for t in self.nodes.values() if self.fault.is_unsupervised or t.noticed is not None]
         ends = [times.repaired for times in counted]
         known = [end for end in ends if end is not None]
@@ -77,7 +77,7 @@ class Figures:
 
     @property
     def quarantined(self) -> float | None:
-        """When the first target was given up."""
+        """When the first target was quarantined."""
         return min((t.quarantined for t in self.nodes.values() if t.quarantined is not None), default=None)
 
     @property
@@ -86,22 +86,22 @@ class Figures:
 
     @property
     def repaired_kept(self) -> Kept:
-        """Whether everything was well again within the limit of its row, counted from the fault's end."""
+        """Whether all targets recovered within the row's limit, counted from the fault's end."""
         return self._kept(self.repaired_after, self.repaired_limit, self.watched - self._lasted)
 
     @property
     def repaired_after(self) -> float | None:
-        """The same counted from the fault's end, as in a row's limit; 0 when all was well before that."""
+        """The repair time counted from the fault's end, like a row's limit; 0 if all had recovered by then."""
         return None if self.repaired is None else max(self.repaired - self._lasted, 0.0)
 
     @property
     def noticed_limit(self) -> float | None:
-        """Within how many seconds after the hit it was to be noticed; None where no row sets a limit."""
+        """The detection limit, in seconds after injection; None if no row sets one."""
         return self.fault.limits.noticed if self.fault.limits else None
 
     @property
     def repaired_limit(self) -> float | None:
-        """Within how many seconds after its end everything was to be well; None where no row sets a limit."""
+        """The recovery limit, in seconds after the fault's end; None if no row sets one."""
         return self.fault.limits.repaired if self.fault.limits else None
 
     @property
@@ -109,7 +109,7 @@ class Figures:
         return self.fault.limits is not None and self.fault.limits.failed
 
     def to_dict(self) -> dict[str, Any]:
-        """As plain values; ``noticed_kept`` and ``repaired_kept`` are within, over budget, open or no budget.
+        """Convert to plain values. The ``*_kept`` keys are "within", "over budget", "open" or "no budget".
 
         ``injected_at``, ``effective`` and ``healed`` are in seconds after injecting began.
         """
@@ -183,7 +183,7 @@ def _times(node: str, before: str, fault: Fault, journal: Iterable[Event], until
         after = round(event.at - injected, 3)
         if event.name == "observed":
             was, state = state, event.details["state"]
-            # One that was lost already is not noticed again when it goes from lost to recovering.
+            # A node that was lost already is not noticed again when it goes from lost to recovering.
             if noticed is None and state != RUNNING and was in {UNSUPERVISED, RUNNING}:
                 noticed = after
         is_well = event.name == "repaired" or (event.name == "observed" and state == RUNNING)
@@ -197,7 +197,7 @@ def _times(node: str, before: str, fault: Fault, journal: Iterable[Event], until
 
 
 def _seen_again(node: str, fault: Fault, observations: Iterable[Observation], until: float) -> Times:
-    """Without a supervisor only the test looked, from the fault's end on: when it found the node running for good."""
+    """Timings without a supervisor: when the test, polling from the fault's end, saw the node stay running."""
     began = fault.injected if fault.healed is None else fault.healed
     seen = [one for one in observations if one.node == node and one.at < until]
     if not seen or seen[-1].state != RUNNING:
@@ -237,7 +237,7 @@ def _noticed_on(
     if not ends or any(stop <= ends[0] for stop in stops):
         return None
     between = (other for other in others if node in other.targets and injected < other.injected_on(node) <= ends[0])
-    # A raylet that was replaced meanwhile cannot die of what came after it.
+    # A raylet that was already replaced cannot die of a later fault.
     newer = [seen.at for seen in own if seen.ident != alive[-1] and seen.at > injected]
     if any(not newer or other.injected_on(node) < newer[0] for other in between):
         return None

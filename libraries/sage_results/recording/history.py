@@ -1,4 +1,4 @@
-"""The history of runs: a JSON line each, only ever added to. A damaged history never prevents a report."""
+"""The append-only history of runs, one JSON line each. A damaged history never prevents a report."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 
 
 def append(path: Path, summary: dict[str, Any]) -> None:
-    """Add one run. Written at once, so that runs side by side do not mix their lines."""
+    """Append a run in a single write, so that parallel runs do not mix their lines."""
     if problem := next(filter(None, map(newer_format, _lines(path))), ""):
         log.warning("%s: this run is not added, as %s; %s", path, problem, UPGRADE)
         return
@@ -37,13 +37,13 @@ def past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
 
 
 def pass_rate(run: dict[str, Any]) -> float | None:
-    """The share of passed tests in percent of those that were run; None when all were skipped."""
+    """The percentage of executed tests that passed; None if all were skipped."""
     ran = run["tests"] - run["skipped"]
     return 100.0 * run["passed"] / ran if ran else None
 
 
 def is_number(value: object) -> bool:
-    """Whether a value of a JSON file is a count or a time that can be calculated with."""
+    """Whether a JSON value is a usable count or time: a non-negative number of bounded size."""
     return isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value < math.ldexp(1, 63)
 
 

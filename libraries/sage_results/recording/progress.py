@@ -1,4 +1,4 @@
-"""Tells the progress messages of operations from the states of nodes: the managers report both in one stream."""
+"""Separates progress messages from node states, which the managers report in one stream."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import re
 STEP = "step: "
 """The prefix of a log message that names the current step of a long keyword, for the console."""
 ONGOING = re.compile(r"deploying|installing|checking|rolling back|sending .+|sent \d+ %|waiting for .+")
-"""Steps that another message about the same node follows."""
+"""Steps that are followed by another message about the same node."""
 FINAL = re.compile(
     r"packaging|planned|checked|deployed|rolled back|(?:deploying|checking|rolling back) failed|.+ begins"
 )
-"""Steps and results that no message follows."""
+"""Steps and results that are a node's last message."""
 
 
 def is_progress(state: str) -> bool:

@@ -1,4 +1,4 @@
-"""What happened between two moments: the nodes' states, the supervisor's view of them, operations and faults."""
+"""A recording of a time span: node states, the supervisor's view of them, operations and faults."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ UNSUPERVISED = ""  # the supervisor's view while none runs
 ALIVE = "ALIVE"
 DEAD = "DEAD"
 STOPPED = "STOPPED"
-"""Not Ray's word: an operator stopped the node, so that its end says nothing of a fault."""
+"""A state that Ray does not have: an operator stopped the node, so its death is not due to a fault."""
 
 
 @dataclass(frozen=True)
 class Observation:
-    """A node in a state from a moment on, in seconds on the monotonic clock."""
+    """A node's state and the time at which it began, in seconds on the monotonic clock."""
 
     node: str
     state: str
@@ -29,7 +29,7 @@ class Observation:
 
 @dataclass(frozen=True)
 class RayObservation:
-    """What Ray itself calls a node, ALIVE or DEAD, from a moment on, in seconds on the monotonic clock.
+    """A node's state in Ray, ALIVE or DEAD, and the time at which it began, in seconds on the monotonic clock.
 
     ``ident`` is Ray's id of the node: a node that was started again has another.
     """
@@ -42,7 +42,7 @@ class RayObservation:
 
 @dataclass(frozen=True)
 class Mark:
-    """Something that concerns all nodes, at a moment in seconds on the monotonic clock."""
+    """A cluster-wide event and its time, in seconds on the monotonic clock."""
 
     text: str
     at: float
@@ -59,7 +59,7 @@ class Operation:
 
 @dataclass(frozen=True)
 class Limits:
-    """The time limits of a row of a test, in seconds: ``noticed`` from the hit, ``repaired`` from the fault's end.
+    """A test row's time limits in seconds: ``noticed`` from injection, ``repaired`` from the fault's end.
 
     ``noticed`` is None where no supervisor could notice it.
     """
@@ -71,10 +71,10 @@ class Limits:
 
 @dataclass(frozen=True)
 class Fault:
-    """An injected fault. All times in seconds on the monotonic clock, None when it did not come to that.
+    """An injected fault. Times are in seconds on the monotonic clock, and None for stages not reached.
 
-    ``injected`` is when injecting began; ``injected_at`` when each node was hit, for those of which it is known. A
-    fault that took no effect counts as healed when that was found. ``limits`` is None where no row sets any.
+    ``injected`` is when injection began. ``injected_at`` has the time for each node, where known. An ineffective fault
+    counts as healed once it is found to be ineffective. ``limits`` is None if no row sets any.
     """
 
     id: str
@@ -89,11 +89,11 @@ class Fault:
 
     @property
     def is_unsupervised(self) -> bool:
-        """Whether no supervisor could notice it: its limits are for its end alone."""
+        """Whether no supervisor could detect the fault, so that only the recovery limit applies."""
         return self.limits is not None and self.limits.noticed is None
 
     def injected_on(self, node: str) -> float:
-        """When it hit this node; when injecting began, where nothing better is known."""
+        """When the fault reached this node; if that is unknown, when injection began."""
         return self.injected_at.get(node, self.injected)
 
 
@@ -101,10 +101,9 @@ class Fault:
 class Recording:
     """Everything between ``begin`` and ``end``, in seconds on the monotonic clock.
 
-    ``observations`` come from the managers' status, ``supervisor_view`` from the supervisor, ``ray`` when
-    Ray itself called a node dead or took in a new one; all begin with the state that each node was in already.
-    ``journal`` reaches back to the injection of the first fault that is still on.
-    ``unreadable`` is how many lines of the event files could not be read.
+    ``observations`` come from the managers' status, ``supervisor_view`` from the supervisor, and ``ray`` from Ray's
+    reports of dead and new nodes. Each begins with the nodes' initial states. ``journal`` reaches back to the injection
+    of the oldest active fault. ``unreadable`` counts the unreadable lines of the event files.
     """
 
     begin: float
@@ -121,7 +120,7 @@ class Recording:
 
     @property
     def nodes(self) -> list[str]:
-        """Every node that was seen, believed in or targeted; the head first, then by name."""
+        """Every node that was observed, supervised or targeted; the head first, then by name."""
         names = {observation.node for observation in (*self.observations, *self.supervisor_view, *self.ray)}
         names.update(target for fault in self.faults for target in fault.targets)
         return sorted(names, key=lambda node: (node != "head", node))
@@ -138,7 +137,7 @@ def collect(
     ray: Iterable[RayObservation] = (),
     work: Iterable[WorkFigures] = (),
 ) -> Recording:
-    """Gather what lies between two moments from the timeline and from the files of the managers and of the lab.
+    """Build the recording of a time span from the timeline and the event files of the managers and the lab.
 
     ``limits`` are those of the rows, by the ids of their faults.
     """
@@ -169,7 +168,7 @@ def collect(
 
 
 def _changes(observations: Iterable[Observation], begin: float, end: float) -> tuple[Observation, ...]:
-    """Only changes of state and new progress messages, with the state that each node brought into the recording."""
+    """Keep each node's initial state, its state changes and its new progress messages."""
     kept: list[Observation] = []
     last: dict[str, str] = {}
     initial: dict[str, str] = {}
@@ -198,7 +197,7 @@ def _supervisor_view(journal: Iterable[Event]) -> list[Observation]:
 
 
 def _of_ray(observations: Iterable[RayObservation]) -> list[Observation]:
-    """What Ray says of each node's newest raylet: it may call one dead long after another took its place."""
+    """Ray's states for each node's newest raylet only. Ray may declare an old one dead long after its replacement."""
     newest: dict[str, str] = {}
     found: list[Observation] = []
     for one in observations:
@@ -245,5 +244,5 @@ def _faults(events: Iterable[Event]) -> list[Fault]:
 
 
 def _failed_before(fault: Fault, begin: float) -> bool:
-    """Whether it was injected before the recording and never took effect, so that it is no matter here."""
+    """Whether the fault was injected before the recording and never took effect, which makes it irrelevant."""
     return fault.ineffective and fault.injected < begin

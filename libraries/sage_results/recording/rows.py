@@ -1,4 +1,4 @@
-"""The failures in a test's message; those of a table's rows say which row each is of."""
+"""Splits a test's message into failures, and labels each with its table row."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ CHARACTERS = 120
 
 
 def failures(message: str) -> list[str]:
-    """Each failure of a message that Robot made of one or of several; not what a teardown added."""
+    """Split Robot's message into its individual failures, without those that a teardown added."""
     own = message.partition(ALSO_TEARDOWN)[0].strip()
     return [failure for failure in NEXT.split(own) if not failure.endswith(SEVERAL)]
 
 
 def called(source: str, line: int, arguments: Sequence[str]) -> str:
-    """What a row is called: "robot/failure.robot:37 raylet killed, worker-2, 0 s"."""
+    """A row's label: "robot/failure.robot:37 raylet killed, worker-2, 0 s"."""
     shown = ", ".join(" ".join(argument.replace(": ", ":").split()) for argument in arguments)
     return f"{source}:{line} {shown[:CHARACTERS]}".strip()
 
 
 def named(message: str, rows: Sequence[tuple[str, str]]) -> str:
-    """The message, with each failure behind the name of its row. ``rows``: of those that failed name and message.
+    """Prefix each failure in the message with its row's label. ``rows``: each failed row's label and message.
 
-    A message that is not made of theirs stays as it is.
+    A message that does not consist of the rows' messages is returned unchanged.
     """
     found = [(name, failure) for name, message in rows for failure in failures(message)]
     own, also, teardown = message.partition(ALSO_TEARDOWN)
@@ -38,7 +38,7 @@ def named(message: str, rows: Sequence[tuple[str, str]]) -> str:
 
 
 def _joined(failures: Sequence[str]) -> str:
-    """As Robot joins them."""
+    """Join failures as Robot does."""
     if len(failures) == 1:
         return failures[0]
     return "\n\n".join([SEVERAL, *(f"{number}) {failure}" for number, failure in enumerate(failures, start=1))])

@@ -1,4 +1,4 @@
-"""A whole run: its tests, how each ended, and what was recorded meanwhile; as values and as files."""
+"""A whole run, with its tests, outcomes and recordings, and the files that store it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from sage_results.recording.verdict import Outcome
 
 FILE = "recordings.json"
 WHOLE = "run.json"
-"""All that the page is made of, so that it can be made again: of several attempts, or of suites side by side."""
+"""The file with all data of the page, so that it can be rebuilt from several attempts or parallel suites."""
 EVIDENCE_HEADING = "\n\nEvidence of every node:"
 
 
@@ -28,10 +28,10 @@ EVIDENCE_HEADING = "\n\nEvidence of every node:"
 class RecordedTest:
     """One test of a run, with its full name's parts, its message and its recording.
 
-    ``source`` is its suite's file, ``line`` where it stands there, and ``step`` the step that failed, with its place.
-    ``log`` leads to its steps, from the directory of the page; what else it left lies in ``home`` below that. A test
-    that was run again has its ``attempts``, the first one first; its own outcome is that of all. ``outputs`` are
-    those of its applications, kept if it failed.
+    ``source`` and ``line`` locate the test, and ``step`` is the failed step with its location. ``log`` links to its
+    steps, and ``home`` holds its other files; both are relative to the page's directory. A rerun test has its
+    ``attempts``, oldest first, and their combined outcome. ``outputs`` are its applications' outputs, kept if it
+    failed.
     """
 
     name: str
@@ -70,15 +70,15 @@ class RecordedTest:
 
 @dataclass
 class Run:
-    """One run of suites. ``time`` is its begin, ISO 8601, UTC."""
+    """One run of suites. ``time`` is its start, in ISO 8601 and UTC."""
 
     suite: str
     time: str
     tests: list[RecordedTest] = field(default_factory=list)
     measures: dict[str, list[float]] = field(default_factory=dict)
-    """Seconds that tests measured besides faults, by what they are: "plain ray start"."""
+    """Other durations that tests measured, in seconds, by label: "plain ray start"."""
     about: dict[str, str] = field(default_factory=dict)
-    """What was run, where and by whom, each by what it is called."""
+    """Details of the run, such as its commit, machine and user, by label."""
     lasted: float | None = None
     """Seconds, including setups and teardowns."""
 
@@ -126,10 +126,10 @@ class Run:
         }
 
     def write(self, path: Path) -> None:
-        """Write for other programs the summary and, per test, its outcome, states, operations and figures.
+        """Export the summary and each test's outcome, states, operations and figures for other programs.
 
-        Times of a test are in seconds since its begin. What `read` reads goes beside it. Raises ValueError
-        where a newer release has written its run.
+        A test's times are in seconds since its start. The file for `read` is written next to this one. Raises
+        ValueError if a newer release wrote the existing run.
         """
         _refuse_newer(path, _content_of(path))
         content = {**self.summary(), "measures": self.measures, "results": [_plain(test) for test in self.tests]}
@@ -140,7 +140,7 @@ class Run:
 
     @staticmethod
     def read(directory: Path) -> Run:
-        """The run that left its files there; raises ValueError when they are incomplete, or of a newer release."""
+        """Read the run in a directory; raises ValueError if its files are incomplete or from a newer release."""
         if not (directory / WHOLE).exists():
             return _from_recordings(directory / FILE)
         text = (directory / WHOLE).read_bytes()
@@ -149,7 +149,7 @@ class Run:
 
 
 def _from_recordings(path: Path) -> Run:
-    """The first release wrote only this file. Its tests have no common clock, and are put one after another."""
+    """Read the only file that the first release wrote. Its tests share no clock, so they are laid out in sequence."""
     content = json.loads(path.read_bytes())
     _refuse_newer(path, content)
     try:

@@ -15,7 +15,7 @@ NOT_ENCODABLE = re.compile(r"[\ud800-\udfff\ufffe\uffff]")
 
 
 def plain_lines(text: str) -> list[str]:
-    """The lines without escape sequences and control characters; of a line that was redrawn, its last version."""
+    """The lines without escape sequences and control characters. A redrawn line keeps only its last version."""
     lines = ESCAPE_SEQUENCE.sub("", text).split("\n")
     last_drawn = (line.rstrip("\r").rpartition("\r")[2] for line in lines)
     return [NOT_ENCODABLE.sub("\N{REPLACEMENT CHARACTER}", CONTROL.sub("", line)).rstrip() for line in last_drawn]

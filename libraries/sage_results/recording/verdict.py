@@ -1,4 +1,4 @@
-"""What a test's end means: the managers are wrong, or the lab is, or the fault never was."""
+"""Classifies a test's result: the managers failed, the lab broke, or the fault took no effect."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from sage_results.recording.rows import PLACE, failures
 NAME = re.compile(
     rf"(?:{PLACE})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)", re.IGNORECASE
 )
-"""The type of a failure as Robot writes it: after where it was, before what the error says."""
+"""Matches the error type in Robot's failure message, between the location and the error's text."""
 LEFT_OUT = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
-"""How Robot's message begins of a test that never ran, as the run was stopped before it: to Robot it failed."""
+"""Matches the message of a test that never ran because the run was stopped. Robot counts such a test as failed."""
 INTERRUPTED = "Execution terminated by signal"
-"""What Robot says of a test during which somebody pressed Ctrl-C."""
+"""Robot's message for a test interrupted by Ctrl-C."""
 
 
 class Outcome(StrEnum):
@@ -47,7 +47,7 @@ class WrongResultError(AssertionError):
 
 OF_ERROR = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
 BAD = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
-"""What did not prove the cluster good, the most severe first."""
+"""The unsuccessful outcomes, most severe first."""
 MOST_SEVERE_FIRST = (*BAD, Outcome.FLAKY, Outcome.PASSED)
 FLAKY = "flaky"
 """The tag of a test that failed and passed at a later attempt."""
@@ -79,7 +79,7 @@ def is_application_failure(messages: Iterable[str]) -> bool:
 
 
 def meaning_of(verdict: Outcome, failed: Iterable[str]) -> str:
-    """What a run's verdict means, given the messages of its ``failed`` tests."""
+    """Explain a run's verdict, given the messages of its ``failed`` tests."""
     if verdict is Outcome.FAILED and is_application_failure(failed):
         return "the application failed without any fault: this says nothing about the cluster or its managers"
     return MEANING[verdict]
@@ -88,10 +88,10 @@ def meaning_of(verdict: Outcome, failed: Iterable[str]) -> str:
 def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome:
     """The outcome of a test by Robot's ``status`` (PASS, FAIL, SKIP) and its message.
 
-    Robot keeps of an error its type's name, in front of what it says: only this passes from a keyword through the rows
-    of a table, setups, teardowns, merges and `rebot`. What is neither an InfraError nor an InconclusiveError, and did
-    not come by Ctrl-C, shows the cluster to be wrong, and outweighs a table's other rows. What a teardown adds does not
-    change what the test itself found. A test that passed late has the tag ``flaky``.
+    Robot puts an error's type name before its text, and only that survives table rows, setups, teardowns, merges and
+    `rebot`. Any failure other than an InfraError, an InconclusiveError or Ctrl-C counts against the cluster, and
+    outweighs a table's other rows. A teardown's failure does not change what the test itself found. A test that passed
+    on a rerun has the tag ``flaky``.
     """
     if status == "PASS":
         return Outcome.FLAKY if FLAKY in tags else Outcome.PASSED

@@ -1,4 +1,4 @@
-"""What a workload did beside a test, in figures: what a page shows of it."""
+"""The statistics of a workload during a test, as the report shows them."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from dataclasses import dataclass
 class WorkFigures:
     """One workload, from its ``begin`` to its ``end`` in seconds on the monotonic clock.
 
-    ``rates`` are the answers in each second; ``before``, ``during`` and ``after`` the medians of those before the first
-    fault, until all was well again, and from then on, None where there was no such time. ``stall`` is the longest wait,
-    from ``stalled`` on, for an answer, or after a failure for another one about the same. ``back`` is how many seconds
-    after the fault the rate was 90 % of what it had been, for good. ``lost`` is what Ray might have executed again and
-    was not answered, ``met`` the faults of that time, in words.
+    ``rates`` are the answers in each second. ``before``, ``during`` and ``after`` are their medians before the first
+    fault, from then until recovery, and after recovery; None if there was no such period. ``stall`` is the longest wait
+    for an answer or, after a failure, for another answer with the same key; it began at ``stalled``. ``back`` is the
+    number of seconds from the fault until the rate stayed at 90 % of its earlier level. ``lost`` counts unanswered
+    requests that Ray could have retried. ``met`` describes the faults during the workload.
     """
 
     name: str
