@@ -1,4 +1,4 @@
-"""What people read of a run: every test's timeline, which faults were noticed and repaired, and how fast."""
+"""The report of a run: every test's timeline, which faults were noticed and repaired, and how fast."""
 
 from sage_cli.deprecation import moved
 

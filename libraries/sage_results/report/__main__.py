@@ -54,7 +54,7 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
 
 
 def _print_test(outcome: str, name: str, reason: str) -> None:
-    """GitHub executes a line of the log that starts with ``::``, or has ``##[`` anywhere."""
+    """Print a test's line safely: GitHub executes log lines that start with ``::`` or contain ``##[``."""
     line = one_line(f"{outcome}: {name}: {reason}").replace("##[", "## [")
     click.echo(f"  {line}")
 

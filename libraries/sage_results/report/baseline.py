@@ -1,4 +1,4 @@
-"""What the nodes logged when a test last passed: where it fails later, the lines that are new stand out."""
+"""A baseline of the nodes' logs from a test's last pass, used to highlight new lines when it fails."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from sage_results.report.moments import Moment
 
 DIRECTORY = "baselines"
 PART = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
-"""The end of the path where a part of a run leaves its files: its tests are those of the whole run."""
+"""The path suffix of an attempt or a parallel suite, which shares the baselines of the whole run."""
 DIRECTORIES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """Names of Ray's directories in random configurations, with characters that shells and patterns misread.
 Stored baselines depend on them."""
 VARYING = re.compile("|".join([*map(re.escape, DIRECTORIES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"]))
-"""What is another one in each run: directories of the configuration, identifiers, numbers."""
+"""Text that varies between runs: configured directories, identifiers and numbers."""
 
 
 def keep(results: Path, test: str, messages: Iterable[Moment]) -> None:
-    """Remember the messages of the time in which this test passed, as a checksum of each different one."""
+    """Store a checksum of each distinct message of a passed test as its baseline."""
     path = _path(results, test)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(sorted({_checksum(one) for one in messages})), encoding="utf-8")
 
 
 def compared(results: Path, test: str, messages: Sequence[Moment]) -> list[Moment]:
-    """The same messages, ``new`` where there was none like it when this test last passed; none is if it never did."""
+    """Mark the messages that are not in the test's baseline as ``new``. Without a baseline, none is marked."""
     path = _path(results, test)
     if not path.exists():
         return list(messages)

@@ -1,4 +1,4 @@
-"""What each state of a node means for the cluster, and the colour of that: in a timeline, a live page, a terminal."""
+"""The categories of node states, and their colours in timelines, the live page and terminals."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ KINDS = {
     "off": "#b4bec8",
     "unknown": "#c764b4",
 }
-"""They differ in lightness too, for colour-blind readers; text on them is black or white."""
+"""The categories' colours. They also differ in lightness, for colour-blind readers; text is black or white."""
 
 OF_STATE = {
     "running": "good",
@@ -38,7 +38,7 @@ OF_STATE = {
 
 
 def kind_of(state: str) -> str:
-    """What a state means; ``unknown`` for one that the table does not know."""
+    """A state's category; ``unknown`` if the state is not in the table."""
     if state.endswith(" failed"):
         return "bad"
     return OF_STATE.get(state.replace("_", " "), "unknown")

@@ -14,9 +14,9 @@ Z95 = 1.959964
 
 
 def side_by_side(runs: Mapping[str, Sequence[EndedTest]]) -> str:
-    """A row for each test by its full name, a column for each run, with the seconds of what passed.
+    """A table with a row per test and a column per run, showing the durations of passed tests.
 
-    Below it stands a line for each test that did not: the run, the test and the reason.
+    It is followed by a line for each test that did not pass: the run, the test and the reason.
     """
     ended = {run: {test.name: test for test in tests} for run, tests in runs.items()}
     names = dict.fromkeys(name for tests in ended.values() for name in tests)
@@ -43,7 +43,7 @@ def wilson(passed: int, ran: int) -> tuple[float, float]:
 
 
 def share(tests: Sequence[EndedTest]) -> str:
-    """How many of these passed, and between which shares it would be in 95 of 100 such rows of runs."""
+    """The number of passed tests and the 95% confidence interval of the pass rate, as text."""
     ran = [test for test in tests if test.outcome is not Outcome.SKIPPED]
     passed = sum(test.outcome is Outcome.PASSED for test in ran)
     low, high = wilson(passed, len(ran))

@@ -13,7 +13,7 @@ MESSAGE_HEAD, MESSAGE_TAIL = 12, 4
 OUTPUT_TAIL = 20
 BEFORE_EXCEPTION, AFTER_EXCEPTION = 4, 2
 MIN_FOLDED = 3
-"""Fewer lines take no more room than the control that unfolds them."""
+"""Minimum number of lines to fold. Fewer take no more room than the control that unfolds them."""
 
 
 class Excerpt(NamedTuple):

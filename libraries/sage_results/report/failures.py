@@ -1,4 +1,4 @@
-"""What helps with a test that went wrong: its nodes' first errors, and the command that runs it again."""
+"""Diagnostics for a failed test: its nodes' first errors, and the command that reruns it."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ EVIDENCE = "evidence"
 EVIDENCE_PAGE = "index.html"
 LOG = "ray_logs.txt"
 HEADING = "=== "
-"""Before a time in that file: of the test's begin, and above the lines of each log of when it was written last."""
+"""Prefix of the timestamp lines in the collected logs: the test's start, and each log's last modification."""
 BEGIN = "the test began"
 STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:[,.](\d{3}))?")
 STATE_DUMP = "[state-dump]"
 CHARACTERS = 300
 MADE = re.compile(r": | #\d+$")
-"""In the name of a row that was run alone, or of a test that was repeated: `sage-test run` made it, robot has none."""
+"""Matches the name of a single row or a repeated test. Only `sage-test run` generates these, not plain robot."""
 SETTINGS = (
     "SAGE_LAB_PROVIDER",
     "SAGE_LAB_TOPOLOGY",
@@ -45,7 +45,7 @@ SETTINGS = (
     "SAGE_ACCELERATION",
     "SAGE_MANAGERS",
 )
-"""Environment variables without which another lab, or another manager, would be judged."""
+"""Environment variables that a rerun needs in order to use the same lab and managers."""
 
 
 def evidence_name(full_name: str) -> str:
@@ -54,7 +54,7 @@ def evidence_name(full_name: str) -> str:
 
 
 def first_errors(directory: Path) -> dict[str, str]:
-    """Of each node's logs in an evidence directory the first error since the test began, with the name of its log."""
+    """Each node's first logged error since the test began, with the log's name, from an evidence directory."""
     found = {}
     for file in sorted(directory.glob(f"*/{LOG}")):
         if error := _first_error(of_test(file)):
@@ -63,7 +63,7 @@ def first_errors(directory: Path) -> dict[str, str]:
 
 
 def _first_error(logged: Iterator[tuple[str, str]]) -> str:
-    """The first error with its log's name; of a traceback the exception instead of the first line."""
+    """The first error with its log's name. For a traceback, the exception replaces the first line."""
     log, line = next((entry for entry in logged if ERROR.search(entry[1])), ("", ""))
     if not line:
         return ""
@@ -79,7 +79,7 @@ def _first_error(logged: Iterator[tuple[str, str]]) -> str:
 def of_test(ray_logs: Path) -> Iterator[tuple[str, str]]:
     """A node's Ray logs since the test began, without Ray's dumps of its state: each line with its log's name.
 
-    All times are those of the node. A line without one is as old as the one before it, and no newer than its log.
+    Times are on the node's clock. A line without a time inherits the previous line's, or else its log's mtime.
     """
     since = stamp = log = ""
     for line in ray_logs.read_text(encoding="utf-8", errors="replace").splitlines():

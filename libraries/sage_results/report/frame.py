@@ -1,4 +1,4 @@
-"""The templates that every page, picture and table is made of: they hold all tags, and escape what is put into them."""
+"""Renders pages, pictures and tables from templates, which hold all markup and escape their values."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _templates.filters.update(since=wording.since, message_excerpts=excerpts.of_mess
 
 
 def render(template: str, **values: object) -> str:
-    """The page, picture or table that this template makes of these values.
+    """Render a template with these values.
 
     Raises jinja2.UndefinedError when the template needs one that is missing.
     """

@@ -25,7 +25,7 @@ Green = dict[str, Any]
 
 
 def keep(run: Run, directory: Path) -> None:
-    """Remember the run when all of it passed."""
+    """Store the run as the last green one if every test passed."""
     if verdict_of(test.outcome for test in run.tests) is not Outcome.PASSED:
         return
     known = _read(directory)
@@ -45,13 +45,13 @@ def keep(run: Run, directory: Path) -> None:
 
 
 def last_green(directory: Path, suite: str) -> Green | None:
-    """The last run of this suite in which everything passed, before this one is kept; None when there is none."""
+    """This suite's last fully passing run, or None. Call it before `keep` stores the current run."""
     known = _read(directory)
     return known[suite] if not newer_format(known) and _is_green(known.get(suite)) else None
 
 
 def differences(run: Run, green: Green) -> list[str]:
-    """What is different from the last green run, in sentences."""
+    """Describe the differences from the last green run, in sentences."""
     before: dict[str, float] = green["seconds"]
     now = {_key(test): test for test in run.tests}
     changes = [
@@ -69,7 +69,7 @@ def differences(run: Run, green: Green) -> list[str]:
 
 
 def gained(run: Run, green: Green) -> float:
-    """How many seconds less its tests took than in the last green run; 0 when those were others."""
+    """Seconds saved compared with the last green run; 0 if that ran different tests."""
     now = {_key(test): test.seconds for test in run.tests}
     return sum(green["seconds"].values()) - sum(now.values()) if now.keys() == green["seconds"].keys() else 0.0
 
@@ -80,12 +80,12 @@ def _names(what: str, keys: list[str]) -> list[str]:
 
 
 def _key(test: RecordedTest) -> str:
-    """Two suites of a run may have tests of one name."""
+    """The test's suite and name, because two suites may have tests of the same name."""
     return f"{test.suite}: {test.name}"
 
 
 def _name(key: str) -> str:
-    """Without the suites above the test's own."""
+    """Shorten a key by dropping the parent suites."""
     suite, _, name = key.partition(": ")
     return f"{suite.rpartition('.')[2]}: {name}"
 
@@ -99,7 +99,7 @@ def _is_green(found: Any) -> bool:  # noqa: ANN401 - whatever the file holds
 
 
 def _read(directory: Path) -> dict[str, Any]:
-    """The file's content; nothing of a damaged one, which the next green run replaces."""
+    """The file's content; empty for a damaged file, which the next green run replaces."""
     path = directory / FILE
     try:
         known = json.loads(path.read_text(encoding="utf-8")) if path.is_file() else {}

@@ -1,4 +1,4 @@
-"""A recording as a timeline: a lane a node, with its states, the faults over it, and when each was detected and over.
+"""A recording as a timeline: one lane per node, with its states, its faults, and their detection and repair.
 
 This module computes the layout, in percents of a lane's width; ``timeline.html.j2`` draws it.
 """
@@ -33,12 +33,12 @@ class Axis:
         return 100 * min(max((moment - self.first) / max(self.last - self.first, 0.001), 0.0), 1.0)
 
     def text(self, moment: float) -> str:
-        """A moment for people, in seconds since the begin."""
+        """Format a time as seconds since the start."""
         return wording.since(moment, self.first)
 
     @property
     def ticks(self) -> list[tuple[float, str]]:
-        """Round times: the place of each, and what it is called."""
+        """The axis ticks at round times, each as (position, label)."""
         span = self.last - self.first
         step = next((step for step in STEPS if span / step <= MOST_TICKS), span / MOST_TICKS)
         times = [number * step for number in range(int(span / step + 1e-9) + 1)]
@@ -58,7 +58,7 @@ class Bar:
 
 @dataclass(frozen=True)
 class Lane:
-    """One node: its states, the faults over it, and the moments of those (kind, place, hint).
+    """One node's lane: its states, its faults, and their events as (kind, position, hint).
 
     ``steps`` are the steps of operations on it, drawn over its states.
     """
@@ -72,9 +72,9 @@ class Lane:
 
 @dataclass(frozen=True)
 class Curve:
-    """The answers of a workload in each second, and the most there were: an area each time that it ran.
+    """A workload's answers per second and their maximum, drawn as one area per run of the workload.
 
-    An area is its corners, in percents of the lane's width and height. ``stalls`` has the longest wait of each time.
+    An area is a list of corners, in percent of the lane's width and height. ``stalls`` has each run's longest wait.
     """
 
     name: str
@@ -85,7 +85,7 @@ class Curve:
 
 @dataclass(frozen=True)
 class Picture:
-    """All of it; ``marks`` are the moments of the whole run, ``states`` the legend."""
+    """The whole timeline. ``marks`` are cluster-wide events, and ``states`` is the legend."""
 
     title: str
     axis: Axis
@@ -144,7 +144,7 @@ def _is_absent(lane: Lane) -> bool:
 
 
 def _steps(node: str, recording: Recording, axis: Axis) -> list[Bar]:
-    """Each step lasts until the next message about the node, and at most until its operation ends."""
+    """The bars of a node's steps. Each lasts until the node's next message, or at most until its operation ends."""
     own = [seen for seen in recording.observations if seen.node == node]
     found = []
     for step, following in zip(own, [*(seen.at for seen in own), recording.end][1:], strict=True):
@@ -159,7 +159,7 @@ def _steps(node: str, recording: Recording, axis: Axis) -> list[Bar]:
 
 
 def _operation_end(moment: float, recording: Recording) -> float | None:
-    """When the operation ended that ran at this moment; None when the journal has none."""
+    """The end time of the operation that was running at this moment; None if the journal has none."""
     spans = ((one.begin, recording.end if one.end is None else one.end) for one in recording.operations)
     return next((end for begin, end in spans if begin <= moment <= end), None)
 
@@ -180,7 +180,7 @@ def _stall(work: WorkFigures, axis: Axis) -> Bar:
 
 
 def _area(work: WorkFigures, most: int, axis: Axis) -> list[tuple[float, float]]:
-    """A step curve, since each rate is of a whole second."""
+    """A step curve, since each rate covers a whole second."""
     corners = [(axis.at(work.begin), 100.0)]
     for second, rate in enumerate(work.rates):
         height = 100 - 100 * rate / most
@@ -191,7 +191,7 @@ def _area(work: WorkFigures, most: int, axis: Axis) -> list[tuple[float, float]]
 def _known(node: str, recording: Recording) -> list[tuple[Observation, str]]:
     """The observations of a node by all observers, each with its text.
 
-    The tests look now and then, the supervisor and Ray whenever something changes.
+    The tests poll occasionally; the supervisor and Ray report every change.
     """
     labelled = [(seen, wording.plain(seen.state)) for seen in recording.observations if not is_progress(seen.state)]
     for observer, views in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):

@@ -9,7 +9,7 @@ from enum import StrEnum
 ERROR = re.compile(r"^(?:\[[^\]]* )?[EF] \d+ \d+\]|\b(?:ERROR|FATAL|CRITICAL)\b|^Traceback ", re.MULTILINE)
 WARNING = re.compile(r"^(?:\[[^\]]* )?W \d+ \d+\]|\bWARN(?:ING)?\b")
 FAILED_EVENT = re.compile(r"  (?:success: False|error: )")
-"""In an event of the journal as `moments` words it."""
+"""Matches a failure in a journal event, as formatted by `moments`."""
 POLL = (
     "GET /api/[^ ]* HTTP/1[.][01]. 200 .* .sage-cluster.$"
     "|GET /api/v0/nodes[?]detail=1&limit=10000 HTTP/1[.]1. 200 .* .Python-urllib/[0-9.]*.$"

@@ -15,7 +15,7 @@ def table(heads: Sequence[str], rows: Iterable[Row]) -> str:
 
 
 def work_table(works: Iterable[WorkFigures], zero: float | None = None) -> str:
-    """The figures of workloads; with ``zero``, the test's begin (seconds, monotonic), also when each stall began."""
+    """The workloads' figures. Given ``zero``, the test's monotonic start time, it also shows when stalls began."""
     return render("work_in_log", works=list(works), zero=zero)
 
 

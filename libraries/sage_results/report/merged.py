@@ -1,4 +1,4 @@
-"""One page for a run that was made in parts: attempts at the same tests, or suites side by side."""
+"""Builds one page for a run made in parts: several attempts, or parallel suites."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LOG = "log.html"
 
 
 def write_side_by_side(output: Path, parts: Iterable[Path]) -> None:
-    """Write the page of suites that ran at once beside ``output``, their merged output.xml.
+    """Write the page for parallel suites next to ``output``, their merged output.xml.
 
     ``parts`` are the directories in which they left their own files.
     """
@@ -31,7 +31,7 @@ def write_side_by_side(output: Path, parts: Iterable[Path]) -> None:
 def write_attempts(output: Path, attempts: Sequence[Path]) -> None:
     """Write the page of all attempts beside ``output``, their merged output.xml.
 
-    ``attempts`` are the output.xml of each, the first one first. The first attempt's other files lie beside ``output``.
+    ``attempts`` are the output.xml of each, oldest first. The first attempt's other files lie beside ``output``.
     """
     homes = [output.parent, *(attempt.parent for attempt in attempts[1:])]
     runs = [(attempt, [_read(home, output.parent)]) for attempt, home in zip(attempts, homes, strict=True)]
@@ -64,13 +64,13 @@ def _merged(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
 
 
 def _lasted(parts: Iterable[Run]) -> float | None:
-    """Seconds from the begin of the first part to the end of the last, by the time of day; None when none has one."""
+    """Wall-clock seconds from the first part's start to the last part's end; None if no part has a time."""
     times = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in parts if run.time]
     return max(begin + seconds for begin, seconds in times) - min(times)[0] if times else None
 
 
 def _read(directory: Path, results: Path) -> Run:
-    """The run that left its files there, if any; the paths of its tests are relative to ``results``."""
+    """Read the run in a directory, if any; the paths of its tests are relative to ``results``."""
     if not any((directory / name).exists() for name in (WHOLE, FILE)):
         return Run("", "")
     run = Run.read(directory)
@@ -79,6 +79,6 @@ def _read(directory: Path, results: Path) -> Run:
 
 
 def _unrecorded(test: EndedTest, suite: str) -> RecordedTest:
-    """A test of which only robot knows: it used no keyword of ours, or its process was killed."""
+    """A test without a recording, because it used none of the library's keywords or its process was killed."""
     name = test.name.removeprefix(f"{suite}.")
     return RecordedTest.of(name, suite, test.outcome, test.message, Recording(0, test.seconds))

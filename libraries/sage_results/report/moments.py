@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 from sage_results.report.failures import BEGIN, HEADING, LOG, STAMP, of_test
 
 SAME = timedelta(seconds=1.5)
-"""Clocks that differ by less are taken for one: the begin of a test is logged in whole seconds."""
+"""Clock offsets below this are ignored, because a test's start is logged in whole seconds."""
 STATISTICS = "Event stats:"
-"""How a line of Ray's ends that many figures follow."""
+"""The ending of a Ray log line that introduces a long statistics dump."""
 HIDDEN = {"time", "monotonic", "pid", "nodes", "acted", "fault"}
 """Fields of events that are of no use here."""
 
@@ -32,7 +32,7 @@ class Moment(NamedTuple):
 
 
 def moments(directory: Path, began: datetime, names: Mapping[str, str]) -> list[Moment]:
-    """What the evidence of a test that ``began`` then has of it, oldest first. ``names`` stand for nodes' addresses."""
+    """The messages in a test's evidence since it ``began``, oldest first. ``names`` replace node addresses."""
     found = [*_events(directory / "journal.jsonl"), *_events(directory / "faults.jsonl")]
     for logs in directory.glob(f"*/{LOG}"):
         found += _logged(logs, began)
@@ -57,7 +57,7 @@ def _as_text(event: Mapping[str, Any]) -> str:
 
 
 def _logged(logs: Path, began: datetime) -> Iterator[Moment]:
-    """The lines of a node's logs that have a time; what follows without one belongs to them."""
+    """A node's timestamped log messages. A line without a timestamp continues the previous message."""
     ahead = _ahead(logs, began)
     last: Moment | None = None
     for log, line in of_test(logs):
@@ -76,7 +76,7 @@ def _logged(logs: Path, began: datetime) -> Iterator[Moment]:
 
 
 def _ahead(logs: Path, began: datetime) -> timedelta:
-    """By how much the node's clock, in its own time zone, is ahead of the controller's."""
+    """The offset of the node's clock, in its own time zone, from the controller's."""
     first = re.search(rf"^{HEADING}(.+) {BEGIN}$", logs.read_text(encoding="utf-8", errors="replace"), re.MULTILINE)
     ahead = datetime.fromisoformat(first[1]).replace(tzinfo=UTC) - began if first else timedelta()
     return ahead if abs(ahead) > SAME else timedelta()

@@ -1,4 +1,4 @@
-"""The page of a run: one HTML file that needs nothing else, the one thing to open after a run."""
+"""The page of a run: one self-contained HTML file, and the first thing to open after a run."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from sage_results.report.lanes import Picture, picture
 
 FILE = "run.html"
 OF_SUITE = "Parent suite "
-"""How Robot's message begins when the test itself did not fail."""
+"""The prefix of Robot's message when the suite failed rather than the test itself."""
 
 
 @dataclass(frozen=True)
 class Attempt:
-    """A test as it was run once: its timeline, and where it failed its nodes' first errors and its evidence."""
+    """One attempt of a test: its timeline and, if it failed, its nodes' first errors and its evidence."""
 
     test: RecordedTest
     picture: Picture | None
@@ -44,7 +44,7 @@ class Attempt:
 
 @dataclass(frozen=True)
 class Entry:
-    """A test, this one of its run, with each attempt at it."""
+    """A test, with its number in the run and all of its attempts."""
 
     number: int
     test: RecordedTest
@@ -54,7 +54,7 @@ class Entry:
 
 @dataclass(frozen=True)
 class Speed:
-    """How fast faults were detected, or repaired, of those with a limit, in seconds; and how many were too late."""
+    """Detection or repair times, in seconds, of the faults that have a limit, and how many exceeded it."""
 
     what: str
     median: float
@@ -64,7 +64,7 @@ class Speed:
 
 
 def write(run: Run, directory: Path) -> Path:
-    """Write a run's page with all that it is made of, add the run to the history beside it, and return the page."""
+    """Write a run's page and its data files, add the run to the history beside it, and return the page."""
     run.write(directory / RECORDINGS)
     history.append(directory / history.FILE, run.summary())
     target = rewrite(run, directory)
@@ -119,7 +119,7 @@ def page(run: Run, past: list[dict[str, Any]], results: Path, last_green: green.
 
 
 def headline(run: Run, last_green: green.Green | None = None) -> str:
-    """How many tests had each outcome, in what time, and how that compares with the last green run."""
+    """The count of each outcome, the duration, and a comparison with the last green run."""
     ran = [outcome for outcome in (*MOST_SEVERE_FIRST, Outcome.SKIPPED) if run.count(outcome)]
     if set(ran) <= {Outcome.SKIPPED}:
         return "no test was run"
@@ -130,7 +130,7 @@ def headline(run: Run, last_green: green.Green | None = None) -> str:
 
 
 def speeds(run: Run) -> list[Speed]:
-    """How fast faults with a limit were detected, and repaired."""
+    """The detection and repair times of the faults that have a limit."""
     limited = [figures for _, figures in run.figures if figures.fault.limits]
     detected = [(f.noticed, f.noticed_limit, f.noticed_kept) for f in limited]
     repaired = [(f.repaired_after, f.repaired_limit, f.repaired_kept) for f in limited]
@@ -147,14 +147,14 @@ def _speed(what: str, times: Sequence[tuple[float | None, float | None, Kept]]) 
 
 
 def _anchors(entries: Sequence[Entry]) -> dict[int, str]:
-    """The id to which a test's evidence links back, by the test's number, which changes when runs are merged."""
+    """Map test numbers to the anchors that evidence pages link to. The numbers change when runs are merged."""
     with_evidence = [entry for entry in entries if any(attempt.evidence for attempt in entry.attempts)]
     numbers = {evidence_name(entry.test.full_name): entry.number for entry in with_evidence}
     return {number: name for name, number in numbers.items()}
 
 
 def _wrong(entries: Sequence[Entry]) -> list[list[Entry]]:
-    """What did not simply pass, the worst first; what a suite's setup or teardown failed for all its tests is one."""
+    """The unsuccessful and flaky tests, worst first. Tests failed by one suite setup or teardown are grouped."""
 
     def card(entry: Entry) -> str:
         reason = entry.attempts[-1].reason

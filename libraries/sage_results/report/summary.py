@@ -1,4 +1,4 @@
-"""A finished run in short: for a job page in Markdown, for programs in JSON, and for GitHub beside the suites."""
+"""Summaries of a finished run: Markdown for a CI job page, JSON for programs, and GitHub annotations."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class EndedTest:
 
 
 def ended_run(output: Path) -> Result:
-    """What robot wrote of a run. Raises click.UsageError where the file has no run."""
+    """Read Robot's output.xml. Raises click.UsageError if the file is not a run's result."""
     try:
         return ExecutionResult(str(output))
     except DataError as error:
@@ -77,13 +77,13 @@ def counted(tests: Sequence[EndedTest]) -> str:
 
 
 def meaning_for(tests: Sequence[EndedTest]) -> str:
-    """What the verdict of these tests means."""
+    """Explain the verdict of these tests."""
     failed = [test.message for test in tests if test.outcome is Outcome.FAILED]
     return meaning_of(verdict_of(test.outcome for test in tests), failed)
 
 
 def as_json(tests: Sequence[EndedTest]) -> str:
-    """``verdict``, ``status`` (the exit status), ``counts`` by outcome, and ``tests`` with all that is known."""
+    """The run as JSON: ``verdict``, ``status`` (the exit status), ``counts`` by outcome, and ``tests``."""
     verdict = verdict_of(test.outcome for test in tests)
     content: dict[str, Any] = {
         **STAMP,
@@ -111,7 +111,7 @@ def as_markdown(tests: Sequence[EndedTest], title: str) -> str:
 
 
 def as_annotations(tests: Sequence[EndedTest]) -> Iterator[str]:
-    """A command for each failure, by which GitHub shows it at the line of its test, or of its row in a table.
+    """A GitHub workflow command for each failure, which annotates the line of its test or table row.
 
     https://docs.github.com/actions/reference/workflow-commands-for-github-actions
     """

@@ -11,7 +11,7 @@ CHAINED = ("During handling of the above exception", "The above exception was th
 
 
 def exception_lines(lines: Sequence[str]) -> list[int]:
-    """The index of the line that names the exception, for each traceback; of chained ones only for the last.
+    """The index of each traceback's exception line. Of chained tracebacks, only the last counts.
 
     A traceback is recognised by its frames: its start may be cut off, and each line may have a prefix, as Ray gives
     to the output of workers.

@@ -15,7 +15,7 @@ LEFT, RIGHT, TOP, BOTTOM = 46, 74, 12, 10
 
 @dataclass(frozen=True)
 class Chart:
-    """One line from 0 up to ``top``: a dot a value with its place in pixels and what it says."""
+    """A line chart from 0 to ``top``. Each value is a dot, with its position in pixels and its tooltip."""
 
     title: str
     top: str
@@ -31,7 +31,7 @@ class Chart:
 
     @classmethod
     def of(cls, title: str, points: list[tuple[str, float]], unit: str, most: float | None = None) -> Chart:
-        """Of values in ``unit`` with what each belongs to, oldest first; ``most`` is at the top, else the greatest."""
+        """Build a chart from (label, value) points, oldest first. ``most`` is the top, by default the max value."""
         top = most or max(value for _, value in points) or 1.0
         step = (WIDTH - LEFT - RIGHT) / max(len(points) - 1, 1)
         dots = [
@@ -46,7 +46,7 @@ class Chart:
 
 
 def charts(runs: list[dict[str, Any]]) -> list[Chart]:
-    """What at least two runs know; oldest on the left."""
+    """A chart for each metric that at least two runs have, with the oldest run on the left."""
     wanted: list[tuple[str, Callable[[dict[str, Any]], float | None], str, float | None]] = [
         ("Tests passed", pass_rate, "%", 100.0),
         ("Noticed, median of all faults", lambda run: run.get("noticed"), " s", None),

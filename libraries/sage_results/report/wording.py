@@ -9,7 +9,7 @@ from sage_results.recording.recording import UNSUPERVISED
 
 
 def seconds(value: float | None) -> str:
-    """A time for people: "0.05 s", "12.3 s"; a dash for none."""
+    """Format seconds: "0.05 s", "12.3 s"; a dash for none."""
     if value is None:
         return "\N{EN DASH}"
     return f"{value:.2f} s" if value < 10 else f"{value:.1f} s"  # noqa: PLR2004
@@ -26,7 +26,7 @@ def plain(state: str) -> str:
 
 
 def moment(text: str) -> str:
-    """A moment in ISO 8601 for people: "2026-01-31 09:05 UTC"; what is none, as it is."""
+    """Format an ISO 8601 time as "2026-01-31 09:05 UTC". Other text is returned unchanged."""
     try:
         return f"{datetime.fromisoformat(text):%Y-%m-%d %H:%M %Z}".strip()
     except ValueError:
@@ -34,21 +34,21 @@ def moment(text: str) -> str:
 
 
 def clock(value: float) -> str:
-    """A length of time for people: "0.4 s", "42 s", "14:19 min"."""
+    """Format a duration: "0.4 s", "42 s", "14:19 min"."""
     if value < 60:  # noqa: PLR2004
         return f"{value:.1f} s" if value < 10 else f"{value:.0f} s"  # noqa: PLR2004
     return f"{int(value) // 60}:{int(value) % 60:02d} min"
 
 
 def detected(figures: Figures) -> str:
-    """How long after the hit it was detected, or why there is no such time."""
+    """The time from injection to detection, or the reason why there is none."""
     if figures.noticed is not None:
         return seconds(figures.noticed)
     return "; ".join(dict.fromkeys(_undetected(figures, times) for times in figures.nodes.values())) or "no target"
 
 
 def repaired(figures: Figures) -> str:
-    """How long after the fault's end all was well again, or what came instead."""
+    """The time from the fault's end to recovery, or the outcome if there was no recovery."""
     if figures.repaired_after is not None:
         return seconds(figures.repaired_after)
     if figures.quarantined is not None:
@@ -58,7 +58,7 @@ def repaired(figures: Figures) -> str:
 
 
 def verdict(figures: Figures) -> tuple[str, bool]:
-    """Whether the test's limits were kept, in words and as a truth; no words where it sets none."""
+    """Whether the test's limits were met, as a label and a boolean. The label is empty if there are no limits."""
     if figures.fault.ineffective:
         return "no effect", False
     if Kept.NO in {figures.noticed_kept, figures.repaired_kept}:
