@@ -1,4 +1,4 @@
-"""A port of this machine's loopback that leads to a port of a node, into the lab's sealed network."""
+"""Forwards a local loopback port to a node's port inside the lab's isolated network."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CHUNK = 65536
 
 
 class Forward(socketserver.ThreadingTCPServer):
-    """Passes on every connection to ``127.0.0.1:port``; port 0 takes a free one, see `port`."""
+    """Forwards every connection made to ``127.0.0.1:port``. Port 0 picks a free one, see `port`."""
 
     daemon_threads = True
     allow_reuse_address = True

@@ -1,4 +1,4 @@
-"""The live page, what it shows as JSON, and Ray's dashboard: served on this machine's loopback only."""
+"""Serves the live page, its data as JSON, and Ray's dashboard, on this machine's loopback only."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from SageLibrary.observers.dashboard import connect_to_dashboard
 POLICY = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:"
 
 DASHBOARD_PORT = 8265
-"""Ray's own for its dashboard; the forward listens on the next free port when it is taken here."""
+"""Ray's default dashboard port. If it is taken here, the forward uses any free port."""
 
 
 class WatchServer(ThreadingHTTPServer):

@@ -1,4 +1,4 @@
-"""What the page shows: the lab's nodes, its faults, the run and the events, as one value read from files and nodes."""
+"""The live page's data, read from files and nodes: the lab's nodes, its faults, the run and the events."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ MOST_EVENTS = 40
 
 
 class Watcher:
-    """Looks at the nodes every two seconds in a thread of its own; `snapshot` never waits for them."""
+    """Polls the nodes every two seconds in a thread of its own; `snapshot` never waits for them."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
@@ -64,7 +64,7 @@ class Watcher:
     def snapshot(self) -> dict[str, Any]:
         """``lab``, ``nodes`` (see NodeHealth), ``problem``, ``supervisor`` by node, ``faults``, ``run``, ``events``.
 
-        Of a lab that was taken down, what was seen last.
+        After the lab is taken down, this returns the last known values.
         """
         directory = self._lab.directory
         if self._last and not directory.exists():
@@ -87,7 +87,7 @@ class Watcher:
         return self._last
 
     def _faults(self) -> list[dict[str, object]]:
-        """Each active fault: since when, how long until it heals itself, and when it was detected, in seconds."""
+        """The active faults, each with its age, remaining duration and detection time in seconds."""
         try:
             faults = active(self._lab)
         except LabError as error:
@@ -157,7 +157,7 @@ def _sentence(event: JournalEvent) -> str:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    """A file of JSON; nothing when it is not there, or just being replaced."""
+    """Read a JSON file; empty if it is missing or being replaced."""
     try:
         content: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
     except (FileNotFoundError, ValueError):
