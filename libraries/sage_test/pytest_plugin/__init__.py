@@ -50,7 +50,7 @@ def lab(request: pytest.FixtureRequest, lab_topology: Topology, lab_name: str | 
 
 @pytest.fixture
 def lab_network(lab: Lab) -> Iterator[None]:
-    """The test itself runs in the lab's network instead of its own, and the nodes' names resolve."""
+    """Run the test itself in the lab's network, where the nodes' names resolve."""
     with lab.entered():
         yield
 

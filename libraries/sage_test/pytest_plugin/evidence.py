@@ -1,4 +1,4 @@
-"""The evidence of a failed pytest test, as a failed test of a suite has it."""
+"""Collects the same evidence for a failed pytest test as for a failed Robot test."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from SageLibrary.observers.evidence import collect, copy_configuration_and_log, 
 
 
 def keep_evidence(lab: Lab, results: Path, test: str, began: float) -> str:
-    """Write the state of all nodes since ``began`` (seconds, monotonic) below ``results``; a line that says where."""
+    """Save all nodes' state since ``began`` (monotonic seconds) below ``results``. Returns a line with the path."""
     directory = results / evidence_name(test)
     shutil.rmtree(directory, ignore_errors=True)
     try:

@@ -1,4 +1,4 @@
-"""What the fixture ``faults`` is."""
+"""The object behind the ``faults`` fixture."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from sage_lab.faults import Fault, heal_all, inject, kind_of
 
 
 class Faults:
-    """Injects faults into the nodes of a lab. What is not healed when the test ends is healed then."""
+    """Injects faults into the nodes of a lab. Remaining faults are healed when the test ends."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
