@@ -51,7 +51,7 @@ def vocabulary(query: tuple[str, ...], *, chinese: bool) -> None:
 
 
 words = copy.copy(vocabulary)
-"""The command by its former name."""
+"""The command's former name, kept as an alias."""
 words.hidden = True
 
 
