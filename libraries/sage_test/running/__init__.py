@@ -1,1 +1,1 @@
-"""Running suites for people: progress on the console, a plan beforehand, failed tests once more."""
+"""Runs suites with console progress, plans them beforehand, and reruns failed tests."""

@@ -24,7 +24,7 @@ from sage_test.running.rows import made
 
 OUTPUT, LOG, REPORT = "output.xml", "log.html", "report.html"
 PARTS = "pabot_results"
-"""Where suites side by side leave their files."""
+"""The directory for the results of parallel suites."""
 EARLIER = ".earlier"
 OF_A_RUN = (OUTPUT, PAGE, WHOLE, PARTS)
 NUMBERED = re.compile(r"attempt-(\d+)")
@@ -32,7 +32,7 @@ NUMBERED = re.compile(r"attempt-(\d+)")
 
 @dataclass(frozen=True)
 class Attempt:
-    """How one attempt of a test ended; ``log`` is where that is shown, from the directory of the merged result."""
+    """The result of one attempt of a test. ``log`` is its log's path, relative to the merged result's directory."""
 
     number: int
     outcome: Outcome
@@ -45,7 +45,7 @@ class Attempt:
 
     @property
     def report(self) -> str:
-        """The attempt with its message, indented, so that this does not count as the test's own."""
+        """The attempt and its message, indented so that it is not parsed as the test's own message."""
         return f"{self} ({self.log}):\n{textwrap.indent(self.message or 'no message', '    ')}"
 
 
@@ -79,11 +79,11 @@ def _remove(path: Path) -> None:
 
 
 def run_failed_again(directory: Path, options: Sequence[str], suites: Sequence[str], times: int) -> int:
-    """Run the tests that failed in ``directory`` again until all pass, at most so many times.
+    """Rerun the tests that failed in ``directory`` until all pass, at most ``times`` times.
 
-    The first attempt's robot files move to ``attempt-1`` below it, the others' go beside that, and ``directory`` gets
-    the merged result. Returns robot's exit status: how many failed at last, or what ended it. Tests that passed after
-    all have the tag ``flaky``; of several failures the most severe counts.
+    Each attempt's files go into a subdirectory, starting with ``attempt-1``, and ``directory`` gets the merged result.
+    Returns robot's exit status: the number of tests that still fail, or the code that aborted it. Tests that pass on a
+    rerun are tagged ``flaky``. If a test fails several times, its most severe failure counts.
     """
     status = 0
     for _ in range(times):
@@ -93,10 +93,10 @@ def run_failed_again(directory: Path, options: Sequence[str], suites: Sequence[s
             break
         number = len(_numbered(directory)) or 1
         again = directory / f"attempt-{number + 1}"
-        # Suites that ran side by side were named by pabot, and tests are chosen by their full names.
+        # Suites that ran in parallel were named by pabot, and tests are chosen by their full names.
         failed = ["--rerunfailed", str(directory / OUTPUT), "--name", earlier.name]
         status = run_robot(["--outputdir", str(again), *CONSOLE, *options, *made(names), *failed, *suites])
-        if not 0 <= status < WRONG_USAGE or not (again / OUTPUT).exists():  # below 0 it was killed
+        if not 0 <= status < WRONG_USAGE or not (again / OUTPUT).exists():  # negative: killed
             return status
         if number == 1:
             _put_aside(directory)
@@ -148,12 +148,12 @@ class _Judge(ResultVisitor):  # type: ignore[misc]  # it has no type hints
     def visit_test(self, test: TestCase) -> None:
         attempts = self._attempts[test.full_name]
         if len(attempts) == 1:
-            test.message = attempts[0].message  # rebot puts HTML before that of a test which only a later part has
+            test.message = attempts[0].message  # rebot prepends HTML if only a later part has the test
             return
         *before, last = attempts
         summary = ", ".join(map(str, attempts))
         if last.outcome is Outcome.PASSED:
-            if not all(LEFT_OUT.match(one.message) for one in before):  # who never ran did not fail before
+            if not all(LEFT_OUT.match(one.message) for one in before):  # a test that never ran has not failed
                 test.tags.add(FLAKY)
             test.message = "\n\n".join([summary, *(one.report for one in before)])
             return

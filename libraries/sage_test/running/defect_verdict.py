@@ -17,11 +17,11 @@ LANGUAGES = Languages("zh-CN", add_english=True).languages
 GIVEN = {word.lower() for language in LANGUAGES for word in language.given_prefixes}
 WHEN_OR_THEN = {word.lower() for language in LANGUAGES for word in (*language.when_prefixes, *language.then_prefixes)}
 LOAD_ERROR = "Error in file"
-"""How Robot's error begins when a library or resource cannot be imported."""
+"""The prefix of Robot's error for a library or resource that cannot be imported."""
 
 
 class DefectVerdict(StrEnum):
-    """The result of a run with a planted defect. Of several tests' verdicts, the one listed first counts."""
+    """The result of a run with a planted defect. If tests' verdicts differ, the member listed first wins."""
 
     CAUGHT = "caught"
     SETUP_FAILED = "setup failed"
@@ -75,7 +75,7 @@ def _steps(parent: object) -> list[StatusMixin]:
 
 
 def _preparation_length(steps: list[StatusMixin]) -> int:
-    """How many leading steps only prepare the test: assignments, and all from Given up to the first When or Then."""
+    """Count the leading setup steps: assignments, and everything from Given up to the first When or Then."""
     is_given = False
     for number, step in enumerate(steps):
         prefix = (step.name or "").partition(" ")[0].lower() if isinstance(step, Keyword) else ""

@@ -1,4 +1,4 @@
-"""The judge is judged: defects of the managers are put into a copy of them, one at a time, and a suite must fail."""
+"""Mutation testing: plants one defect at a time in a copy of the managers, and expects a suite to fail."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Defect:
     subtle: bool = False
 
     def shard(self, shards: int) -> int:
-        """Its shard, counted from 1. It depends on the name alone, so adding or removing defects moves no other."""
+        """The defect's shard, from 1. It depends only on the name, so adding or removing defects moves no other."""
         return zlib.crc32(self.name.encode()) % shards + 1
 
     def put_into(self, managers: Path) -> None:
@@ -84,7 +84,7 @@ def read_defects() -> list[Defect]:
 
 @contextmanager
 def defective(defect: Defect) -> Iterator[dict[str, str]]:
-    """The environment in which a Python process has the managers with this defect, and its children too."""
+    """Yield environment variables that make a Python process and its children import the defective managers."""
     with tempfile.TemporaryDirectory(prefix="sage-defect-") as directory:
         copy = Path(directory) / MANAGERS.name
         shutil.copytree(MANAGERS, copy, ignore=shutil.ignore_patterns("*.pyc.*"))  # half-written, and soon renamed
@@ -120,7 +120,7 @@ def run(defect: Defect, lab: str, results: Path, *, whole_suite: bool = False) -
 
 
 def try_all(defects: dict[int, Defect], lanes: int, directory: Path) -> list[Trial]:
-    """Run all of them by their numbers, ``lanes`` at once, then the whole suites of those that survived.
+    """Run the numbered defects, ``lanes`` in parallel, then run the whole suites for those that survived.
 
     A failure counts only if the same tests pass without the defect; that control runs once for each selection.
     Each result is printed when it is known; trials.json in ``directory`` has them all, also after an interrupt.

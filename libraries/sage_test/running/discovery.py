@@ -1,4 +1,4 @@
-"""Finds out from a project's files what `sage-test try` was not told: the kind, directory and dependencies."""
+"""Infers missing arguments of `sage-test try` from a project's files: the kind, directory and dependencies."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ KNOWN_PACKAGES = {
     "PIL": "pillow",
     "sklearn": "scikit-learn",
 }
-"""Packages by their modules. Guessing any other name could install a stranger's package."""
+"""Maps module names to packages. Guessing any other name could install a stranger's package."""
 EXTRAS = ("data", "rllib", "serve", "train", "tune")
 
 
@@ -85,7 +85,7 @@ def _script_position(words: Sequence[str]) -> int | None:
 
 
 def _root_of(script: Path, arguments: Sequence[str]) -> Path:
-    """The current directory if the script's inputs are there; else its project, or where its imports resolve."""
+    """The working directory: the current one if it has the script's inputs, else the project or import root."""
     here = Path.cwd().resolve()
     places = [place for place in script.parents if place.is_relative_to(here)]
     projects = [place for place in places if any(_is_of_application(place / name) for name in DEPENDENCY_FILES)]
@@ -112,7 +112,7 @@ def _names_input(directory: Path, script: Path, arguments: Sequence[str]) -> boo
 
 
 def _scripts(root: Path, entries: Sequence[Path]) -> list[Script]:
-    """These files, and those of the project that they import, directly or not."""
+    """The entry files, and the project files that they import, directly or indirectly."""
     found: dict[Path, Script] = {}
     pending = list(entries)
     while pending:
@@ -144,7 +144,7 @@ def _is_of_application(path: Path) -> bool:
 
 
 def _command_line(words: Sequence[str]) -> str:
-    """The words for the shell on the head, which expands only $SHARED_DIR."""
+    """Quote the arguments for the shell on the head, so that it expands only $SHARED_DIR."""
 
     def quoted(word: str) -> str:
         return '"$SHARED_DIR"'.join(part and shlex.quote(part) for part in word.split("$SHARED_DIR")) or "''"

@@ -1,6 +1,6 @@
-"""How long tests take: by earlier runs here, else as it was measured elsewhere, else as their tags promise.
+"""Estimates test durations from earlier local runs, else from shipped measurements, else from tags.
 
-`python -m sage_test.running.durations results` writes what was measured here into the file that ships.
+`python -m sage_test.running.durations results` writes the local measurements into the shipped file.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ Durations = dict[tuple[str, str], float]
 
 @dataclass(frozen=True)
 class Expected:
-    """Seconds; ``measured``, or else what the tags promise; and ``known`` when that was on this machine."""
+    """An expected duration in seconds: ``measured`` or guessed from tags, and ``known`` if measured locally."""
 
     seconds: float
     known: bool
@@ -39,7 +39,7 @@ def recordings(directory: Path) -> list[Path]:
 
 
 def earlier_durations(files: Iterable[Path]) -> Durations:
-    """What the newest run of each test took, rather of one that passed. Broken recordings are skipped."""
+    """Each test's duration in its newest run, preferring runs that passed. Broken recordings are skipped."""
     passed: Durations = {}
     ended: Durations = {}
     for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
@@ -68,7 +68,7 @@ def measured_elsewhere() -> Durations:
 
 
 def ship(durations: Durations) -> None:
-    """Write them into the file that ships, beside what it has of other tests."""
+    """Merge the durations into the shipped file, keeping those of other tests."""
     suites: dict[str, dict[str, float]] = {}
     for (suite, test), seconds in sorted({**measured_elsewhere(), **durations}.items()):
         suites.setdefault(suite, {})[test] = round(seconds)

@@ -1,4 +1,4 @@
-"""Whose fault a failure is: the test again as it is, and with suites, managers or Ray of the last green run."""
+"""Finds a failure's cause: reruns the test unchanged, then with the last green run's suites, managers or Ray."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ MANAGERS = "libraries/sage_cluster"
 
 @dataclass(frozen=True)
 class Change:
-    """What is different in a row of tries: its name, where the suites are, and variables of the environment."""
+    """One variation to try: its name, the suites' location, and environment variables."""
 
     name: str
     root: Path
@@ -34,7 +34,7 @@ class Change:
 
 @dataclass(frozen=True)
 class Tries:
-    """How many of them failed; of none where it could not be tried."""
+    """The numbers of failed and total tries. The total is 0 if the change could not be tried."""
 
     failed: int
     of: int
@@ -44,7 +44,7 @@ class Tries:
 
 
 def investigate(test: EndedTest, green: Green, times: int, root: Path, results: Path) -> dict[str, Tries]:
-    """Run a failed test so many times with each change, and report the results. ``root`` is the project's directory."""
+    """Run a failed test repeatedly with each change, and report the results. ``root`` is the project's directory."""
     found = {}
     with TemporaryDirectory(prefix="sage-green-") as directory:
         for change in _changes(green, root, Path(directory)):
@@ -54,7 +54,7 @@ def investigate(test: EndedTest, green: Green, times: int, root: Path, results: 
 
 
 def blame(found: Mapping[str, Tries]) -> str:
-    """One sentence: what made the difference, if anything did each time."""
+    """A sentence that names the change that consistently made the test pass, if any."""
     now = found[AS_IT_IS]
     if now.failed < now.of:
         return f"intermittent, or this machine was busy at the time: it {now}"

@@ -1,4 +1,4 @@
-"""Which tests pass although nothing was done: they would pass with any managers."""
+"""Finds tests that pass even when operations do nothing, and so would pass with any managers."""
 
 from __future__ import annotations
 

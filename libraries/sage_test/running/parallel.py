@@ -1,4 +1,4 @@
-"""Suites side by side by pabot, each process with a lab of its own."""
+"""Runs suites in parallel with pabot, each process on its own lab."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ PROCESS = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
 
 
 def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int) -> int:
-    """Run so many suites at once, each on a lab of its own, and merge the results in ``directory``.
+    """Run ``processes`` suites in parallel, each on its own lab, and merge the results in ``directory``.
 
-    Returns robot's exit status. The labs are swept at the end, however that came.
+    Returns robot's exit status. The labs are swept however the run ends, unless KEEP_LAB is set.
     """
     keeps_labs = keep_lab.when()
     prefix = default_name()[:29]  # a lab's name has at most 32 characters
@@ -38,14 +38,14 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
             write_side_by_side(directory / OUTPUT, (directory / PARTS).glob("*/"))
         return status
     finally:
-        NAMES.unlink(missing_ok=True)  # pabot's memory of suites, which would outlive a change of theirs
+        NAMES.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change
         if not keeps_labs:
             for number in range(processes):
                 sweep(f"{prefix}-{number}")
 
 
 def main() -> NoReturn:
-    """Be one of the processes: robot on the lab with this process's number."""
+    """Entry point of one pabot process: run robot on the lab with this process's number."""
     arguments = Path(sys.argv[-1]) if len(sys.argv) > 1 else None  # pabot writes them into a file
     found = PROCESS.search(arguments.read_text(encoding="utf-8")) if arguments and arguments.is_file() else None
     if found is None:

@@ -1,4 +1,4 @@
-"""What a run would do, without doing it: the tests, the nodes and faults in them, and how long they take."""
+"""Plans a run without executing it: the tests, their nodes and faults, and their durations."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ FAULTS = {ROLLING_RESTART, *(kind.value for kind in FaultKind)}
 
 @dataclass(frozen=True)
 class PlannedTest:
-    """One test: what its lines and those of its keywords name; ``problem`` is why it cannot run, or empty.
+    """A test with the nodes and faults that it or its keywords name. ``problem`` is why it cannot run, or empty.
 
-    ``met`` has each fault with each workload that runs in the same step.
+    ``met`` pairs each fault with each workload that runs in the same step.
     """
 
     suite: str
@@ -54,7 +54,7 @@ def plan(
     tests: Sequence[str] = (),
     variables: Sequence[str] = (),
 ) -> list[PlannedTest]:
-    """The tests of these files and directories that robot would run with the same options, by a dry run of it.
+    """Use a dry run to list the tests that robot would run with these paths and options.
 
     Touches no machine. Raises robot.errors.DataError for a path without a suite, or without such tests.
     """
@@ -72,7 +72,7 @@ def typing_mistakes(paths: Sequence[str | Path]) -> list[str]:
 
 
 class _TestArguments:
-    """A listener that gathers for each test the arguments of its keywords, and by their tags what they break."""
+    """A listener that collects each test's keyword arguments, and the faults that the keywords' tags declare."""
 
     ROBOT_LISTENER_API_VERSION = 3
 
@@ -126,12 +126,12 @@ def _planned(test: result.TestCase, listener: _TestArguments, durations: Duratio
 
 
 def _plain(word: str) -> str:
-    """As a fault or a target is written, which may have hyphens."""
+    """Normalise case and spaces, but keep hyphens, which fault and target names may contain."""
     return " ".join(word.lower().split())
 
 
 def as_text(planned: Sequence[PlannedTest]) -> str:
-    """A line per test, below it its nodes and faults, and the sum; a time with ~ is a guess."""
+    """The plan as text: each test with its nodes and faults, then the total. A time with ~ is a guess."""
     lines: list[str] = []
     suite = ""
     for test in planned:
@@ -153,7 +153,7 @@ def as_text(planned: Sequence[PlannedTest]) -> str:
 
 
 def _matrix(planned: Sequence[PlannedTest]) -> list[str]:
-    """Which fault meets which workload; nothing where none does. A cell without a mark is untested."""
+    """A table of faults against workloads; empty if no test combines them. An unmarked cell is untested."""
     met = {pair for test in planned for pair in test.met}
     if not met:
         return []
@@ -168,7 +168,7 @@ def _matrix(planned: Sequence[PlannedTest]) -> list[str]:
 
 
 def as_json(planned: Sequence[PlannedTest]) -> str:
-    """The same as an object: ``tests``, and ``seconds`` of all; an expectation is ``seconds`` and ``known``."""
+    """The plan as JSON: ``tests`` and the total ``seconds``. Each estimate has ``seconds`` and ``known``."""
     seconds = sum(test.expected.seconds for test in planned)
     return json.dumps({"seconds": seconds, "tests": [asdict(test) for test in planned]}, indent=1)
 

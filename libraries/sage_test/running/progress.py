@@ -1,4 +1,4 @@
-"""What a person sees while suites run: a line per test, and on a terminal lines below that live.
+"""Console output while suites run: a line per test and, on a terminal, live status lines below.
 
 Given to robot as ``--console sage_test.running.progress.Progress``.
 """
@@ -29,14 +29,14 @@ if TYPE_CHECKING:
 REFRESHES_PER_SECOND = 2
 MOST_LINES = 12
 MANY, SLOWEST = 10, 5
-"""With more tests than this, as many of the slowest are listed at the end."""
+"""A run of more than MANY tests ends with a list of its SLOWEST longest tests."""
 STYLES = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
 
 class Remaining:
-    """How far a run is: the tests that are over, the time that has passed, and the time that is expected in all.
+    """A run's progress: finished tests, elapsed time and expected total time.
 
-    It begins with the run. Setups of suites are not counted: what they take is little beside the tests.
+    Timing starts with the run. Suite setups are not counted, because they are short compared with the tests.
     """
 
     def __init__(self, tests: Iterable[running.TestCase], results: Path | None, elapsed: float = 0.0) -> None:
@@ -55,7 +55,7 @@ class Remaining:
 
     @property
     def announced(self) -> str:
-        """How many tests there are and how long they take, estimated from earlier runs."""
+        """The number of tests and their duration, estimated from earlier runs."""
         if not self._measured:
             return f"{so_many_tests(self._tests)}; no time estimate until they have run here once"
         return f"{so_many_tests(self._tests)}, about {clock(sum(self._seconds.values()))} minutes{self._doubt}"
@@ -82,10 +82,10 @@ class Remaining:
 
 
 class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
-    """A line per test with its time, and below one that failed or was skipped why.
+    """Prints a line per test with its duration, followed by the reason if it failed or was skipped.
 
-    On a terminal up to three lines live below: how many tests are over, the time that has passed and the time that is
-    expected in all; the test and the row that run; the nodes' states. Elsewhere there are no such lines and no colours.
+    A terminal also gets up to three live lines: finished tests with elapsed and expected time; the running test and
+    row; and the nodes' states. Other outputs get no live lines and no colours.
     """
 
     has_estimate = True
@@ -102,7 +102,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         self._taken: list[tuple[float, str]] = []
 
     def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
-        """The first suite knows all tests; each suite that has tests of its own gets a heading."""
+        """Count all tests at the root suite, and print a heading for each suite that has tests of its own."""
         if result.parent is None:
             results = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
             importing = time.time() - result.start_time.timestamp() if result.start_time else 0.0
@@ -129,7 +129,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         self._remaining.begin(data)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
-        """One line: status, seconds, name; below it why it failed or was skipped."""
+        """Print the status, duration and name, followed by the reason for a failure or skip."""
         self._test = self._row = ""
         self._remaining.end(failed=result.failed)
         seconds = time.monotonic() - self._test_began
@@ -142,7 +142,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             self._print(Text("\n".join(f"               {line}" for line in [*lines[:MOST_LINES], *more])))
 
     def start_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
-        """The living lines show the test's own steps, with their arguments."""
+        """Show the test's top-level steps, with their arguments, in the live lines."""
         del result
         self._depth += 1
         if self._depth == 1:
@@ -171,7 +171,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                 self._print(Text(f"slowest: {'; '.join(slowest)}", style="dim"))
 
     def message(self, msg: Message) -> None:
-        """Warnings and errors stand on lines of their own."""
+        """Print warnings and errors on separate lines."""
         if self._live and msg.level in {"WARN", "ERROR"} and msg.console and msg.message is not None:
             self._print(Text(f"[ {msg.level} ] {msg.message}", style="yellow"))
         else:

@@ -1,4 +1,4 @@
-"""Robot as a process of its own: it gets every signal that this one gets, once, so that its teardowns run."""
+"""Runs Robot as a subprocess, and forwards each signal to it exactly once, so that its teardowns run."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ INTERRUPTED = 253
 def run_robot(
     arguments: Sequence[str], environ: Mapping[str, str] | None = None, *, program: str = "robot", typed: bool = False
 ) -> int:
-    """Run robot, or the module that runs it, and return its exit status, INTERRUPTED after a signal that ends it.
+    """Run robot, or a module that runs it. Returns its exit status, or INTERRUPTED if a signal ended it.
 
-    Only from the main thread.
+    Call this only from the main thread.
 
-    It is in a process group of its own: a terminal's Ctrl-C would reach it twice otherwise, and robot takes a second
-    one as the word to leave everything as it is. What a person types it gets only if so wanted, from here: a terminal
-    stops a process of another group that reads.
+    Robot gets its own process group. Otherwise a terminal's Ctrl-C would reach it twice, and the second one makes it
+    exit without cleaning up. With ``typed``, this process relays keyboard input, because a terminal stops a process of
+    another group that reads from it.
     """
     command = [sys.executable, "-m", program, *arguments]
     with subprocess.Popen(command, env=environ, process_group=0, stdin=subprocess.PIPE if typed else None) as process:

@@ -1,6 +1,6 @@
-"""Tests that a run makes of those in the suites: a row of a table alone, and a test several times over.
+"""Generates tests from those in the suites: a single table row, or repetitions of a test.
 
-They are what `--test "Processes: raylet killed on worker-1"` and `--repeat 20` ask for. Robot is given the classes as
+This implements `--test "Processes: raylet killed on worker-1"` and `--repeat 20`. Robot is given the classes as
 ``--prerunmodifier``: they change the suites before tests are chosen by their names.
 """
 
@@ -13,11 +13,11 @@ from robot.api import SuiteVisitor
 from robot.running import Keyword, TestCase, TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 TIME = " #"
-"""Between a test's name and which time it is."""
+"""The separator between a test's name and its repetition number."""
 
 
 class Rows(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
-    """Puts a test of each of these names, "table: row", behind the table, with the rows that begin so."""
+    """For each name "table: row", adds a test after that table with only the rows that start with that text."""
 
     def __init__(self, *names: str) -> None:
         self._names = names
@@ -37,7 +37,7 @@ class Rows(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
 
 
 class Repeated(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
-    """Repeats each test so many times."""
+    """Repeats each test a given number of times."""
 
     def __init__(self, times: str) -> None:
         self._times = int(times)

@@ -1,4 +1,4 @@
-"""A run of suites into a directory, with a line per test."""
+"""Runs suites with a console line per test, and writes the results into a directory."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from SageLibrary.keep_lab import PAUSE
 
 
 def run(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int = 1) -> int:
-    """Run suites and return robot's exit status; exit where there is nothing to judge.
+    """Run suites and return robot's exit status. Exits if there are no results.
 
-    What an earlier run left in the directory goes.
+    The results of an earlier run in the directory are removed.
     """
     options = [*CONSOLE, *_name(suites), *options]
     with in_place_of_earlier(directory) as put_back:
@@ -37,10 +37,10 @@ def run(directory: Path, options: Sequence[str], suites: Sequence[str], processe
 
 
 def _name(suites: Sequence[str]) -> list[str]:
-    """Robot's option for the name of several suites together.
+    """Robot's option that gives several suites a fixed top-level name.
 
-    Robot makes it of those that are left: parts of a run, which have not all of them, could not be put together.
-    A name in ROBOT_OPTIONS is the same for all parts, and would be overruled.
+    Robot derives the name from the selected suites, so shards would get different names and could not be merged. A name
+    in ROBOT_OPTIONS is not overridden, since it is already the same for all shards.
     """
     names = [TestSuite.name_from_source(Path(suite).absolute()) for suite in suites]
     own = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
@@ -48,28 +48,28 @@ def _name(suites: Sequence[str]) -> list[str]:
 
 
 def stop_if_ended(status: int, directory: Path) -> None:
-    """Exit where there is nothing to judge: the options were wrong, or robot itself ended early."""
+    """Exit if there are no results: the options were wrong, or robot itself ended early."""
     if status == WRONG_USAGE:
         sys.exit(2)
     output = directory / OUTPUT
-    # Robot writes it while suites run: one that was killed leaves a part.
+    # Robot writes the file while suites run, so a killed run leaves it incomplete.
     if not output.exists() or not output.read_bytes().rstrip().endswith(b"</robot>"):
         click.echo(f"robot ended with status {status} and left no complete {OUTPUT}: there is no verdict", err=True)
         sys.exit(4)
 
 
 def output_of(directory: Path) -> Path:
-    """The output.xml of a finished run. Raises click.UsageError where none ended."""
+    """The output.xml of a finished run. Raises click.UsageError if there is none."""
     if not (directory / OUTPUT).is_file():
         raise click.UsageError(f"{directory} has no {OUTPUT}, so no run ended there")
     return directory / OUTPUT
 
 
 def ended_tests(directory: Path) -> list[EndedTest]:
-    """The tests of a finished run. Raises click.UsageError where none ended."""
+    """The tests of a finished run. Raises click.UsageError if there is no such run."""
     return [EndedTest.of(test) for test in ended_run(output_of(directory)).suite.all_tests]
 
 
 def robot_options(**options: Sequence[str]) -> list[str]:
-    """Options as robot's command line has them, each value with its name before it."""
+    """Convert options to robot's command-line form: ``--name value`` for each value."""
     return [word for option, values in options.items() for value in values for word in (f"--{option}", value)]

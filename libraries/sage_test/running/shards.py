@@ -1,4 +1,4 @@
-"""A run in parts on several machines, which take about as long, and one result of all parts."""
+"""Splits a run into shards of similar duration for several machines, and merges their results."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from sage_test.running.durations import expected
 from sage_test.running.run import output_of
 
 OPTIONS = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
-"""What chooses tests, as robot's options and as `TestSuite.configure` name it."""
+"""Maps robot's test selection options to the arguments of `TestSuite.configure`."""
 
 
 class Shard(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
-    """Leaves the tests of one part. Given to robot as ``--prerunmodifier``, after those that make tests.
+    """Keeps only one shard's tests. Given to robot as ``--prerunmodifier``, after those that generate tests.
 
-    Every machine has to come to the same parts: so earlier runs, which each has its own, do not count.
+    Every machine must compute the same shards, so durations from local runs are ignored.
     """
 
     def __init__(self, number: str, of: str, *chosen: str) -> None:
@@ -46,7 +46,7 @@ class Shard(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
 
 
 def shard(part: str | None, chosen: Mapping[str, Sequence[str]]) -> list[str]:
-    """Robot's option for a part such as "2/3" of the tests that are ``chosen``; nothing without one.
+    """Robot's option for a shard such as "2/3" of the ``chosen`` tests; empty without a shard.
 
     Raises click.UsageError for an invalid part.
     """

@@ -20,9 +20,9 @@ from sage_test.running.rows import TIME, made
 from sage_test.running.run import ended_tests, robot_options, run
 
 VARIABLE = "RAY_ENVIRONMENT"
-"""The variable of suites that has a variable of Ray's environment, see `Bring The Lab Up`."""
+"""The suite variable that holds an environment variable for Ray, see `Bring The Lab Up`."""
 RAY = "SAGE_LAB_RAY"
-"""The variable of the environment that says which Ray the nodes have."""
+"""The environment variable that selects the nodes' Ray release."""
 
 
 def run_on_ray(release: str, outputdir: Path, suites: Sequence[str], options: Sequence[str] = ()) -> Path:
@@ -32,19 +32,19 @@ def run_on_ray(release: str, outputdir: Path, suites: Sequence[str], options: Se
 
 
 def run_with_managers(name: str, outputdir: Path, suites: Sequence[str]) -> Path:
-    """Run suites with these managers, and Ray's usual ports and directories, as not all managers know others."""
+    """Run suites with these managers, on Ray's default ports and directories, which all managers support."""
     variables = robot_options(variable=[f"MANAGERS:{name}", "CONFIGURATION:documented"])
     return _run(outputdir / Path(name).name.removesuffix(".yaml"), variables, suites)
 
 
 def run_with_setting(setting: str, test: str, suite: str, times: int, outputdir: Path) -> list[EndedTest]:
-    """Run a test so many times with a variable in the environment of Ray on all nodes, given as ``NAME=value``."""
+    """Run a test repeatedly with a variable in the environment of Ray on all nodes, given as ``NAME=value``."""
     options = [*again_and_again(test, times), *robot_options(variable=[f"{VARIABLE}:{setting}"])]
     return ended_tests(_run(outputdir / setting, options, [suite]))
 
 
 def again_and_again(test: str, times: int) -> list[str]:
-    """Robot's options for one test, or a row of a table, so many times."""
+    """Robot's options to repeat one test or table row ``times`` times."""
     return [*made([test], times), *robot_options(test=[test, f"{test}{TIME}*"])]
 
 
@@ -77,7 +77,7 @@ def first_bad(good: str, bad: str, test: str, suite: str, tries: int, outputdir:
 
 
 def between(good: str, bad: str, releases: Sequence[str]) -> list[str]:
-    """The releases from one to the other, oldest first. Raises click.UsageError when no release lies between them."""
+    """The releases from ``good`` to ``bad``, oldest first. Raises click.UsageError for an invalid range."""
     known = sorted(releases, key=Version)
     if not {good, bad} <= {*known} or Version(good) >= Version(bad):
         raise click.UsageError(
@@ -87,7 +87,7 @@ def between(good: str, bad: str, releases: Sequence[str]) -> list[str]:
 
 
 def _releases() -> list[str]:
-    """Those of Ray that pip can install here."""
+    """The Ray releases that pip can install here."""
     argv = [sys.executable, "-m", "pip", "--disable-pip-version-check", "index", "versions", "ray"]
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     if not (found := re.search(r"Available versions: (.*)", done.stdout)):

@@ -17,7 +17,7 @@ HEARTBEAT_SECONDS = 10.0
 
 
 class TrialProgress(Progress):
-    """Prints only each fault's verdict, as the findings follow. Into a pipe, it also prints what is running."""
+    """Prints only each fault's verdict, since the findings follow. When piped, it also prints the running step."""
 
     has_estimate = False  # earlier runs had the same test names, but other applications
 
