@@ -103,7 +103,7 @@ def _entry(name: str, value: object) -> Iterator[str]:
     if isinstance(value, type):
         yield from _class(value)
     elif callable(value):
-        function = _definitions(value.__module__)[value.__name__]
+        function = _definitions(value.__module__)[name]
         if isinstance(function, ast.FunctionDef):
             yield f"`{_signature(function)}`"
         yield _markdown(value.__doc__)

@@ -16,7 +16,6 @@ from pkgutil import resolve_name
 import yaml
 
 from sage_cluster.model import OperationResult
-from sage_cluster.on_node.state_files import HOME
 from sage_cluster.operations.journal import ROTATE_BYTES
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import lock_of
@@ -50,14 +49,14 @@ is renamed to `NAME.unreadable`. See [upgrading.md](upgrading.md#stored-files) f
 
 ## Files on a node
 
-`{home}/HOST-HASH/` serves the running Ray of one `temp_dir`. If the home directory is not writable, these files
-are in `temp_dir`.
+`~/.sage/state/HOST-HASH/` serves the running Ray of one `temp_dir`. If the home directory is not writable, these
+files are in `temp_dir`.
 
 | file | content |
 |---|---|
 {session}
 
-`{home}/HOST-HASH-cluster-HASH/` outlives a stop and a reboot.
+`~/.sage/state/HOST-HASH-cluster-HASH/` outlives a stop and a reboot.
 
 | file | content |
 |---|---|
@@ -149,7 +148,6 @@ def page(descriptions: dict[str, dict[str, str]]) -> str:
         session=_node_table(descriptions["session"]),
         cluster=_node_table(descriptions["cluster"]),
         megabytes=ROTATE_BYTES / 1e6,
-        home=HOME,
     )
 
 
