@@ -1,4 +1,4 @@
-"""Commands that run the same again with something else in its place, and report what made the difference."""
+"""Commands that repeat tests with one thing changed, and report which change made the difference."""
 
 from __future__ import annotations
 

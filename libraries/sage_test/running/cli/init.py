@@ -1,4 +1,4 @@
-"""The command that starts a project of one's own."""
+"""`sage-test init`: creates a new project."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sage_test.running.plan import PlannedTest
 
 HISTORY = ".jsonl"
-"""How the file of a history of work ends."""
+"""The file suffix of a workload history."""
 
 
 @click.command("check")
@@ -94,7 +94,7 @@ def _planned(suites: tuple[str, ...], durations: Durations, **chosen: tuple[str,
 
 
 def _judge_again(histories: list[Path]) -> int:
-    """Print of each history whether it keeps its promises. Returns the exit status of the verdict."""
+    """Print whether each history keeps its promises. Returns the verdict's exit status."""
     from sage_results.recording.verdict import STATUS, Outcome
     from SageLibrary.work.history import read
     from SageLibrary.work.judge import judge
