@@ -160,8 +160,8 @@
   caught_by: command-line / Dry Run Reports Settings That Would Break A Start
 - name: the token stays on a node where Ray did not start
   file: on_node/start.py
-  find: "    remove_token(temp_dir)\n    if REFUSAL"
-  put: "    if REFUSAL"
+  find: "    remove_token(temp_dir)\n    causes +="
+  put: "    causes +="
   harm: The cluster's secret lies on machines that never were in it.
   caught_by: field / Failed Start Shows Ray's Output
   subtle: true
