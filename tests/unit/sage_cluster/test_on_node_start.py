@@ -23,7 +23,8 @@ from tests.support.sessions import OTHER_SESSION, SESSION, make_session, pids
 
 @pytest.fixture(autouse=True)
 def nothing_else_runs_here(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Beside the processes of other tests, which run at the same time, Ray would be given other ports."""
+    """Hide the fake raylets of parallel tests, which would cause other ports and a warning."""
+    monkeypatch.setattr(start_module.preflight, "other_ray_warnings", lambda _: [])
     monkeypatch.setattr(start_module, "has_neighbours", lambda _: False)
 
 
