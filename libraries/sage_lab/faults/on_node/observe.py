@@ -24,6 +24,7 @@ WATCHED = (
     "/etc/ssh/ssh_host_ed25519_key.pub",
     "/opt/conda/envs/sage/bin/ray",
     "/opt/conda/etc/profile.d/conda.sh",
+    "/usr/local/bin/nvidia-smi",
 )
 """Files whose content a fault may change."""
 PLACES = (
