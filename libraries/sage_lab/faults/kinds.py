@@ -122,6 +122,7 @@ class Kind(FormerKind):
 
 
 def __getattr__(name: str) -> object:
-    if name != "FaultKind":
+    places = {"FaultKind": "sage_lab.faults:FaultKind", "Means": f"{__name__}:Injector"}
+    if name not in places:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return moved(f"{__name__}.{name}", "sage_lab.faults:FaultKind")
+    return moved(f"{__name__}.{name}", places[name])
