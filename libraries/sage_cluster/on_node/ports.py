@@ -50,7 +50,7 @@ def with_port(address: str, port: int) -> str:
 
 
 def blocked(raylet: ReachedRaylet, own: str) -> str:
-    """Why this node's ``own`` address cannot reach Ray on another node; empty if it can.
+    """Explain why this node's ``own`` address cannot reach Ray on another node; empty if it can.
 
     Ray's nodes exchange objects by the ports of their raylets and of their workers. On a worker's port nothing has to
     listen yet, but packets have to pass.
