@@ -43,7 +43,7 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
             run = latest.get(identity := identity_of(name, job))
             if not run or run["status"] != "FAILED" or success_key(name, job) in finished:
                 continue
-            failure = _record_failure(spec, name, identity, run, _error_of(run, raylet))
+            failure = _record_failure(spec, name, identity, run, raylet)
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _driver_runs(spec, run):
                 runs[identity] = submit(spec, ray, name, job, run_number(run))
             else:
@@ -54,7 +54,7 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
     return {"failed": failed}
 
 
-def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any], error: str) -> FailedJob:
+def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any], raylet: Process) -> FailedJob:
     failures, limit, submission = read_failures(spec), spec["limits"].get(name, 0), run["submission_id"]
     last = failures.get(identity, {})
     is_new = last.get("run") != submission
@@ -63,7 +63,7 @@ def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any
         "name": name,
         "run": submission,
         "attempt": attempt,
-        "error": error,
+        "error": _error_of(run, raylet) if is_new else last["error"],
         "is_final": attempt > limit,
         "is_reported": submission in spec["reported"] or (not is_new and last["is_reported"]),
     }
@@ -79,10 +79,8 @@ def _error_of(run: dict[str, Any], raylet: Process) -> str:
 
     This is needed because the error for a lost node ends with a long log.
     """
-    reason, path = (
-        reason_in(run.get("message")),
-        f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log",
-    )
+    reason = reason_in(run.get("message"))
+    path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"
     with suppress(OSError), open(path, "rb") as log:
         log.seek(max(0, os.path.getsize(path) - LOG_BYTES))
         exceptions = EXCEPTION.findall(log.read(LOG_BYTES).decode(errors="replace"))
