@@ -38,7 +38,7 @@ cluster:
   # python_version: "3.12"    # with these two, "start" installs Python and Ray on every node
   # ray_version: "2.61"
   start_concurrency: 8        # workers that start in parallel; lower it if nodes share a machine
-  start_timeout: 120
+  start_timeout: 300
   stop_timeout: 20
   drain_timeout: 30           # time for running work to finish before its worker is removed
   keepalive: 10               # a task on a machine that lost power is retried in seconds; Ray's default is 300
