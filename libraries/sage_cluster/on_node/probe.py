@@ -13,19 +13,18 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.conditions import FILES_MISSING, disk_space, has_lost_files, oom_warnings, warnings_of
+from sage_cluster.on_node.conditions import disk_space, oom_warnings, warnings_of
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.main import answer, send
 from sage_cluster.on_node.ports import identity_of, listening_ports, listening_sockets
 from sage_cluster.on_node.processes import variable
+from sage_cluster.on_node.raylet_health import raylet_health
 from sage_cluster.on_node.sessions import FINGERPRINT, find_processes, refuse_foreign
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, OptionalProbe, Probe, ProbeSpec, RepeatedProbeSpec
     from sage_cluster.on_node.sessions import Process
 
-HEALTH_SECONDS = 2.0
 STDIN = 0
 
 
@@ -104,28 +103,3 @@ def _versions(spec: ProbeSpec, raylet: Process | None) -> OptionalProbe:
     from sage_cluster.on_node.versions import ray_versions, versions_in
 
     return {"versions": versions_in(raylet.environ if raylet else ()) or ray_versions(environment_of(spec))}
-
-
-def raylet_health(temp_dir: str, raylet: Process | None) -> str:
-    """Ask the raylet's own agent (`/api/local_raylet_healthz`): an open port alone proves nothing."""
-    if raylet is None:
-        return "none"
-    if raylet.state == "T":
-        return "hung"
-    return FILES_MISSING if has_lost_files(raylet) else _ask_agent(temp_dir, raylet)
-
-
-def _ask_agent(temp_dir: str, raylet: Process) -> str:
-    session = raylet.imposed_session or f"{temp_dir}/{raylet.session}"
-    try:
-        with open(f"{session}/dashboard_agent_listen_port_{raylet.node_id}") as file:
-            port = int(file.read())
-    except (OSError, ValueError):
-        return "unknown"
-    try:
-        http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_SECONDS)
-    except (TimeoutError, ValueError):
-        return "hung"
-    except OSError:
-        return "unknown"
-    return "ok"

@@ -23,9 +23,9 @@ from sage_cluster.on_node.cgroups import oom_kills
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import with_directory_in_use
 from sage_cluster.on_node.main import send
-from sage_cluster.on_node.probe import raylet_health
 from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, query_ray
+from sage_cluster.on_node.raylet_health import raylet_health
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND, Process, session_processes
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ import pytest
 
 from sage_cluster.on_node import conditions, default_address, logind, processes, state_files
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.probe import raylet_health
+from sage_cluster.on_node.raylet_health import raylet_health
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.start import plan_start, start
 from sage_cluster.on_node.stop import stop

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from sage_cluster.nodes.program import ANSWER, command_line, program
-from sage_cluster.on_node import probe as probe_module
+from sage_cluster.on_node import raylet_health
 from sage_cluster.on_node.probe import probe, probe_repeatedly
 from tests.support.dashboard import NOT_HTTP, row, serving, state_api
 from tests.support.ports import free_port
@@ -84,12 +84,24 @@ def test_health_is_what_the_agent_says(fakes: Fakes, tmp_path: Path, status: int
 def test_an_agent_that_does_not_answer_in_time_means_hung(
     fakes: Fakes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(probe_module, "HEALTH_SECONDS", 0.2)
+    monkeypatch.setattr(raylet_health, "HEALTH_SECONDS", 0.2)
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         silent.listen()
         start_raylet(fakes, tmp_path, silent.getsockname()[1])
         assert probe(spec(tmp_path))["health"] == "hung"
+
+
+@pytest.mark.parametrize(("behaviour", "health"), [("s.accept()[0].close()", "ok"), ("pass", "hung")])
+def test_the_raylet_itself_is_asked_while_its_agent_is_busy(fakes, tmp_path, monkeypatch, behaviour, health):
+    monkeypatch.setattr(raylet_health, "HEALTH_SECONDS", 1)
+    source = LISTEN.replace("time.sleep", f"{behaviour}; time.sleep")
+    options = [f"--raylet_socket_name={tmp_path}/{SESSION}/sockets/raylet", "--node-id=abc"]
+    make_session(tmp_path, SESSION)
+    fakes.run("/opt/ray/raylet", "AF_INET", "127.0.0.1", "--node_ip_address=127.0.0.1", *options, source=source)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        (tmp_path / SESSION / "dashboard_agent_listen_port_abc").write_text(str(silent.getsockname()[1]))
+        assert probe(spec(tmp_path))["health"] == health
 
 
 @pytest.mark.parametrize("port", [None, "", "not a port", "closed"])

@@ -1,0 +1,57 @@
+"""The health of this node's raylet, as its agent and the raylet itself report it."""
+
+from __future__ import annotations
+
+import socket
+
+from sage_cluster.on_node.conditions import FILES_MISSING, has_lost_files
+from sage_cluster.on_node.http_get import http_get
+from sage_cluster.on_node.ports import listening_ports
+from sage_cluster.on_node.sessions import Process, session_processes
+
+HEALTH_SECONDS = 2.0
+HEALTH_CHECK = "/grpc.health.v1.Health/Check"
+
+
+def raylet_health(temp_dir: str, raylet: Process | None) -> str:
+    """Ask the raylet's own agent (`/api/local_raylet_healthz`): an open port alone proves nothing."""
+    if raylet is None:
+        return "none"
+    if raylet.state == "T":
+        return "hung"
+    return FILES_MISSING if has_lost_files(raylet) else _ask_agent(temp_dir, raylet)
+
+
+def _ask_agent(temp_dir: str, raylet: Process) -> str:
+    session = raylet.imposed_session or f"{temp_dir}/{raylet.session}"
+    try:
+        with open(f"{session}/dashboard_agent_listen_port_{raylet.node_id}") as file:
+            port = int(file.read())
+    except (OSError, ValueError):
+        return "unknown"
+    try:
+        http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_SECONDS)
+    except (TimeoutError, socket.timeout):  # these differ in Python 3.9
+        # The agent blocks while it starts a job, which on a slow machine outlasts the supervisor's limit.
+        is_suspended = any(process.role == "agent" and process.state == "T" for process in session_processes(temp_dir))
+        return "ok" if not is_suspended and _responds(raylet) else "hung"
+    except ValueError:
+        return "hung"
+    except OSError:
+        return "unknown"
+    return "ok"
+
+
+def _responds(raylet: Process) -> bool:
+    """Whether the raylet's servers respond to the gRPC health check that the GCS uses."""
+    from sage_cluster.on_node.grpc_call import call
+
+    ports = listening_ports({raylet.pid})
+    for port in ports:
+        try:
+            call(raylet.address, port, HEALTH_CHECK, b"", HEALTH_SECONDS)
+        except socket.timeout:
+            return False
+        except (OSError, ValueError):
+            continue  # a rejection, as with TLS, is a response too
+    return bool(ports)
