@@ -85,7 +85,7 @@ class ClusterManager:
         check_options(wait=wait, dry_run=dry_run)
         prepare_work(self._shared)  # a wrong Serve config is reported before anything starts
         if dry_run:
-            return self._planned("start cluster", lambda: self._plan_start(self._plans.start))
+            return self._dry_run("start cluster", lambda: self._plan_start(self._plans.start))
         return self._operate(_on_cluster("start"), wait, self._start)
 
     @formerly_positional("force", "wait")
@@ -97,10 +97,10 @@ class ClusterManager:
         """
         check_options(force=force, wait=wait, dry_run=dry_run)
         if dry_run:
-            return self._planned("stop cluster", self._plans.stop)
+            return self._dry_run("stop cluster", self._plans.stop)
         holder = self.operations.current()
         if holder is not None and kind_of(holder) is Kind.REPAIR:  # a hung repair would never yield
-            _tried("end the supervisor", self.supervision.end)
+            _result_of_call("end the supervisor", self.supervision.end)
         return self._operate(_on_cluster("stop", force=force), wait, lambda: self._stop(force))
 
     @formerly_positional("wait")
@@ -123,7 +123,7 @@ class ClusterManager:
         prepare_work(self._shared)
         if dry_run:
             plan = partial(self._plan_start, partial(self._plans.start, restart=True), restarts=True)
-            return self._planned("restart cluster", self._plans.roll if rolling else plan)
+            return self._dry_run("restart cluster", self._plans.roll if rolling else plan)
         if rolling:
             operation = Operation(Kind.NODES, "restart workers", ("restart", *flags(rolling=True, no_check=not check)))
             roll_workers = partial(self.workers.restart_workers, rolling=True, check=check)
@@ -166,7 +166,7 @@ class ClusterManager:
                 return self._plan_start(self._plans.reconcile)
 
         if dry_run:
-            return self._planned("reconcile cluster", plan)
+            return self._dry_run("reconcile cluster", plan)
 
         def reconcile() -> list[OperationResult]:
             if (keys := claimed()) and not self._shared.adopted:  # a colleague's command refers to their file
@@ -175,7 +175,7 @@ class ClusterManager:
             warnings = FormerHeads(self._context).retire_all()
             started = self._start(reconciles=True)
             started[0] = _with_warnings(started[0], warnings)
-            return [*started, self.workers.drain_unknown()] if _on_any(started[0]) else started
+            return [*started, self.workers.drain_unknown()] if _any_node_succeeded(started[0]) else started
 
         return self._operate(_on_cluster("reconcile", from_file=from_file), wait, reconcile)
 
@@ -282,7 +282,7 @@ class ClusterManager:
         check_options(wait=wait, dry_run=dry_run)
         if dry_run:
             plan = {"add": self._plan_to_add, "remove": self.workers.plan_to_remove}[action]
-            return self._planned(f"{action} workers", lambda: plan(address))
+            return self._dry_run(f"{action} workers", lambda: plan(address))
         if action == "remove" and self._is_former_head(address):
             return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
 
@@ -291,7 +291,7 @@ class ClusterManager:
             result = actions[action](address)
             members = set(self.workers.list_workers())
             left = [node for node in named if node.name not in members]
-            return [result, self._update_service(left)] if _on_any(result) else [result]
+            return [result, self._update_service(left)] if _any_node_succeeded(result) else [result]
 
         result = self._operate(scaling(self._shared, action, address), wait, scale)
         return self.supervised(result) if self.supervision.died() else result
@@ -302,7 +302,7 @@ class ClusterManager:
         Use this with the head and worker managers, which start none: ``cluster.supervised(cluster.head.start())``.
         Returns ``result``, with the supervisor's error added if it failed to start.
         """
-        if not _on_any(result):
+        if not _any_node_succeeded(result):
             return result
         return replace(result, error="\n".join(filter(None, (result.error, self._supervise().error))))
 
@@ -334,7 +334,7 @@ class ClusterManager:
         """Close the connections to the nodes. The cluster runs on."""
         self._context.close()
 
-    def _planned(self, operation: str, plan: Work) -> OperationResult:
+    def _dry_run(self, operation: str, plan: Work) -> OperationResult:
         """Run a dry run's plan, without taking a lock or writing the journal."""
         self._coordinator.refresh()
         return result_of(operation, plan, dry_run=True)
@@ -420,11 +420,11 @@ class ClusterManager:
                 for failed in _head_service(self._context).refresh():
                     raise NodeError(f"the supervisor on the head cannot repair {failed.error}")
 
-        return _tried("update supervisor", update)
+        return _result_of_call("update supervisor", update)
 
     def _end_supervisor(self) -> OperationResult:
         """Stop the supervisor process. A service keeps running, because it repairs only wanted nodes."""
-        return _tried("end the supervisor", lambda: self.supervision.is_service() or self.supervision.end())
+        return _result_of_call("end the supervisor", lambda: self.supervision.is_service() or self.supervision.end())
 
     def _start_warnings(self) -> list[str]:
         warnings = [
@@ -471,7 +471,7 @@ class ClusterManager:
             self._coordinator.accept_edits(lambda key: key[0] == MEMBER and key[1] not in members)
             parts += [WorkManager(self._context).apply(removes_all=reconciles or head.is_new), self._update_service()]
         if supervisors:
-            parts.append(_tried("supervise", lambda: self.supervision.await_running(supervisors[0])))
+            parts.append(_result_of_call("supervise", lambda: self.supervision.await_running(supervisors[0])))
         return parts
 
     def _wants_supervisor(self) -> bool:
@@ -482,7 +482,7 @@ class ClusterManager:
         if not self._wants_supervisor():
             return OperationResult("supervise")
         process = self.supervision.begin()
-        return _tried("supervise", lambda: self.supervision.await_running(process))
+        return _result_of_call("supervise", lambda: self.supervision.await_running(process))
 
     def _stop(self, force: bool) -> list[OperationResult]:
         """Stop everything. A supervisor that cannot be stopped is reported; no node is wanted, so it restarts none."""
@@ -502,7 +502,7 @@ def _head_service(context: ClusterContext) -> HeadService:
     return HeadService(context)
 
 
-def _on_any(result: OperationResult) -> bool:
+def _any_node_succeeded(result: OperationResult) -> bool:
     """Whether the operation succeeded on any node. A head counts even if its dashboard does not answer."""
     return any(node.success for node in result.nodes)
 
@@ -515,7 +515,7 @@ def _with_warnings(result: OperationResult, warnings: Sequence[str]) -> Operatio
     return replace(result, nodes=tuple(nodes)) if warnings else result
 
 
-def _tried(operation: str, work: Callable[[], object]) -> OperationResult:
+def _result_of_call(operation: str, work: Callable[[], object]) -> OperationResult:
     try:
         work()
     except SageError as error:

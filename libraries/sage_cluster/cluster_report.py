@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from sage_cluster.config.definition import OF_WORK
+from sage_cluster.config.definition import WORK_SECTIONS
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, WORK, Intent
 from sage_cluster.coordination.lease import OPERATION, SUPERVISOR, controller_of, has_ended, this_author
@@ -22,13 +22,13 @@ from sage_cluster.on_node.intent import ALL, merged
 from sage_cluster.on_node.protocol import LeaseState
 from sage_cluster.operation import Kind, kind_of
 from sage_cluster.ssh.text import printable
-from sage_cluster.state.holder import describe, is_here, is_of_earlier_release
+from sage_cluster.state.holder import describe, is_here, runs_earlier_release
 from sage_cluster.steps.survey import survey
 from sage_cluster.supervision.incidents import JOURNAL_EVENTS, last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import declaration, digest_of
 
-NAMED_NODES = 5
+MAX_LISTED_NODES = 5
 
 
 class ClusterReport:
@@ -68,7 +68,7 @@ class ClusterReport:
         lease = latest_lease(self._records, name)
         return None if lease is None or lease["is_released"] or has_ended(lease["holder"]) else lease
 
-    def _is_of_another(self, lease: LeaseState | None) -> bool:
+    def _is_held_elsewhere(self, lease: LeaseState | None) -> bool:
         return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
 
     def _wanted(self) -> set[str]:
@@ -88,7 +88,7 @@ class ClusterReport:
 
     def _views(self) -> dict[str, SupervisorView]:
         """The leading supervisor's view of each node; empty if it is out of date."""
-        if self._leader is None or not self._is_of_another(self._leader):
+        if self._leader is None or not self._is_held_elsewhere(self._leader):
             return {} if self._leader and not self._leader["is_live"] else self._supervision.states()
         views: dict[str, SupervisorView] = {n: {"state": "running", "reason": "", "tried": []} for n in self._wanted()}
         with suppress(ValueError, TypeError, AttributeError):  # it has judged no node yet
@@ -120,21 +120,21 @@ class ClusterReport:
         operations = self._context.operations
         holder = operations.current()
         if holder and is_here(holder):
-            yield from self._about_interrupted() if kind_of(holder) is Kind.REPAIR else ()
+            yield from self._interruption_warnings() if kind_of(holder) is Kind.REPAIR else ()
             return
         if holder:
             yield f"{describe(holder)} counts as running, as far as can be seen from here"
-        elif (running := self._lease(OPERATION)) and self._is_of_another(running):
+        elif (running := self._lease(OPERATION)) and self._is_held_elsewhere(running):
             holder = running["holder"]
             yield f"'{holder['operation']}' by {describe_holder(running['holder'])} is under way"
         if not holder or kind_of(holder) is Kind.REPAIR:
-            yield from self._about_interrupted()
-        yield from self._about_supervisor()
-        yield from self._about_intent(stopped)
+            yield from self._interruption_warnings()
+        yield from self._supervisor_warnings()
+        yield from self._intent_warnings(stopped)
         yield from self._context.config.warnings()
-        yield from self._about_drift()
+        yield from self._drift_warnings()
 
-    def _about_interrupted(self) -> Iterator[str]:
+    def _interruption_warnings(self) -> Iterator[str]:
         unfinished = unfinished_in(self._intent)
         for entry in unfinished:
             # Either of these two commands settles an interruption of both.
@@ -145,11 +145,11 @@ class ClusterReport:
             by = f"'{holder['operation']}' of process {holder['pid']}, begun {holder['since']}"
             yield f"{by}, did not end: start or stop again"
 
-    def _about_supervisor(self) -> Iterator[str]:
-        if self._leader and self._is_of_another(self._leader) and is_of_earlier_release(self._leader["holder"]):
+    def _supervisor_warnings(self) -> Iterator[str]:
+        if self._leader and self._is_held_elsewhere(self._leader) and runs_earlier_release(self._leader["holder"]):
             who = describe_holder(self._leader["holder"])
             yield f"the supervisor, {who}, is of an earlier release and repairs only workers in its file: upgrade it"
-        if not (self._wanted() and self._config.recovery.enabled) or self._is_of_another(self._leader):
+        if not (self._wanted() and self._config.recovery.enabled) or self._is_held_elsewhere(self._leader):
             return
         if self._leader and not self._leader["is_live"]:
             silent = f"the supervisor, {describe_holder(self._leader['holder'])}, has been silent"
@@ -161,7 +161,7 @@ class ClusterReport:
         elif self._supervision.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
 
-    def _about_intent(self, stopped: set[str]) -> Iterator[str]:
+    def _intent_warnings(self, stopped: set[str]) -> Iterator[str]:
         intent = self._intent
         if successor := intent.value(MOVED):
             yield f"{intent.author(MOVED)} moved the head to {successor}: sage-cluster head move {successor} follows it"
@@ -174,27 +174,28 @@ class ClusterReport:
         for author, names in by_author.items():
             if author != this_author():
                 whole = intent.value(ALL) and not intent.wanted
-                yield f"{author} stopped or removed {'all nodes' if whole else _some(names)}"
+                yield f"{author} stopped or removed {'all nodes' if whole else _abbreviate_names(names)}"
 
-    def _about_drift(self) -> Iterator[str]:
+    def _drift_warnings(self) -> Iterator[str]:
         by_change: dict[str, list[str]] = {}
         for node, probe in self._probes:
             if changed := changed_settings(node, probe.get("fingerprint", "")):
                 by_change.setdefault(", ".join(changed), []).append(node.name)
         for settings, names in by_change.items():
-            yield f"this configuration differs from the running one in {settings} ({_some(names)}): restart applies it"
+            nodes = _abbreviate_names(names)
+            yield f"this configuration differs from the running one in {settings} ({nodes}): restart applies it"
         try:
             digest = digest_of(declaration(self._context.config))
         except ConfigError as error:
             yield str(error)
             return
         now = self._context.config.compare()
-        if any(key[0] in OF_WORK for key in now.outdated) and not now.edits(lambda key: key[0] in OF_WORK):
+        if any(key[0] in WORK_SECTIONS for key in now.outdated) and not now.edits(lambda key: key[0] in WORK_SECTIONS):
             return  # the recorded work is in effect, though its digest depends on the order of its applications
         if self._config.head.host in self._wanted() and digest != self._intent.value(WORK):
             yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 
 
-def _some(names: list[str]) -> str:
-    more = f" and {len(names) - NAMED_NODES} more" if len(names) > NAMED_NODES else ""
-    return ", ".join(names[:NAMED_NODES]) + more
+def _abbreviate_names(names: list[str]) -> str:
+    more = f" and {len(names) - MAX_LISTED_NODES} more" if len(names) > MAX_LISTED_NODES else ""
+    return ", ".join(names[:MAX_LISTED_NODES]) + more

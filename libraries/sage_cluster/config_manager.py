@@ -12,16 +12,16 @@ from typing import Any, TypeVar
 
 import sage_cluster.config
 from sage_cli.formats import UPGRADE, newer_format
-from sage_cluster.config.check import check, check_strictly, shown
+from sage_cluster.config.check import check, check_strictly, format_value
 from sage_cluster.config.document import Document, parse, read_text
-from sage_cluster.config.edit import edit, plain, same
+from sage_cluster.config.edit import edit, strictly_equal, to_plain_data
 from sage_cluster.config.exposure import new_token_path
 from sage_cluster.config.foreign import converted, needs_import, read_foreign
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.schema import FORMER_KEYS, Config
 from sage_cluster.config.workers import SSH_PORT, Worker, add_to, make_worker, node_names, remove_from, with_names
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.state.writing import SavedMeanwhileError, identity, locked, replace_text
+from sage_cluster.state.writing import ConcurrentWriteError, identity, locked, replace_text
 
 LOCK_TIMEOUT_SECONDS = 10.0
 DEFAULT_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
@@ -108,7 +108,7 @@ class ConfigManager:
         for source in (document.data, config.model_dump(mode="json")):
             value: Any = source
             for part in _split(key):
-                if (place := _place_in(value, part)) is None:
+                if (place := _key_or_index(value, part)) is None:
                     break
                 value = value[place]
             else:
@@ -136,7 +136,7 @@ class ConfigManager:
         def change(data: Data, _: Document) -> bool:
             place: Any = data
             for part in parts[:-1]:
-                place = None if (inner := _place_in(place, part)) is None else place[inner]
+                place = None if (inner := _key_or_index(place, part)) is None else place[inner]
             found = isinstance(place, dict) and (name := _as_written(place, parts)) in place
             if found:
                 del place[name]
@@ -281,14 +281,14 @@ class ConfigManager:
                     raise NewerFormatError(problem, where=str(self._path), fix=UPGRADE)
                 data = self._own(old)
                 answer = change(data, old)
-                wanted = plain(data, self._path)
-                if same(wanted, old.data) and not missing:
+                wanted = to_plain_data(data, self._path)
+                if strictly_equal(wanted, old.data) and not missing:
                     return answer
                 new = self._edited(old, wanted)
                 check(self._path, new)
                 try:
                     replace_text(target, new.text, made_from=read)
-                except SavedMeanwhileError:
+                except ConcurrentWriteError:
                     continue  # redo the change on the text that an editor has just saved
                 return answer
 
@@ -296,7 +296,7 @@ class ConfigManager:
         reason: ConfigError | None = None
         try:
             new = parse(self._path, edit(old.text, old.root, old.data, wanted))
-            if same(new.data, wanted):
+            if strictly_equal(new.data, wanted):
                 return new
         except ConfigError as error:
             reason = error
@@ -308,7 +308,7 @@ class ConfigManager:
 
     def _own(self, document: Document) -> Data:
         # A copy in which aliases share nothing: changing one place changes no other.
-        data: Data = plain(document.data, self._path)
+        data: Data = to_plain_data(document.data, self._path)
         return data
 
 
@@ -340,7 +340,7 @@ def _as_written(place: object, parts: list[str]) -> str:
     return former if former and isinstance(place, dict) and former in place and parts[-1] not in place else parts[-1]
 
 
-def _place_in(value: object, part: str) -> str | int | None:
+def _key_or_index(value: object, part: str) -> str | int | None:
     """The mapping key or list index that one part of a dotted key selects; None if it does not exist."""
     if isinstance(value, list) and part.isdecimal() and int(part) < len(value):
         return int(part)
@@ -350,10 +350,10 @@ def _place_in(value: object, part: str) -> str | int | None:
 def _index(place: object, part: str, key: str, path: Path) -> str | int:
     if isinstance(place, dict):
         return part
-    if (number := _place_in(place, part)) is not None:
+    if (number := _key_or_index(place, part)) is not None:
         return number
     raise ConfigError(
-        f"{key} cannot be set: {part!r} is in {shown(place)}, expected a mapping or a longer list",
+        f"{key} cannot be set: {part!r} is in {format_value(place)}, expected a mapping or a longer list",
         where=str(path),
         fix="set the value above it first",
     )

@@ -66,14 +66,14 @@ class DeploymentManager:
 
     def platforms(self) -> set[NodePlatform]:
         """The distinct platforms of the head and all workers. Raises SshError or NodeError."""
-        return {NodePlatform.of(self._nodes.facts(node)) for node in self._chosen(None)}
+        return {NodePlatform.of(self._nodes.facts(node)) for node in self._select_nodes(None)}
 
     def fetch(self, platform: NodePlatform) -> list[Path]:
         """Fill the cache for a platform, so that a deployment needs no package index. Raises DeploymentError.
 
         Returns the wheels that nodes of that platform lack. No node is contacted.
         """
-        return self._needed(self._project_wheel(None)[0], platform)
+        return self._required_wheels(self._project_wheel(None)[0], platform)
 
     @formerly_positional("names")
     def deploy(
@@ -92,8 +92,8 @@ class DeploymentManager:
         Raises ClusterBusyError, ConfigError, NodeError for an unknown name.
         """
         check_options(names=names, wait=wait, dry_run=dry_run)
-        self._chosen(names)  # a wrong name is reported at once, not after the wait
-        return self._deploy(lambda: self._chosen(names), project, dry_run, wait, names or ())
+        self._select_nodes(names)  # a wrong name is reported at once, not after the wait
+        return self._deploy(lambda: self._select_nodes(names), project, dry_run, wait, names or ())
 
     @formerly_positional("wait")
     def deploy_to_worker(self, host: str, port: int = 22, *, wait: float = 0.0) -> bool:
@@ -110,7 +110,7 @@ class DeploymentManager:
     def deploy_to_all_workers(self, *, wait: float = 0.0) -> tuple[int, int]:
         """Deploy to all workers in parallel. Returns the number of successes and the number of workers."""
         check_options(wait=wait)
-        result = self._deploy(lambda: self._chosen(None)[1:], None, False, wait)
+        result = self._deploy(lambda: self._select_nodes(None)[1:], None, False, wait)
         return sum(node.success for node in result.nodes), len(self._context.config.load().workers)
 
     @formerly_positional("names", "wait")
@@ -121,12 +121,12 @@ class DeploymentManager:
         Repeating an interrupted rollback skips the nodes that are already done.
         """
         check_options(names=names, wait=wait)
-        self._chosen(names)
+        self._select_nodes(names)
 
         def work() -> list[OperationResult]:
             timeout = self._context.config.load().deploy.timeout
             switch = partial(self._nodes.rollback, timeout=timeout, operation_id=self._context.coordinator.operation_id)
-            results = on_all(self._context, self._chosen(names), switch, doing="rolling back", done="rolled back")
+            results = on_all(self._context, self._select_nodes(names), switch, doing="rolling back", done="rolled back")
             failed = [node.name for node in results if not node.success]
             again = f"to try again, name only {', '.join(failed)}: the others would roll back one more release"
             return [OperationResult("roll back", results, error=again if 0 < len(failed) < len(results) else "")]
@@ -236,9 +236,11 @@ class DeploymentManager:
         return as_wheel(tree) if is_plain(path) else read_cached_wheel(self._wheels().build(tree)), tree.left_out
 
     def _package(self, wheel: Wheel | None, left_out: tuple[LeftOut, ...], platform: NodePlatform) -> Package:
-        return make_package(wheel, [read_cached_wheel(path) for path in self._needed(wheel, platform)], left_out)
+        return make_package(
+            wheel, [read_cached_wheel(path) for path in self._required_wheels(wheel, platform)], left_out
+        )
 
-    def _needed(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
+    def _required_wheels(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
         entries = self._context.config.load().deploy.requirements
         if wheel and wheel.path.is_dir():  # a plain directory, which pip cannot read
             entries, wheel = (*entries, *wheel.requires), None
@@ -260,7 +262,7 @@ class DeploymentManager:
             Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None, settings.replaceable
         )
 
-    def _chosen(self, names: Sequence[str] | None) -> list[RayNode]:
+    def _select_nodes(self, names: Sequence[str] | None) -> list[RayNode]:
         config = self._context.config.load()
         known = {node.name: node for node in (head_node(config), *worker_nodes(config))}
         unknown = [name for name in names or () if name not in known]

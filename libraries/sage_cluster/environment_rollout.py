@@ -77,7 +77,7 @@ class Rollout:
                 current=self.target, previous=None if previous == self.target else previous, is_proven=False
             )
             self.installer.select(selection)
-        results = [self._explained(result) for result in start()]
+        results = [self._with_install_failures(result) for result in start()]
         if not selection.is_proven and selection.previous is not None and (reasons := self._reasons_to_undo(results)):
             return self._roll_back(selection.previous, reasons, start, stop)
         if results[0].success:
@@ -128,7 +128,7 @@ class Rollout:
             return
         raise NodeError("\n".join([*(result.error for result in self._failures.values()), outcome]))
 
-    def _explained(self, result: OperationResult) -> OperationResult:
+    def _with_install_failures(self, result: OperationResult) -> OperationResult:
         return replace(result, nodes=tuple(self._failures.get(node.name, node) for node in result.nodes))
 
     def _reasons_to_undo(self, results: Sequence[OperationResult]) -> list[str]:

@@ -12,7 +12,7 @@ from sage_cluster.coordination.intent import FORMER_HEAD, MOVED, PAUSED, SERVICE
 from sage_cluster.coordination.unfinished import unfinished_in
 from sage_cluster.coordination.witnesses import entries_in, is_majority, witnesses_of
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import RayNode, head_node, marking, worker_nodes
+from sage_cluster.nodes.spec import RayNode, head_node, with_member_mark, worker_nodes
 from sage_cluster.on_node.intent import FINISHED
 from sage_cluster.operation import Kind
 from sage_cluster.steps.restart_check import prepare_restart
@@ -76,7 +76,9 @@ class HeadMove:
         old = self._old
         self._context.membership.unwant_all()
         nodes = [*worker_nodes(self._config), *([old] if old.name in self._coordinator.answering else [])]
-        stopped = WorkerSteps(self._context).stop([marking(node, self._target.host) for node in nodes], force=True)
+        stopped = WorkerSteps(self._context).stop(
+            [with_member_mark(node, self._target.host) for node in nodes], force=True
+        )
         self._is_old_stopped = any(result.success and result.name == old.name for result in stopped)
         self._coordinator.confirm()
         changes: dict[Key, object] = {(MEMBER, self._target.host): None, ("head", "bind_host"): None}
@@ -90,7 +92,7 @@ class HeadMove:
         coordinator.follow_head(self._moved)
         if coordinator.intent.version(self._former) < before.version(MOVED):
             with suppress(NodeError, SshError):  # it may run as a former head; the start reports any error
-                self._nodes.stop(marking(head_node(self._moved), self._target.host), grace=0.0)
+                self._nodes.stop(with_member_mark(head_node(self._moved), self._target.host), grace=0.0)
             carried = (key for key in before.entries if key.startswith((FINISHED, FORMER_HEAD)))
             kept = {key: before.value(key) for key in (*carried, PAUSED, WORK)}
             kept[self._former] = "" if self._is_old_stopped else str(self._old.target.port)

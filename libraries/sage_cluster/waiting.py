@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable
 
 from sage_cli.waiting import Deadline, Value, poll
 
-__all__ = ["HEED_SECONDS", "POLL_SECONDS", "Deadline", "await_ends", "wait_until"]
+__all__ = ["SIGNAL_POLL_SECONDS", "POLL_SECONDS", "Deadline", "await_ends", "wait_until"]
 
 POLL_SECONDS = 0.05
-HEED_SECONDS = 0.5
+SIGNAL_POLL_SECONDS = 0.5
 
 
 def wait_until(look: Callable[[], Value], seconds: float, *, every: float = POLL_SECONDS) -> Value:
@@ -25,4 +25,4 @@ def await_ends(threads: Iterable[threading.Thread]) -> None:
     """
     for thread in threads:
         while thread.is_alive():
-            thread.join(HEED_SECONDS)
+            thread.join(SIGNAL_POLL_SECONDS)

@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from sage_cluster.config.definition import OF_WORK, work_in
+from sage_cluster.config.definition import WORK_SECTIONS, work_in
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -85,7 +85,7 @@ class WorkManager:
             self._context.report("work", "starting failed")
             return OperationResult(OPERATION, error=str(error))
         self._coordinator.decide({WORK: digest})
-        self._coordinator.accept_edits(lambda key: key[0] in OF_WORK)
+        self._coordinator.accept_edits(lambda key: key[0] in WORK_SECTIONS)
         self._context.report("work", "running" if all(part.is_well for part in parts) else "starting failed")
         return OperationResult(OPERATION, tuple(_result(part, time.monotonic() - began) for part in parts))
 

@@ -228,7 +228,7 @@ class WorkerManager:
 
     def simulate_failure(self, worker: str) -> int:
         """Kill a worker's raylet as a crash would (SIGKILL). Returns its pid; NodeError when none runs."""
-        node = self._chosen([worker])[0]
+        node = self._select_workers([worker])[0]
         pid = self._nodes.kill_raylet(node)
         if pid is None:
             raise NodeError("no raylet runs here, so none can fail", where=node.name, fix="start the worker")
@@ -237,7 +237,9 @@ class WorkerManager:
 
     def log(self, worker: str, name: str = "raylet.out", lines: int = 100, containing: str = "") -> str:
         """Like `HeadManager.log`, for a worker."""
-        return self._nodes.read_log(self._chosen([worker])[0], name, lines, containing)["text"].removesuffix("\n")
+        return self._nodes.read_log(self._select_workers([worker])[0], name, lines, containing)["text"].removesuffix(
+            "\n"
+        )
 
     def follow_log(
         self,
@@ -250,7 +252,7 @@ class WorkerManager:
         containing: str = "",
     ) -> None:
         """Like `HeadManager.follow_log`, for a worker."""
-        self._nodes.follow_log(self._chosen([worker])[0], name, on_output, seconds, lines, containing)
+        self._nodes.follow_log(self._select_workers([worker])[0], name, on_output, seconds, lines, containing)
 
     def _operate_on(
         self,
@@ -261,9 +263,9 @@ class WorkerManager:
         **options: bool,
     ) -> OperationResult:
         """Run an operation on the named workers, or all. They are selected once it begins, as the list may change."""
-        self._chosen(names)  # a wrong name is reported at once, not after the wait
+        self._select_workers(names)  # a wrong name is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} workers", ("worker", action, *flags(**options), *(names or ())))
-        return self._operate(operation, lambda: work(self._chosen(names)), wait=wait)
+        return self._operate(operation, lambda: work(self._select_workers(names)), wait=wait)
 
     def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
         """Start the workers. One that fails is still marked as wanted, because it may only be cut off for a while."""
@@ -287,7 +289,7 @@ class WorkerManager:
         """The members, and the workers that a colleague has removed but the file still names."""
         return {*self.list_workers(), *self._config.file.load().names_by_place.values()}
 
-    def _chosen(self, names: Sequence[str] | None) -> list[RayNode]:
+    def _select_workers(self, names: Sequence[str] | None) -> list[RayNode]:
         """The workers of these names, or all. Raises NodeError for a name that is not configured."""
         if names and not set(names) <= set(self.list_workers()):
             self._context.coordinator.refresh()

@@ -174,15 +174,15 @@
   subtle: true
 - name: a supervisor that hangs in a repair keeps the cluster from being stopped
   file: cluster_manager.py
-  find: _tried("end the supervisor", self.supervision.end)
+  find: _result_of_call("end the supervisor", self.supervision.end)
   put: pass
   harm: Whoever wants to stop the cluster is told that it is busy, until that process is killed by hand.
   caught_by: recovery / Hung Supervisor Does Not Block A Stop
   subtle: true
 - name: whichever worker is named, the log of the first is followed
   file: worker_manager.py
-  find: "self._nodes.follow_log(self._chosen([worker])[0], name"
-  put: "self._nodes.follow_log(self._chosen(None)[0], name"
+  find: "self._nodes.follow_log(self._select_workers([worker])[0], name"
+  put: "self._nodes.follow_log(self._select_workers(None)[0], name"
   harm: The end of the log is that of the right worker, and what follows that of another one.
   caught_by: command-line / Logs Are Read From The Named Worker
   subtle: true
@@ -207,8 +207,8 @@
   caught_by: recovery / Hung Supervisor Does Not Block A Stop
 - name: the status has one warning at a time
   file: cluster_report.py
-  find: yield from self._about_supervisor()
-  put: yield from () if operations.interrupted() else self._about_supervisor()
+  find: yield from self._supervisor_warnings()
+  put: yield from () if operations.interrupted() else self._supervisor_warnings()
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
   caught_by: recovery / New Controller Completes An Interrupted Start
   subtle: true

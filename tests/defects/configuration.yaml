@@ -121,7 +121,7 @@
   subtle: true
 - name: a value behind an alias is changed everywhere
   file: config_manager.py
-  find: "            if same(new.data, wanted):\n                return new\n"
+  find: "            if strictly_equal(new.data, wanted):\n                return new\n"
   put: "            return new\n"
   harm: "`config set worker.num_cpus 2` changes the head too, where both have one text."
   caught_by: configuration / Commands Show The Effective Settings

@@ -1,7 +1,7 @@
 # What is sent to the nodes, and when they switch to it.
 - name: a release is not tried
   file: on_node/deploy/deploy.py
-  find: "        install.try_out(directory, manifest, environment, spec[\"timeout\"])\n        install.finish"
+  find: "        install.check_imports(directory, manifest, environment, spec[\"timeout\"])\n        install.finish"
   put: "        install.finish"
   harm: A node switches to a project that cannot be imported there.
   caught_by: deployment / Node Keeps Its Release If The New One Fails There
@@ -116,7 +116,7 @@
   subtle: true
 - name: a newer wheel in deploy.wheels is not noticed
   file: deployment/wheel_cache.py
-  find: "{platform}{self._offered()}"
+  find: "{platform}{self._local_wheel_stats()}"
   put: "{platform}"
   harm: The mended library is there, and every deployment goes on with the broken one.
   caught_by: deployment / A Newer Wheel Is Noticed

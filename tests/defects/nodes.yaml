@@ -189,8 +189,8 @@
   subtle: true
 - name: a rolling restart blames the wrong worker
   file: steps/rolling_restart.py
-  find: "left_alone(node.name, f\"{held_up} is away\")"
-  put: "left_alone(node.name, f\"{node.name} is away\")"
+  find: "skipped_result(node.name, f\"{held_up} is away\")"
+  put: "skipped_result(node.name, f\"{node.name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
   caught_by: recovery / Operator Command Preempts A Repair
   subtle: true

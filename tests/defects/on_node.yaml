@@ -140,7 +140,7 @@
   caught_by: command-line / Head Is Recognised By Its Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
-  find: '    problem = ports.blocked(spec["head_raylet"], _towards_head(spec)) if spec["head_raylet"] else ""
+  find: '    problem = ports.blocked(spec["head_raylet"], _source_address_for_head(spec)) if spec["head_raylet"] else ""
 
     '
   put: '    problem = ""
@@ -232,7 +232,7 @@
   subtle: true
 - name: a stop does not end a start whose controller has died
   file: on_node/stop.py
-  find: "@alone\ndef stop(spec"
+  find: "@with_node_lock\ndef stop(spec"
   put: "def stop(spec"
   harm: Ray comes up after it was stopped, and nobody knows of it.
   caught_by: recovery / Stop Ends The Commands Left By An Interrupted Start
@@ -320,7 +320,7 @@
   subtle: true
 - name: a cluster is another one's when its head had been called localhost
   file: on_node/stop.py
-  find: " or not all(map(is_for_others, addresses))"
+  find: " or not all(map(is_routable, addresses))"
   put: ""
   harm: After `head.host` was changed from "localhost" to the machine's name, a stop refuses to end the cluster.
   caught_by: field / The Controller May Be The Head Itself

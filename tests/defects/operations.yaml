@@ -110,7 +110,7 @@
   subtle: true
 - name: a supervisor does not notice that its lock was removed
   file: state/lock.py
-  find: "return _is_at(descriptor, self.path)"
+  find: "return _is_same_file(descriptor, self.path)"
   put: "return True"
   harm: After someone tidied up the hidden files beside the configuration, two supervisors repair the same nodes.
   caught_by: recovery / Suspended Or Killed Supervisor Raises No False Alarm

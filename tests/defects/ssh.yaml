@@ -59,7 +59,7 @@
   caught_by: field / Cluster Starts With Any Login Shell
 - name: the end of a long output is lost
   file: ssh/connection.py
-  find: "                while self._take() and time.monotonic() < self._deadline:\n                    pass\n"
+  find: "                while self._read_chunks() and time.monotonic() < self._deadline:\n                    pass\n"
   put: ""
   harm: "`sage-cluster logs -n 5000` fails with 'no answer', as does now and then any command."
   caught_by: connection / Large Output Arrives Intact
@@ -170,7 +170,7 @@
   subtle: true
 - name: the first kind of host key is asked for, though another is known
   file: ssh/host_keys.py
-  find: "        if _plain(offered[0]) in known:"
+  find: "        if _base_key_type(offered[0]) in known:"
   put: "        if known:"
   harm: A node of which only the RSA or ECDSA key is recorded is refused as a changed host, perhaps an attack.
   caught_by: connection / One Known Host Key Is Enough To Log In
@@ -191,7 +191,7 @@
   subtle: true
 - name: a private key that the group can read is used
   file: ssh/identities.py
-  find: "stat.S_IMODE(file.st_mode) & OTHERS and"
+  find: "stat.S_IMODE(file.st_mode) & GROUP_AND_OTHER_BITS and"
   put: "stat.S_IMODE(file.st_mode) & stat.S_IRWXO and"
   harm: Nobody is told that other users can log in to all nodes.
   caught_by: connection / A Key That Others Can Read Is Refused

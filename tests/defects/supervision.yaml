@@ -143,7 +143,7 @@
   subtle: true
 - name: workers are repaired while there is no head
   file: supervision/supervisor.py
-  find: "        elif due and not self._head_is_away():"
+  find: "        elif due and not self._is_head_down():"
   put: "        elif due:"
   harm: The repairs of the workers cannot help, get in the way of the head, and end in quarantine.
   caught_by: recovery / Cluster Restarts When Its Head Dies

@@ -9,7 +9,7 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster import NodeState
-from sage_cluster.supervision.incidents import UNWELL
+from sage_cluster.supervision.incidents import UNHEALTHY_STATES
 from sage_lab import Capability
 from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all
 from SageLibrary.arguments.checks import checked_by, fault_row
@@ -284,7 +284,7 @@ class FaultKeywords(Component):
         """Check that the status shows this fault as the last incident of each node that raised an alarm."""
         alarms: dict[str, str] = {}
         for event in self.events("observed", since=began):
-            if event["state"] in UNWELL:
+            if event["state"] in UNHEALTHY_STATES:
                 alarms.setdefault(event["node"], event["time"])
         shown = self.context.cluster.status_cluster().incidents
         missing = [name for name, at in alarms.items() if name not in shown or shown[name].noticed < at]

@@ -23,7 +23,7 @@ _MISSING = object()
 NOTHING: tuple[object, ...] = (None, [], {})
 """Empty values: in a file they mean the same. 0 and false are not empty."""
 INVALID = "an invalid value"
-BY_RAY = (
+RESTART_KEYS = (
     *("cluster.keepalive", "cluster.python_version", "cluster.ray_version"),
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
     *("cluster.auth_token_path", "recovery.keep_workers"),
@@ -124,7 +124,7 @@ def config_get(call: Call, key: str) -> None:
     value = call.config.get(key, _MISSING)
     if value is _MISSING:
         raise unknown_key(key)
-    print_value(value, lambda: click.echo(_shown(value)))
+    print_value(value, lambda: click.echo(_format_value(value)))
 
 
 @config.command("set")
@@ -143,7 +143,7 @@ def config_set(call: Call, key: str, value: str, force: bool) -> None:
     if not force and not is_known(key) and is_near_miss(key):
         raise unknown_key(key, "; --force writes it anyway")
     manager = call.config
-    before = _before(manager, key)
+    before = _previous_value(manager, key)
     with explicit_edit(manager, key):
         manager.set(key, parse_value(key, value))
     _print_change(key, before, manager.get(key))
@@ -157,7 +157,7 @@ def config_unset(call: Call, key: str) -> None:
     from sage_cluster.coordination.explicit_edits import explicit_edit
 
     manager = call.config
-    before = _before(manager, key)
+    before = _previous_value(manager, key)
     with explicit_edit(manager, key) as overridden:
         was_in_file = manager.unset(key)
     if not overridden and not was_in_file:
@@ -171,7 +171,7 @@ def config_unset(call: Call, key: str) -> None:
 def config_list(call: Call) -> None:
     """List every key with its effective value."""
     settings = _settings(call.config)
-    rows = [(key, _shown(value)) for key, value in settings.items()]
+    rows = [(key, _format_value(value)) for key, value in settings.items()]
     print_value(settings, lambda: print_table(("KEY", "VALUE"), rows))
 
 
@@ -188,7 +188,7 @@ def config_diff(call: Call) -> None:
         for key, value in _settings(call.config).items()
         if value != usual.get(key) and not (value in NOTHING and usual.get(key) in NOTHING)
     }
-    rows = [(key, _shown(value), _shown(usual.get(key))) for key, value in settings.items()]
+    rows = [(key, _format_value(value), _format_value(usual.get(key))) for key, value in settings.items()]
     print_value(settings, lambda: print_table(("KEY", "VALUE", "DEFAULT"), rows))
 
 
@@ -206,7 +206,7 @@ def config_edit(call: Call) -> None:
 
 def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
     from sage_cluster.cli.resolved import print_settings, print_sources, resolved_nodes
-    from sage_cluster.config.check import doubts, failover_note
+    from sage_cluster.config.check import failover_note, setting_warnings
     from sage_cluster.config.exposure import open_ports_warning
 
     loaded = manager.validate()
@@ -215,7 +215,7 @@ def _check(manager: ConfigManager, *, resolve: bool = False) -> None:
 
         prepare_work(manager)
     exposure = [] if loaded.cluster.auth_token_path else [open_ports_warning(loaded, manager.path)]
-    for doubt in (*doubts(loaded), *exposure):
+    for doubt in (*setting_warnings(loaded), *exposure):
         click.echo(f"{manager.path}: warning: {doubt}", err=True)
     if note := failover_note(loaded):
         click.echo(f"{manager.path}: note: {note}", err=True)
@@ -234,7 +234,7 @@ def _settings(manager: ConfigManager) -> dict[str, Any]:
     return flat(manager.load())
 
 
-def _shown(value: object) -> str:
+def _format_value(value: object) -> str:
     import json
 
     return value if isinstance(value, str) else json.dumps(value, default=str)
@@ -275,7 +275,7 @@ def unknown_key(key: str, more: str = "") -> ConfigError:
     return ConfigError(f"{key} is not a known key", fix=f"correct it: {hint}{more}")
 
 
-def _before(manager: ConfigManager, key: str) -> object:
+def _previous_value(manager: ConfigManager, key: str) -> object:
     """The value that is about to be replaced. An invalid one must not prevent its own correction."""
     try:
         return manager.get(key)
@@ -287,12 +287,12 @@ def _before(manager: ConfigManager, key: str) -> object:
 
 def _print_change(key: str, before: object, now: object) -> None:
     """Old and new value, and when the new one takes effect."""
-    by_ray = f"{key}.".startswith(tuple(f"{one}." for one in BY_RAY))
+    by_ray = f"{key}.".startswith(tuple(f"{one}." for one in RESTART_KEYS))
     when = "when Ray starts again" if by_ray and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and now) or key.partition(".")[0] == "work":
         when = "from the next 'sage-cluster start' on"
     may_be_secret = re.search(
         r"\b(env|env_vars)\b", f"{key} {[v for v in (before, now) if isinstance(v, dict | list)]}"
     )
-    change = "changed" if may_be_secret else f"{_shown(before)} -> {_shown(now)}"
+    change = "changed" if may_be_secret else f"{_format_value(before)} -> {_format_value(now)}"
     click.echo(f"{key}: {change}, {when}")

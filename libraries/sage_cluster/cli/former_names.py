@@ -13,7 +13,7 @@ from sage_cli import VERSION, print_json
 from sage_cluster.cli.call import Call
 from sage_cluster.cli.logs import logs
 
-SAME = {
+COMMAND_ALIASES = {
     "exec": "ssh",
     "config create": "config init",
     "config show": "config list",
@@ -27,7 +27,7 @@ addresses_argument = click.argument("addresses", nargs=-1, required=True, metava
 def add_former_names(main: click.Group) -> None:
     """Register the former command and option names as hidden aliases."""
     _add_former_options(main)
-    for former, name in SAME.items():
+    for former, name in COMMAND_ALIASES.items():
         also = copy.copy(_find(main, name))
         also.hidden = True
         group, _, last = former.rpartition(" ")

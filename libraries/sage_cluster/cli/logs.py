@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from sage_cluster.cluster_manager import ClusterManager
     from sage_cluster.nodes.spec import RayNode
 
-USUAL = {"head": "gcs_server.out", "worker": "raylet.out"}
+DEFAULT_LOGS = {"head": "gcs_server.out", "worker": "raylet.out"}
 
 
 @click.command()
@@ -36,7 +36,7 @@ def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: 
     """
     chosen = [call.node(name) for name in nodes] or list(call.nodes().values())
     width = max(len(node.name) for node in chosen) if len(chosen) > 1 else 0
-    readers = [_Reader(node, log or USUAL[node.role], grep, width) for node in chosen]
+    readers = [_Reader(node, log or DEFAULT_LOGS[node.role], grep, width) for node in chosen]
 
     def read(manager: ClusterManager) -> None:
         if follow:

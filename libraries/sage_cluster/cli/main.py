@@ -11,7 +11,7 @@ import click
 
 from sage_cli import CommandLine, json_option, log_options, print_json, quiet_option, wants_json
 from sage_cluster.cli.access import dashboard
-from sage_cluster.cli.call import WAIT, Call, no_check_option, operate, operation, query, sure, yes_option
+from sage_cluster.cli.call import WAIT, Call, confirm, no_check_option, operate, operation, query, yes_option
 from sage_cluster.cli.config import config as config_group
 from sage_cluster.cli.deploy import deploy
 from sage_cluster.cli.former_names import add_former_names
@@ -96,7 +96,7 @@ def start(call: Call, dry_run: bool) -> None:
 @operation
 def stop(call: Call, force: bool, yes: bool, dry_run: bool) -> None:
     """Stop all workers, then the head, and verify that no process is left."""
-    sure("Stop the cluster, and end its jobs?", yes or dry_run)
+    confirm("Stop the cluster, and end its jobs?", yes or dry_run)
     operate(call, lambda manager: manager.stop_cluster(force=force, wait=call.wait, dry_run=dry_run))
 
 
@@ -111,7 +111,7 @@ def restart(call: Call, rolling: bool, auth: bool, no_check: bool, yes: bool, dr
     """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
         raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
-    sure("Restart the cluster, and end its jobs?", yes or rolling or dry_run)
+    confirm("Restart the cluster, and end its jobs?", yes or rolling or dry_run)
     operate(
         call,
         lambda m: m.restart_cluster(wait=call.wait, rolling=rolling, dry_run=dry_run, auth=auth, check=not no_check),
@@ -129,7 +129,7 @@ def reconcile(call: Call, from_file: bool, yes: bool, dry_run: bool) -> None:
     Starts the configured nodes that are not running, and drains workers that are not configured. Running nodes keep the
     settings they were started with; `restart --rolling` applies new settings to the workers.
     """
-    sure("Take workers out of the cluster that the configuration does not name?", yes or dry_run)
+    confirm("Take workers out of the cluster that the configuration does not name?", yes or dry_run)
     operate(call, lambda manager: manager.reconcile_cluster(wait=call.wait, dry_run=dry_run, from_file=from_file))
 
 
@@ -150,7 +150,7 @@ def scale(call: Call, action: str, addresses: tuple[str, ...], yes: bool, dry_ru
       sage-cluster scale add node8 node9 node10
       sage-cluster scale remove node7:2222
     """
-    sure(f"Take {', '.join(addresses)} out of the cluster?", yes or action == "add" or dry_run)
+    confirm(f"Take {', '.join(addresses)} out of the cluster?", yes or action == "add" or dry_run)
     operate(call, lambda manager: manager.scale_cluster(action, ",".join(addresses), wait=call.wait, dry_run=dry_run))
 
 

@@ -6,7 +6,16 @@ import click
 
 from sage_cli import json_option
 from sage_cli.command import Group
-from sage_cluster.cli.call import Call, no_check_option, operate, operation, print_value, show_nodes, sure, yes_option
+from sage_cluster.cli.call import (
+    Call,
+    confirm,
+    no_check_option,
+    operate,
+    operation,
+    print_value,
+    show_nodes,
+    yes_option,
+)
 
 
 @click.group(cls=Group)
@@ -30,7 +39,7 @@ def head_start(call: Call) -> None:
 @operation
 def head_stop(call: Call, force: bool, yes: bool) -> None:
     """Stop the head."""
-    sure("Stop the head, and end the cluster's jobs?", yes)
+    confirm("Stop the head, and end the cluster's jobs?", yes)
     operate(call, lambda manager: manager.head.stop(force=force, wait=call.wait))
 
 
@@ -40,7 +49,7 @@ def head_stop(call: Call, force: bool, yes: bool) -> None:
 @operation
 def head_restart(call: Call, no_check: bool, yes: bool) -> None:
     """Restart the head; the workers have to join the new session."""
-    sure("Restart the head, and end the cluster's jobs?", yes)
+    confirm("Restart the head, and end the cluster's jobs?", yes)
     operate(call, lambda manager: manager.head.restart(wait=call.wait, check=not no_check))
 
 
@@ -55,7 +64,7 @@ def head_move(call: Call, address: str, no_check: bool, yes: bool) -> None:
     The workers rejoin and the declared work is restored. The old head is stopped now or, if it is unreachable, by the
     supervisor when it comes back.
     """
-    sure(f"Move the head to {address}, and end the cluster's jobs?", yes)
+    confirm(f"Move the head to {address}, and end the cluster's jobs?", yes)
     operate(call, lambda manager: manager.move_head(address, wait=call.wait, check=not no_check))
 
 
@@ -99,7 +108,7 @@ def worker_start(call: Call, names: tuple[str, ...]) -> None:
 @operation
 def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> None:
     """Stop all workers, or those named."""
-    sure(f"Stop {', '.join(names) or 'all workers'}, and end what runs there?", yes)
+    confirm(f"Stop {', '.join(names) or 'all workers'}, and end what runs there?", yes)
     operate(call, lambda manager: manager.workers.stop_workers(force, names=names or None, wait=call.wait))
 
 
@@ -111,7 +120,7 @@ def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> N
 @operation
 def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
     """Restart all workers, or those named."""
-    sure(f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling)
+    confirm(f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling)
     operate(
         call,
         lambda manager: manager.workers.restart_workers(

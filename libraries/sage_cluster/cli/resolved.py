@@ -15,11 +15,11 @@ from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.ssh.client_config import route_to
 from sage_cluster.ssh.target import Target, settings_for
 
-WHERE_RAY_IS = ("ray_command", "python_path", "conda_env")
-OFFERS = ("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels")
+RAY_LOCATION_KEYS = ("ray_command", "python_path", "conda_env")
+RESOURCE_KEYS = ("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels")
 Settings = Mapping[str, tuple[Any, str]]
 """Settings, each with its source."""
-LIKE_SSH = "as `ssh` does (~/.ssh/config)"
+SSH_DEFAULT_LABEL = "as `ssh` does (~/.ssh/config)"
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,7 @@ def resolved_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
         target = node.target
         merged = {**(_ssh(config, target, settings) if with_ssh else {}), **settings, **_directories(node, settings)}
         if versions := requested_versions(config):
-            merged = {key: value for key, value in merged.items() if key not in WHERE_RAY_IS}
+            merged = {key: value for key, value in merged.items() if key not in RAY_LOCATION_KEYS}
             merged |= {key: (version, section) for (section, key), version in zip(VERSION_KEYS, versions, strict=True)}
         nodes.append(ResolvedNode(node.name, node.role, target.host, target.port, merged))
     return nodes
@@ -53,8 +53,8 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
     for node in nodes:
         given = {key: value for key, (value, _) in node.settings.items()}
         user = f"{given['user']}@" if "user" in given else ""
-        ray = next((f"{key} {given[key]}" for key in ("ray_version", *WHERE_RAY_IS) if given.get(key)), "the PATH")
-        offers = ", ".join(f"{key} {given[key]}" for key in OFFERS if given.get(key) is not None) or "all it has"
+        ray = next((f"{key} {given[key]}" for key in ("ray_version", *RAY_LOCATION_KEYS) if given.get(key)), "the PATH")
+        offers = ", ".join(f"{key} {given[key]}" for key in RESOURCE_KEYS if given.get(key) is not None) or "all it has"
         address = f"{user}{Target(node.host, node.port)}"
         rows.append((node.name, node.role, address, ray, given["temp_dir"], offers))
     print_table(("NODE", "ROLE", "SSH", "RAY BY", "TEMP_DIR", "OFFERS"), rows)
@@ -81,20 +81,20 @@ def _ssh(config: Config, target: Target, settings: Settings) -> Settings:
     try:
         route = route_to(target.host, target.port, settings_for(target, config.ssh))
     except SshError as error:
-        return {"ssh": (str(error), LIKE_SSH)}
+        return {"ssh": (str(error), SSH_DEFAULT_LABEL)}
     there = Target(route.host, route.port)
     ours = config.ssh.model_fields_set
     of_file = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in ours}
     keys = route.key_path or ", ".join(map(str, (*(["the agent's"] if not route.only_files else []), *route.key_files)))
     found = {
-        "ssh address": (str(there), "" if there == Target(target.host, target.port) else LIKE_SSH),
-        "ssh user": (route.user, settings["user"][1] if "user" in settings else of_file.get("user", LIKE_SSH)),
+        "ssh address": (str(there), "" if there == Target(target.host, target.port) else SSH_DEFAULT_LABEL),
+        "ssh user": (route.user, settings["user"][1] if "user" in settings else of_file.get("user", SSH_DEFAULT_LABEL)),
         "ssh keys": (
             str(keys),
-            settings["key_path"][1] if "key_path" in settings else of_file.get("key_path", LIKE_SSH),
+            settings["key_path"][1] if "key_path" in settings else of_file.get("key_path", SSH_DEFAULT_LABEL),
         ),
-        "known hosts": (", ".join(map(str, route.known_hosts)), of_file.get("known_hosts", LIKE_SSH)),
-        "known as": (route.known_as, LIKE_SSH),
-        "proxy": (route.proxy, LIKE_SSH),
+        "known hosts": (", ".join(map(str, route.known_hosts)), of_file.get("known_hosts", SSH_DEFAULT_LABEL)),
+        "known as": (route.known_as, SSH_DEFAULT_LABEL),
+        "proxy": (route.proxy, SSH_DEFAULT_LABEL),
     }
     return {key: value for key, value in found.items() if value[0]}

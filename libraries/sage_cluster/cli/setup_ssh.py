@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from sage_cluster.nodes.spec import RayNode
 
 NEW_KEY = "~/.ssh/id_ed25519"
-FIXED_BY_A_KEY = (AuthenticationError, HostKeyUnknownError)
+MISSING_KEY_ERRORS = (AuthenticationError, HostKeyUnknownError)
 
 
 @click.command("setup-ssh")
@@ -36,14 +36,16 @@ def setup_ssh(call: Call) -> None:
             key.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             _run(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", str(key)])
             click.echo(f"{key}: {'made' if key.exists() else 'could not be made'}")
-    closed = _closed(call)
+    closed = _login_errors(call)
     commands = [
-        _install(call, nodes[name], keys[name]) for name, error in closed.items() if isinstance(error, FIXED_BY_A_KEY)
+        _install(call, nodes[name], keys[name])
+        for name, error in closed.items()
+        if isinstance(error, MISSING_KEY_ERRORS)
     ]
     if commands and sys.stdin.isatty():
         for command in commands:
             _run(command)
-        closed = _closed(call)
+        closed = _login_errors(call)
     elif commands:
         click.echo("run these commands in a terminal, then run setup-ssh again:")
         for command in commands:
@@ -63,7 +65,7 @@ def _key(call: Call) -> Path:
     return next((path for path in usual if path.exists()), Path(NEW_KEY).expanduser())
 
 
-def _closed(call: Call) -> dict[str, SageError]:
+def _login_errors(call: Call) -> dict[str, SageError]:
     """Try to log in to all nodes in parallel, and return the error of each failed login."""
     from sage_cluster.ssh.pool import SshPool, fan_out
 

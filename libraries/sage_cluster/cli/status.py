@@ -13,11 +13,11 @@ from sage_cli import json_option, print_json, wants_json
 from sage_cluster.cli.call import Call, Seconds, node_names, query
 from sage_cluster.model import ClusterStatus, NodeState
 
-EVERY_SECONDS = 2.0
+REFRESH_SECONDS = 2.0
 
 
 @click.command()
-@click.option("--watch", "-w", is_flag=True, help=f"Refresh every {EVERY_SECONDS:g} s, until Ctrl-C.")
+@click.option("--watch", "-w", is_flag=True, help=f"Refresh every {REFRESH_SECONDS:g} s, until Ctrl-C.")
 @json_option()
 @click.pass_obj
 def status(call: Call, watch: bool) -> None:
@@ -67,7 +67,7 @@ def _watch(look: Callable[[], ClusterStatus]) -> NoReturn:
         answer = look()
         click.clear()
         _show(answer)
-        time.sleep(EVERY_SECONDS)
+        time.sleep(REFRESH_SECONDS)
 
 
 def _show(answer: ClusterStatus) -> None:

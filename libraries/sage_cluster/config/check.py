@@ -19,7 +19,7 @@ from sage_cluster.config.foreign import format_of, needs_import
 from sage_cluster.config.migration import migrated
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.schema import FAST_KEEPALIVE, FORMER_KEYS, Config, is_loopback
-from sage_cluster.config.setup_guard import SkippedCommand, skipped_commands, without
+from sage_cluster.config.setup_guard import SkippedCommand, skipped_commands, without_skipped
 from sage_cluster.config.shell.redaction import redacted
 from sage_cluster.config.unexpanded import unexpanded_variables
 from sage_cluster.config.unread_hosts import unread_hosts
@@ -68,7 +68,7 @@ def check(path: Path, document: Document) -> Config:
     for entry in skipped:
         text = _skipped(path, document, entry)
         _warn_once(path, text, text)
-    return Config.model_validate(without(data, skipped)) if skipped else config
+    return Config.model_validate(without_skipped(data, skipped)) if skipped else config
 
 
 def check_strictly(path: Path, document: Document, config: Config) -> None:
@@ -98,7 +98,7 @@ def _skipped(path: Path, document: Document, entry: SkippedCommand) -> str:
     )
 
 
-def doubts(config: Config) -> Iterator[str]:
+def setting_warnings(config: Config) -> Iterator[str]:
     """Yield a warning for each valid but probably unintended setting, with its key, value and a fix."""
     head = config.head
     if head.dashboard and not is_loopback(head.dashboard_host) and not config.cluster.auth_token_path:
@@ -138,7 +138,7 @@ def dotted(key: Sequence[object]) -> str:
     return text.removeprefix(".")
 
 
-def shown(value: object) -> str:
+def format_value(value: object) -> str:
     """A value for an error's text, shortened."""
     text = repr(value) if isinstance(value, str | int | float | None) else reprlib.repr(value)
     return text if len(text) <= VALUE_CHARACTERS else f"{text[:VALUE_CHARACTERS]}..."
@@ -153,11 +153,11 @@ def _problem(path: Path, document: Document, key: tuple[Any, ...], item: Mapping
     if not key:
         return f"{place}: expected {expected}"
     if item["type"] == "missing":
-        return f"{place}: {dotted(key)} is missing in {shown(item['input'])}, expected {expected}"
-    return f"{place}: {dotted(key)} is {shown(item['input'])}, expected {expected}{_about_quotes(item)}"
+        return f"{place}: {dotted(key)} is missing in {format_value(item['input'])}, expected {expected}"
+    return f"{place}: {dotted(key)} is {format_value(item['input'])}, expected {expected}{_quoting_hint(item)}"
 
 
-def _about_quotes(item: Mapping[str, Any]) -> str:
+def _quoting_hint(item: Mapping[str, Any]) -> str:
     """Advice where quotes, or their absence, gave a value the wrong type."""
     value = item["input"]
     if item["type"] == "string_type":
@@ -179,8 +179,8 @@ def _field_description(key: KeyPath) -> str:
             description = "a mapping with host and port" if _model_in(annotation) else "text"
             continue
         if get_origin(annotation) is dict:
-            name_description, annotation = _described(get_args(annotation)[0]), get_args(annotation)[1]
-            description = _described(annotation) or "a mapping of keys and values"
+            name_description, annotation = _value_description(get_args(annotation)[0]), get_args(annotation)[1]
+            description = _value_description(annotation) or "a mapping of keys and values"
             continue
         model = _model_in(annotation)
         if model is None or part not in model.model_fields:
@@ -191,7 +191,7 @@ def _field_description(key: KeyPath) -> str:
     return description
 
 
-def _described(annotation: object) -> str:
+def _value_description(annotation: object) -> str:
     """The description in the annotation of a mapping's value."""
     notes = getattr(annotation, "__metadata__", ())
     return next((note.description for note in notes if isinstance(note, FieldInfo) and note.description), "")

@@ -17,34 +17,34 @@ from sage_cluster.config.schema import Config, HeadConfig, RemoteConfig
 
 Key = tuple[str, ...]
 MEMBER, GROUP, JOB, APPLICATION, SERVE = "member", "worker_groups", "job", "application", "serve"
-OF_HEAD = ("head", "recovery", "cluster")
-OF_WORKERS = ("worker", "remote", GROUP)
-OF_WORK = (JOB, APPLICATION, SERVE)
+HEAD_SECTIONS = ("head", "recovery", "cluster")
+WORKER_SECTIONS = ("worker", "remote", GROUP)
+WORK_SECTIONS = (JOB, APPLICATION, SERVE)
 TOKEN: Key = ("cluster", "auth_token_path")
 """Records only whether a token is required, because each operator has their own token path."""
 LEARNED = "is_learned"
 """Flags a worker whose login comes from the cluster's record alone."""
 
 _MAPPINGS = ("env", "resources", "labels")
-_NODE = NodeSettings.model_fields.keys() - {"user", "key_path"}
-_SHARED = {
+_NODE_KEYS = NodeSettings.model_fields.keys() - {"user", "key_path"}
+_SHARED_KEYS = {
     # A controller needs the head's address and directory to find the record at all.
     "head": HeadConfig.model_fields.keys() - {"user", "key_path", "host", "ssh_port", "temp_dir"},
-    "worker": _NODE,
+    "worker": _NODE_KEYS,
     "remote": set(RemoteConfig.model_fields),
     "recovery": {"keep_workers"},
     "cluster": {"auth_fallback", "keepalive", "python_version", "ray_version"},
 }
-_OF_MEMBER = {*_NODE, "host", "port", "user", "group"}
+_MEMBER_KEYS = {*_NODE_KEYS, "host", "port", "user", "group"}
 
 
 def definition_of(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: ANN401 - a Serve config, or None
     """The shared values of a configuration, without defaults."""
     values: dict[Key, Any] = {TOKEN: True} if config.cluster.auth_token_path else {}
-    for name, keys in _SHARED.items():
+    for name, keys in _SHARED_KEYS.items():
         values.update(_flat((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True)))
     for name, group in config.worker_groups.items():
-        values.update(_flat((GROUP, name), group.model_dump(include=_NODE, exclude_unset=True)))
+        values.update(_flat((GROUP, name), group.model_dump(include=_NODE_KEYS, exclude_unset=True)))
     values.update({(MEMBER, name): _shared(member) for name, member in _members(config).items()})
     for name, job in config.work.jobs.items():
         values[JOB, name] = job.definition
@@ -57,7 +57,8 @@ def definition_of(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: ANN401
 def work_in(values: Mapping[Key, Any]) -> dict[str, Any]:
     """The declared work of a definition. A value of None counts as absent."""
     jobs, applications, options = (
-        {key[1]: value for key, value in values.items() if key[0] == kind and value is not None} for kind in OF_WORK
+        {key[1]: value for key, value in values.items() if key[0] == kind and value is not None}
+        for kind in WORK_SECTIONS
     )
     return {"serve": {**options, "applications": [*applications.values()]} if applications else None, "jobs": jobs}
 
@@ -67,7 +68,7 @@ def overridden(config: Config, own: Mapping[Key, Any], changes: Mapping[Key, Any
 
     The changes come from nodes, so keys that are not shared are ignored. ``flags`` sets LEARNED on workers.
     """
-    data, members = _given(config), _members(config)
+    data, members = _explicit_settings(config), _members(config)
     logins = {_login(member) for member in members.values()}
     for key, value in changes.items():
         if key == TOKEN:
@@ -76,9 +77,9 @@ def overridden(config: Config, own: Mapping[Key, Any], changes: Mapping[Key, Any
             members.pop(key[1], None)
         elif key[0] == MEMBER and key[1] != config.head.host:
             members[key[1]] = {**_shared(value), "key_path": members.get(key[1], {}).get("key_path")}
-        elif key[1] in _SHARED.get(key[0], ()) or (key[0] == GROUP and key[2] in _NODE):
+        elif key[1] in _SHARED_KEYS.get(key[0], ()) or (key[0] == GROUP and key[2] in _NODE_KEYS):
             _set(data, key, value)
-    if any(key[0] in OF_WORK for key in changes):
+    if any(key[0] in WORK_SECTIONS for key in changes):
         data.setdefault("work", {}).update(work_in({**own, **changes}))
     data.get("ssh", {}).pop("workers", None)
     data["workers_ssh_hosts"] = []
@@ -105,15 +106,17 @@ def _members(config: Config) -> dict[str, dict[str, Any]]:
         for worker in group.hosts or ()
     }
     names = config.names_by_place
-    return {names[w.place]: {**groups.get(w.place, {}), **_given(w), "port": w.port} for w in config.workers}
+    return {
+        names[w.place]: {**groups.get(w.place, {}), **_explicit_settings(w), "port": w.port} for w in config.workers
+    }
 
 
-def _given(section: Section) -> dict[str, Any]:
+def _explicit_settings(section: Section) -> dict[str, Any]:
     return section.model_dump(mode="json", exclude_unset=True, exclude_none=True)
 
 
 def _shared(member: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in member.items() if key in _OF_MEMBER}
+    return {key: value for key, value in member.items() if key in _MEMBER_KEYS}
 
 
 def _login(member: Mapping[str, Any]) -> tuple[object, ...]:

@@ -13,7 +13,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from sage_cli.yaml_reader import CORRECT_THE_LINE, MAX_BYTES, YamlReader, short_tag
 from sage_cluster.config.typed import Scalar, as_typed
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
-from sage_cluster.state.writing import cannot
+from sage_cluster.state.writing import file_error
 
 __all__ = ["MAX_BYTES", "Document", "KeyPath", "parse", "parse_value", "read_text"]
 
@@ -59,7 +59,7 @@ def read_text(path: Path) -> str:
             fix="create one with 'sage-cluster config init', or point SAGE_CONFIG to another file",
         ) from error
     except OSError as error:
-        raise cannot("be opened" if error.filename else "be read", path, error) from error
+        raise file_error("be opened" if error.filename else "be read", path, error) from error
 
 
 def parse(path: Path, text: str, expected: str = "sections such as 'head:'") -> Document:

@@ -20,26 +20,26 @@ from sage_cli.yaml_typos import needs_quotes
 from sage_cluster.errors import ConfigError
 
 _MERGE = "tag:yaml.org,2002:merge"
-_WIDE = 1 << 30
+_UNLIMITED_WIDTH = 1 << 30
 
 
-def same(one: object, other: object) -> bool:
+def strictly_equal(one: object, other: object) -> bool:
     """Whether two plain values are equal in type too: 1 is not true."""
     if type(one) is not type(other):
         return False
     if isinstance(one, dict) and isinstance(other, dict):
-        return one.keys() == other.keys() and all(same(value, other[key]) for key, value in one.items())
+        return one.keys() == other.keys() and all(strictly_equal(value, other[key]) for key, value in one.items())
     if isinstance(one, list) and isinstance(other, list):
-        return len(one) == len(other) and all(map(same, one, other))
+        return len(one) == len(other) and all(map(strictly_equal, one, other))
     return one == other
 
 
-def plain(value: Any, path: Path) -> Any:  # noqa: ANN401 - any value that YAML can hold
+def to_plain_data(value: Any, path: Path) -> Any:  # noqa: ANN401 - any value that YAML can hold
     """Convert a value to plain dicts, lists and scalars, as if read from a file. Raises ConfigError."""
     if isinstance(value, Mapping):
-        return {key: plain(inner, path) for key, inner in value.items()}
+        return {key: to_plain_data(inner, path) for key, inner in value.items()}
     if isinstance(value, list | tuple):
-        return [plain(inner, path) for inner in value]
+        return [to_plain_data(inner, path) for inner in value]
     if isinstance(value, PurePath):
         return str(value)
     if value is None or type(value) in {str, bool, int, float, date, datetime}:
@@ -82,7 +82,7 @@ class _Editor:
         ``colon`` is the position after the key's colon; None for list items and the top level. ``in_flow`` means that
         the node is inside brackets, where a comma ends an unquoted string.
         """
-        if same(old, new):
+        if strictly_equal(old, new):
             return
         if isinstance(node, MappingNode) and isinstance(old, dict) and isinstance(new, dict):
             self._change_mapping(node, old, new, colon)
@@ -108,7 +108,7 @@ class _Editor:
         added = {
             name: value
             for name, value in new.items()
-            if name not in written and not (name in old and same(old[name], value))
+            if name not in written and not (name in old and strictly_equal(old[name], value))
         }
         if added and node.flow_style:
             self._insert_in_flow(node, spans, _flow(added)[1:-1])
@@ -125,7 +125,7 @@ class _Editor:
         # Keep the items that recur in the same order, and append the rest of the new list.
         kept, following = [], 0
         for was in old:
-            kept.append(following < len(new) and same(was, new[following]))
+            kept.append(following < len(new) and strictly_equal(was, new[following]))
             following += kept[-1]
         if not any(kept) and not (items == [] and node.flow_style):
             self._replace(node, new, colon)
@@ -236,13 +236,13 @@ def _name(key: Node, data: dict[Any, Any]) -> object:
 
 def _flow(value: object) -> str:
     text: str = yaml.dump(
-        [value], Dumper=_Dumper, default_flow_style=True, width=_WIDE, allow_unicode=True, sort_keys=False
+        [value], Dumper=_Dumper, default_flow_style=True, width=_UNLIMITED_WIDTH, allow_unicode=True, sort_keys=False
     )
     return text.strip()[1:-1]
 
 
 def _scalar(value: str, style: str | None) -> str:
-    text: str = yaml.dump(value, Dumper=_Dumper, default_style=style, width=_WIDE, allow_unicode=True)
+    text: str = yaml.dump(value, Dumper=_Dumper, default_style=style, width=_UNLIMITED_WIDTH, allow_unicode=True)
     return text.removesuffix("\n").removesuffix("\n...")
 
 
@@ -251,6 +251,6 @@ def _block(value: object, newline: str) -> str:
     if not isinstance(value, dict | list) or not value:
         return _flow(value)
     text: str = yaml.dump(
-        value, Dumper=_Dumper, default_flow_style=False, width=_WIDE, allow_unicode=True, sort_keys=False
+        value, Dumper=_Dumper, default_flow_style=False, width=_UNLIMITED_WIDTH, allow_unicode=True, sort_keys=False
     )
     return text.rstrip("\n").replace("\n", newline)

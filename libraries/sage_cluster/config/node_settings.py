@@ -9,7 +9,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_valida
 
 from sage_cluster.config import values
 
-WHERE_RAY_IS = frozenset({"conda_env", "python_path", "ray_command"})
+RAY_LOCATION_KEYS = frozenset({"conda_env", "python_path", "ray_command"})
 """Keys that locate Ray. The most specific level that sets any of them overrides all of them."""
 
 
@@ -20,7 +20,7 @@ class Section(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _without_empty_texts(cls, data: Any) -> Any:  # noqa: ANN401 - whatever the file has in this place
+    def _drop_empty_strings(cls, data: Any) -> Any:  # noqa: ANN401 - whatever the file has in this place
         return {key: value for key, value in data.items() if value != ""} if isinstance(data, dict) else data
 
 
@@ -39,7 +39,7 @@ class HealthCheck(Section):
     """Also require `nvidia-smi`, if it is installed, to list at least `num_gpus` devices."""
 
 
-_COMMAND_ALONE = BeforeValidator(lambda check: {"command": check} if isinstance(check, str) else check)
+_COMMAND_SHORTHAND = BeforeValidator(lambda check: {"command": check} if isinstance(check, str) else check)
 
 
 class NodeSettings(Section):
@@ -69,7 +69,9 @@ class NodeSettings(Section):
     """The `ray` executable, or `uv run ray`. Default: found in `conda_env`, next to `python_path`, or on PATH."""
     setup_commands: values.Commands = ()
     """Commands run in a bash login shell before Ray is located and run. Ray inherits `ulimit`, `umask` and `cd`."""
-    health_check: Annotated[HealthCheck | None, _COMMAND_ALONE, Field(description="a command or a health check")] = None
+    health_check: Annotated[
+        HealthCheck | None, _COMMAND_SHORTHAND, Field(description="a command or a health check")
+    ] = None
     """Command that must succeed before a start and periodically; a worker that fails it takes no work."""
     num_cpus: values.OptionalCpus = None
     """Number of CPUs that Ray may use. Default: all."""
@@ -95,7 +97,7 @@ def nearest(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any, str]]
     """Merge sections, given most specific first, into each setting's value and source."""
     found: dict[str, tuple[Any, str]] = {}
     for where, section in layers:
-        decided = WHERE_RAY_IS if WHERE_RAY_IS & found.keys() else frozenset()
+        decided = RAY_LOCATION_KEYS if RAY_LOCATION_KEYS & found.keys() else frozenset()
         explicit = section.model_fields_set - decided
         for key in (key for key in NodeSettings.model_fields if key in explicit):
             value = getattr(section, key)

@@ -36,7 +36,7 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.ray_arguments import (
     ALL_PORTS,
     CLIENT_PORT,
-    RAYS_PORTS,
+    RAY_PORTS,
     WORKER_PORT_LIST,
     WORKER_PORTS,
     argument,
@@ -81,7 +81,7 @@ FAST_KEEPALIVE = 10
 _MAY_BE_EMPTY = BeforeValidator(lambda value: {} if value is None else value)
 _MAY_BE_ANYTHING = BeforeValidator(lambda value: value if isinstance(value, dict) else {})
 # Checked together with other keys, also when it is a default.
-_ALSO_DEFAULT = Field(validate_default=True)
+_VALIDATE_DEFAULT = Field(validate_default=True)
 
 
 class _HeadServers(Section):
@@ -93,7 +93,7 @@ class _HeadServers(Section):
     """Port of Ray's GCS, which the workers connect to."""
     dashboard: Switch = True
     """Run the Ray dashboard."""
-    dashboard_port: Annotated[values.Port, _ALSO_DEFAULT] = 8265
+    dashboard_port: Annotated[values.Port, _VALIDATE_DEFAULT] = 8265
     """Port of the dashboard."""
     dashboard_host: values.Host = "127.0.0.1"
     """Address that the dashboard binds to. Anyone who can connect can run code; see `cluster.auth_token_path`."""
@@ -108,28 +108,28 @@ class HeadConfig(NodeSettings, _HeadServers):
     """Ray's temporary directory. `{user}` is the SSH user and `{name}` the node's name; a long one is shortened."""
     log_dir: values.Line = LOG_DIR
     """Directory for the logs of finished Ray sessions, with a subdirectory per node."""
-    ray_args: Annotated[values.Arguments, _ALSO_DEFAULT] = ()
+    ray_args: Annotated[values.Arguments, _VALIDATE_DEFAULT] = ()
     """Extra arguments for `ray start`."""
 
     @field_validator("dashboard_port")
     @classmethod
-    def _other_port(cls, port: int, info: ValidationInfo) -> int:
+    def _check_port_differs(cls, port: int, info: ValidationInfo) -> int:
         if info.data.get("dashboard") and port == info.data.get("head_port"):
             raise ValueError("a port other than head.head_port")
         return port
 
     @field_validator("temp_dir")
     @classmethod
-    def _room_for_dashboard(cls, temp_dir: str, info: ValidationInfo) -> str:
+    def _check_dashboard_socket_path(cls, temp_dir: str, info: ValidationInfo) -> str:
         return values.check_room_for_sockets(temp_dir, DASHBOARD_MODULE) if info.data.get("dashboard") else temp_dir
 
     @field_validator("ray_args")
     @classmethod
-    def _other_ports(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+    def _check_other_ports(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
         """Check for port conflicts: Ray refuses to run two of its servers on one port."""
         keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
         taken = {info.data[key]: f"head.{key}" for key in keys if key in info.data}
-        defaults = RAYS_PORTS | {CLIENT_PORT: info.data.get("ray_client_server_port") or RAYS_PORTS[CLIENT_PORT]}
+        defaults = RAY_PORTS | {CLIENT_PORT: info.data.get("ray_client_server_port") or RAY_PORTS[CLIENT_PORT]}
         for option in ALL_PORTS:
             port = given_port(arguments, option, defaults.get(option, 0))
             if port in taken:
@@ -441,7 +441,7 @@ class Config(Section):
         return name
 
     @model_validator(mode="after")
-    def _nodes_are_apart(self) -> Self:
+    def _check_nodes_are_distinct(self) -> Self:
         check_unique(self.workers)
         names = [self.head.host, *self.names_by_place.values()]
         twice = next((name for name, count in Counter(names).items() if count > 1), None)
@@ -457,7 +457,7 @@ class Config(Section):
         return self
 
     @model_validator(mode="after")
-    def _work_has_a_dashboard(self) -> Self:
+    def _require_dashboard_for_work(self) -> Self:
         if self.work.is_declared and not self.head.dashboard:
             raise ValueError("head.dashboard to be true: the section work needs Ray's Serve and Jobs APIs")
         return self

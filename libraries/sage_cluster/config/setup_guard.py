@@ -52,7 +52,7 @@ def skipped_commands(document: Document) -> list[SkippedCommand]:
     return skipped
 
 
-def without(data: Mapping[str, Any], skipped: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
+def without_skipped(data: Mapping[str, Any], skipped: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
     """A copy of a file's content in which each skipped entry is replaced by its kept parts."""
     kept = {entry.key: entry.kept for entry in skipped}
 

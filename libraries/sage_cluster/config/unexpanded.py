@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from sage_cluster.config.schema import Config
 
-FOR_A_SHELL = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
+SHELL_EXPANSION = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 
 
 def unexpanded_variables(config: Config) -> Iterator[str]:
@@ -18,7 +18,7 @@ def unexpanded_variables(config: Config) -> Iterator[str]:
         for node in nodes
         if node.expand_env is None
         for name, value in node.env.items()
-        if FOR_A_SHELL.search(value)
+        if SHELL_EXPANSION.search(value)
     )
     for name in dict.fromkeys(names):
         yield (

@@ -49,7 +49,7 @@ OWN_ARGUMENTS = {
     "--block": "start returns once Ray is running",
 }
 """The arguments of `ray start` that the managers set themselves."""
-OWN_WHERE_SET = {
+KEY_BY_RAY_OPTION = {
     "--num-cpus": "num_cpus",
     "--num-gpus": "num_gpus",
     "--memory": "memory",
@@ -58,7 +58,7 @@ OWN_WHERE_SET = {
     "--labels": "labels",
 }
 
-RAYS_RESOURCES = {
+BUILT_IN_RESOURCES = {
     "CPU": "num_cpus",
     "GPU": "num_gpus",
     "memory": "memory",
@@ -108,7 +108,7 @@ def check_room_for_sockets(temp_dir: str, longest: str) -> str:
 
 def check_arguments(arguments: tuple[str, ...], beside: Mapping[str, object]) -> tuple[str, ...]:
     """Return the arguments of `ray start`; raise ValueError if the managers or a key in ``beside`` already set one."""
-    set_here = {option: key for option, key in OWN_WHERE_SET.items() if beside.get(key) not in (None, {})}
+    set_here = {option: key for option, key in KEY_BY_RAY_OPTION.items() if beside.get(key) not in (None, {})}
     own = OWN_ARGUMENTS | {option: f"{key} beside it sets it" for option, key in set_here.items()}
     for option, reason in own.items():
         if argument(arguments, option) is not None:
@@ -117,7 +117,7 @@ def check_arguments(arguments: tuple[str, ...], beside: Mapping[str, object]) ->
 
 
 def _check_resources(resources: dict[str, float]) -> dict[str, float]:
-    for name, key in RAYS_RESOURCES.items():
+    for name, key in BUILT_IN_RESOURCES.items():
         if name in resources:
             raise ValueError(f"no {name}, which is Ray's own: set {key} beside it")
     return resources

@@ -21,7 +21,7 @@ from sage_cluster.coordination.unfinished import first_attempt, with_begun, with
 from sage_cluster.coordination.witnesses import Rounds, entries_in, latest_lease, witnesses_of
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.spec import RayNode, marking
+from sage_cluster.nodes.spec import RayNode, with_member_mark
 from sage_cluster.on_node.intent import NODE, STOPPED, merged, packed
 from sage_cluster.on_node.protocol import LeaseHolder, Record
 from sage_cluster.operation import Kind, Operation, kind_of
@@ -30,11 +30,11 @@ from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.watchdog import within
 from sage_cluster.waiting import Deadline
 
-AFTER_A_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
+KINDS_ALLOWED_AFTER_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 """Operations still allowed when the configured head has been replaced. A repair then finds no wanted node."""
 RETRY_SECONDS = 0.5
 SLOW_SECONDS = 1.5
-TRIES_AFTER_A_TIE = 4
+MAX_TIE_RETRIES = 4
 """Attempts after a tie, in which two controllers each get some of the witnesses and both back off."""
 log = logging.getLogger(__name__)
 
@@ -113,7 +113,9 @@ class Coordinator:
         if (lease := self._lease) and lease.operation.applies_edits:
             proposal = Proposal(self.config, lease.operation)
             if offer := proposal.offer():
-                self.read_records(lease.config, [marking(n, lease.config.head.host) for n in proposal.edited_workers()])
+                self.read_records(
+                    lease.config, [with_member_mark(n, lease.config.head.host) for n in proposal.edited_workers()]
+                )
                 self.define(offer)
         self.list_as_unfinished({})
 
@@ -229,13 +231,13 @@ class Coordinator:
         self._lease, self._lost = (lease := self.new_lease(OPERATION, operation, config)), ""
         lease.clock = earliest
         with within(SLOW_SECONDS, lambda: self._report("cluster", "taking the lease")):
-            self._take(lease, wait)
-        if operation.kind not in AFTER_A_MOVE:
+            self._acquire(lease, wait)
+        if operation.kind not in KINDS_ALLOWED_AFTER_MOVE:
             self.check_head()
         if self.is_repairing and (reason := self._why_not_repair(lease)):
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
         self._ended = threading.Event()
-        threading.Thread(target=self._keep, args=(lease, self._ended), name="lease", daemon=True).start()
+        threading.Thread(target=self._keep_renewing, args=(lease, self._ended), name="lease", daemon=True).start()
 
     def _list_at_release(self, unfinished: str) -> None:
         if (lease := self._lease) and lease.operation.arguments and not self._lost:
@@ -248,15 +250,15 @@ class Coordinator:
             with suppress(SageError):  # such as a state file that became unusable; the lease expires
                 lease.release()
 
-    def _take(self, lease: Lease, wait: float) -> None:
+    def _acquire(self, lease: Lease, wait: float) -> None:
         deadline, ties, awaited = Deadline(wait), 0, ""
         while rival := lease.take(waits=not self.is_repairing):
             is_tie = any(record["outcome"] == "released" for record in lease.records.values())
             ties += is_tie
             if rival["id"] != awaited and kind_of(rival) is Kind.REPAIR and not self.is_repairing:
                 deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # a repair yields
-            if deadline.passed() and not (is_tie and ties <= TRIES_AFTER_A_TIE):
-                raise _busy(lease, rival)
+            if deadline.passed() and not (is_tie and ties <= MAX_TIE_RETRIES):
+                raise _busy_error(lease, rival)
             if rival["id"] != awaited and not deadline.passed():
                 self._report("cluster", f"waiting for '{rival['operation']}' by {describe(rival)}")
             awaited = rival["id"]
@@ -271,7 +273,7 @@ class Coordinator:
             return "most witnesses are silent, and may know of a stop"
         return "repairs are paused" if self.intent.value(PAUSED) else ""
 
-    def _keep(self, lease: Lease, ended: threading.Event) -> None:
+    def _keep_renewing(self, lease: Lease, ended: threading.Event) -> None:
         while not ended.wait(lease.period):
             try:
                 self._renew(lease, awaits_all=True)
@@ -292,7 +294,7 @@ class Coordinator:
             self.give_way()
 
 
-def _busy(lease: Lease, rival: LeaseHolder) -> ClusterBusyError:
+def _busy_error(lease: Lease, rival: LeaseHolder) -> ClusterBusyError:
     return ClusterBusyError(
         f"cannot {lease.holder['operation']}: the cluster is busy with '{rival['operation']}' by {describe(rival)} "
         f"since {rival['since']}",

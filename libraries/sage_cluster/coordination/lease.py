@@ -23,7 +23,7 @@ from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.intent import merged, packed
 from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
 from sage_cluster.operation import Operation
-from sage_cluster.state.holder import myself, start_of
+from sage_cluster.state.holder import current_holder, start_of
 
 OPERATION = "operation"
 SUPERVISOR = "supervisor"
@@ -87,7 +87,7 @@ class Lease:
             "controller": controller_of(shared.path),
             "machine": this_machine(),
             "user": this_user(),
-            **myself(operation),
+            **current_holder(operation),
         }
         self.clock = 0
         """Logical clock, by default from wall time. Once the lease is taken, it exceeds all earlier clocks."""
@@ -132,14 +132,14 @@ class Lease:
             self._is_released = False
             self.clock = max(self.clock or time.time_ns() // 1_000_000, self._known_clock() + 1)
             self._ask(waits=waits)
-            if (rival := self._rival()) and has_ended(rival):
+            if (rival := self._competing_holder()) and has_ended(rival):
                 self._ask(replaces=rival["id"])
             self._granted = self._with_outcome("taken", "kept")
-            if rival := self._rival():
+            if rival := self._competing_holder():
                 if self._granted:
                     self.release()
                 return rival
-            seen = max([self._known_clock(), *(r["leases"][self._name]["clock"] for r in self._granting())])
+            seen = max([self._known_clock(), *(r["leases"][self._name]["clock"] for r in self._granting_records())])
             if seen >= self.clock:  # another controller's clock is ahead
                 self.clock = seen + 1
                 self._ask(awaited=self._granted)
@@ -208,7 +208,7 @@ class Lease:
                 return [node for node in witnesses_of(config) if node.name not in known]
         return []
 
-    def _granting(self) -> list[Record]:
+    def _granting_records(self) -> list[Record]:
         return [
             record for name, record in self.records.items() if name in self._granted and self._name in record["leases"]
         ]
@@ -219,7 +219,7 @@ class Lease:
     def _with_outcome(self, *outcomes: str) -> set[str]:
         return {name for name, record in self.records.items() if record["outcome"] in outcomes}
 
-    def _rival(self) -> LeaseHolder | None:
+    def _competing_holder(self) -> LeaseHolder | None:
         refusing = (self.records[name]["leases"].get(self._name) for name in sorted(self._with_outcome("refused")))
         return next((lease["holder"] for lease in refusing if lease), None)
 

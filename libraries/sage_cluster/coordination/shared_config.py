@@ -13,7 +13,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from sage_cluster.config import environment
-from sage_cluster.config.definition import MEMBER, OF_WORK, Key, definition_of, describe, overridden
+from sage_cluster.config.definition import MEMBER, WORK_SECTIONS, Key, definition_of, describe, overridden
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
@@ -210,7 +210,7 @@ class SharedConfig:
         try:
             serve = read_serve_config(self.path, serve) if isinstance(serve, str) else serve
         except ConfigError:  # reported by whatever applies the work; a stop must not depend on it
-            recorded, serve = {key: entry for key, entry in recorded.items() if key[0] not in OF_WORK}, None
+            recorded, serve = {key: entry for key, entry in recorded.items() if key[0] not in WORK_SECTIONS}, None
         for file in files:
             with suppress(OSError):
                 saved = max(saved, file.stat().st_mtime_ns // 1_000_000)

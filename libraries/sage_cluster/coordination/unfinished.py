@@ -11,7 +11,7 @@ from sage_cluster.coordination.intent import UNFINISHED, Intent
 from sage_cluster.coordination.lease import this_author
 from sage_cluster.operation import Kind, Operation
 
-KEPT = 10
+MAX_ENTRIES = 10
 SUPERSEDED = {
     Kind.CLUSTER: (Kind.CLUSTER, Kind.NODES, Kind.SCALE, Kind.MOVE),
     Kind.MOVE: (Kind.MOVE,),
@@ -49,7 +49,7 @@ def first_attempt(intent: Intent, operation: Operation) -> Unfinished | None:
 def with_begun(intent: Intent, operation: Operation, clock: int) -> str:
     """The value of UNFINISHED while this operation runs."""
     new = [] if first_attempt(intent, operation) else [(operation.kind, operation.command, this_author(), clock)]
-    return json.dumps([*unfinished_in(intent), *new][-KEPT:])
+    return json.dumps([*unfinished_in(intent), *new][-MAX_ENTRIES:])
 
 
 def with_ended(intent: Intent, operation: Operation) -> str:

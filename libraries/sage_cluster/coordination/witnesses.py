@@ -15,7 +15,7 @@ from sage_cluster.errors import SageError
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.on_node.intent import merged, unpacked
 from sage_cluster.on_node.protocol import LeaseState, Record
-from sage_cluster.waiting import HEED_SECONDS, Deadline
+from sage_cluster.waiting import SIGNAL_POLL_SECONDS, Deadline
 
 WORKERS = 2
 GRACE_SECONDS = 0.3
@@ -72,7 +72,7 @@ class Rounds:
         records: dict[str, Record] = {}
         while pending and not deadline.passed():
             try:
-                node, record = answers.get(timeout=min(HEED_SECONDS, deadline.left()))
+                node, record = answers.get(timeout=min(SIGNAL_POLL_SECONDS, deadline.left()))
             except queue.Empty:
                 continue
             pending.discard(node.name)

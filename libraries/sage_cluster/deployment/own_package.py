@@ -14,7 +14,7 @@ import sage_cli
 import sage_cluster
 from sage_cluster.config.schema import DeployConfig
 from sage_cluster.deployment.package import Package, make_package
-from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.deployment.platform import NodePlatform, normalize_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.wheel import PackageFile, Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
@@ -62,11 +62,16 @@ def own_package(platform: NodePlatform, settings: DeployConfig) -> Package:
 def own_wheels(platform: NodePlatform, settings: DeployConfig) -> list[Path]:
     """The dependencies' wheels: none if all are installed, else all, so that Ray's own versions do not matter."""
     declared = {
-        normal(one.name): one for one in map(Requirement, requires(sage_cli.DISTRIBUTION) or ()) if not one.marker
+        normalize_name(one.name): one
+        for one in map(Requirement, requires(sage_cli.DISTRIBUTION) or ())
+        if not one.marker
     }
     needed = [declared.get(name) or Requirement(name) for name in sorted(NEEDED)]  # a checkout's metadata may be old
     installed = dict(platform.installed)
-    if all(normal(one.name) in installed and one.specifier.contains(installed[normal(one.name)]) for one in needed):
+    if all(
+        normalize_name(one.name) in installed and one.specifier.contains(installed[normalize_name(one.name)])
+        for one in needed
+    ):
         return []
     cache = WheelCache(Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None)
     return cache.needed_by(None, replace(platform, installed=()), Requirements(tuple(map(str, needed))))

@@ -31,7 +31,7 @@ class NodePlatform:
     @classmethod
     def of(cls, facts: Facts) -> NodePlatform:
         """Build the platform from the result of `sage_cluster.on_node.deploy.facts`."""
-        installed = {normal(name): version for name, version in facts["installed"]}
+        installed = {normalize_name(name): version for name, version in facts["installed"]}
         return cls(
             facts["python"], facts["implementation"], facts["machine"], facts["libc"], tuple(sorted(installed.items()))
         )
@@ -95,6 +95,6 @@ def check_versions(node: str, here: NodePlatform, head: str, there: NodePlatform
             )
 
 
-def normal(name: str) -> str:
+def normalize_name(name: str) -> str:
     """Normalise a distribution's name by the packaging rules."""
     return re.sub(r"[-_.]+", "-", name).lower()

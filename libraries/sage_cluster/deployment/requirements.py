@@ -21,7 +21,7 @@ _OWN_PROJECT = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
 _INCLUDE = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
 _INDEX_OPTION = re.compile(r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*")
 _FIND_LINKS = re.compile(r"(?:-f|--find-links)[ =]*(.+)")
-_NOT_PART_OF_IT = re.compile(r"(^|\s)#.*|\s--hash[ =]\S+")
+_COMMENT_OR_HASH = re.compile(r"(^|\s)#.*|\s--hash[ =]\S+")
 
 
 @dataclass(frozen=True)
@@ -107,7 +107,7 @@ def _lines(path: Path) -> Iterator[tuple[int, str]]:
     for number, line in enumerate([*text.splitlines(), ""], start=1):
         joined += line.removesuffix("\\")
         if not line.endswith("\\"):
-            if content := _NOT_PART_OF_IT.sub("", joined).strip():
+            if content := _COMMENT_OR_HASH.sub("", joined).strip():
                 yield number, content
             joined = ""
 

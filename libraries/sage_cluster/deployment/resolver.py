@@ -14,7 +14,7 @@ from urllib.parse import unquote, urlsplit
 from packaging.requirements import Requirement
 from packaging.version import VERSION_PATTERN
 
-from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.deployment.platform import NodePlatform, normalize_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.tools import pip_settings, run_tool
 from sage_cluster.errors import DeploymentError
@@ -54,11 +54,11 @@ def resolve(
         settings[key] = f"{settings.get(key, '')} {value}".strip() if is_list else value
     # These come from a node, which must not smuggle an option or a URL into the file.
     installed = {name: one for name, one in platform.installed if _NAME.fullmatch(name) and _VERSION.fullmatch(one)}
-    with_extras = {normal(one.name) for one in map(Requirement, wanted.specifiers) if one.extras}
+    with_extras = {normalize_name(one.name) for one in map(Requirement, wanted.specifiers) if one.extras}
     with tempfile.TemporaryDirectory(prefix="sage-resolve-") as scratch:
         listed, fixed = Path(scratch, "requirements.txt"), Path(scratch, "constraints.txt")
         write_lines(listed, [*_index_options(settings), f"-c {fixed.name}", *wanted.specifiers])
-        argv = [*COMPILE, *platform.uv_options(), *["--prerelease=allow"] * _is_on(settings, "pre"), str(listed)]
+        argv = [*COMPILE, *platform.uv_options(), *["--prerelease=allow"] * _is_enabled(settings, "pre"), str(listed)]
         while True:
             # Only the index knows a package's extras; it has torch 2.1.0 where a node has 2.1.0+cu118.
             pins = [
@@ -84,13 +84,13 @@ def write_lines(path: Path, lines: Iterable[str]) -> None:
     path.write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
 
 
-def _is_on(settings: Mapping[str, str], key: str) -> bool:
+def _is_enabled(settings: Mapping[str, str], key: str) -> bool:
     return settings.get(key, "").lower() in {"1", "true", "yes", "on"}
 
 
 def _index_options(settings: Mapping[str, str]) -> list[str]:
     """Lines for a requirements file, where passwords stay off the command line."""
-    is_offline = _is_on(settings, "no-index")
+    is_offline = _is_enabled(settings, "no-index")
     keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")
     options = [f"--{key} {place}" for key in keys for place in settings.get(key, "").split() if _may_exist(place)]
     return ["--no-index"] * is_offline + options

@@ -200,7 +200,7 @@ class NodeSession(Generic[Answer]):
         if not self._unsent:
             return
         if self._deadline.passed():
-            raise self._late()
+            raise self._timeout_error()
         data, self._unsent = bytes(self._unsent), bytearray()
         try:
             self._stream.send(data)
@@ -221,7 +221,7 @@ class NodeSession(Generic[Answer]):
                 fix="check that the node is up and reachable, then try again: what arrived is kept",
             )
         elif self._deadline.passed():
-            raise self._late()
+            raise self._timeout_error()
         for line in lines:
             if (answer := find_answer(line, self._answer_nonce)) is not None:
                 self._answer = answer_of(self._command, answer, self._node.name)
@@ -243,7 +243,7 @@ class NodeSession(Generic[Answer]):
             except ConnectionLostError:
                 return
 
-    def _late(self) -> CommandTimeoutError:
+    def _timeout_error(self) -> CommandTimeoutError:
         return CommandTimeoutError(
             f"the deployment did not end within {self._timeout:g} s",
             where=self._node.name,

@@ -33,7 +33,7 @@ PRIVATE_KEY = "contains a private key"
 ACCESS_TOKEN = "contains an access token"  # noqa: S105 - a reason, not a token
 UNREADABLE = "cannot be read"
 RAY_IGNORED = "excluded by .rayignore or excludes"
-OF_CLUSTER = "the cluster's configuration or state"
+CLUSTER_FILE = "the cluster's configuration or state"
 CLUSTER_TOKEN = "contains a cluster's token"  # noqa: S105 - a reason, not a token
 PERSONAL = "hidden file of the home directory"
 MAX_BYTES = 500 * 1024**2
@@ -198,7 +198,7 @@ class _Scan:
         for path in sorted(directory.iterdir()):
             is_directory = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises for a link into a closed directory
             pattern = ray.match(path, is_directory=is_directory)
-            is_named = _spells_out(pattern, path.name)
+            is_named = _names_explicitly(pattern, path.name)
             if is_directory and path.is_symlink():
                 is_directory = is_named and not any(p.resolve().is_relative_to(path.resolve()) for p in path.parents)
             name = inside + path.name + "/" * is_directory
@@ -241,7 +241,7 @@ class _Scan:
         if pattern and not pattern.startswith("!"):
             return RAY_IGNORED
         if path in self._secrets.paths:
-            return OF_CLUSTER
+            return CLUSTER_FILE
         is_unwanted_data = not (self._selection.keeps_data or pattern) and is_data(name)
         if is_unwanted_data or self._is_denied(name):
             return DENIED_REASON
@@ -258,7 +258,7 @@ class _Scan:
         return is_never_packaged(f"included/{path.name}/" if parent and is_never_packaged(parent) else name)
 
 
-def _spells_out(pattern: str, name: str) -> bool:
+def _names_explicitly(pattern: str, name: str) -> bool:
     """Whether a pattern asks for this very name. ``!.env`` and ``!*.pem`` do; ``!config/`` and ``!*.json`` do not."""
     last = pattern[1:].rstrip("/").rpartition("/")[2]
     return pattern.startswith("!") and (last == name or (fnmatchcase(name, last) and is_never_packaged(last)))

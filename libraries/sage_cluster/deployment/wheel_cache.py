@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.deployment.platform import NodePlatform, normalize_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.resolver import FIX, resolve, write_lines
 from sage_cluster.deployment.source_tree import SourceTree
@@ -23,7 +23,7 @@ from sage_cluster.deployment.wheel import Wheel
 from sage_cluster.errors import DeploymentError
 
 KEPT_ENTRIES = 20
-NOTHING = Requirements()
+NO_REQUIREMENTS = Requirements()
 
 
 class WheelCache:
@@ -33,7 +33,7 @@ class WheelCache:
     """
 
     def __init__(self, directory: Path, wheels: Path | None = None, replaceable: Sequence[str] = ()) -> None:
-        self._replaceable = set(map(normal, replaceable)) - {"ray"}
+        self._replaceable = set(map(normalize_name, replaceable)) - {"ray"}
         self._directory = directory
         self._wheels = wheels
         if wheels and not wheels.is_dir():
@@ -65,19 +65,21 @@ class WheelCache:
             )
         return wheels[0]
 
-    def needed_by(self, wheel: Wheel | None, platform: NodePlatform, more: Requirements = NOTHING) -> list[Path]:
+    def needed_by(
+        self, wheel: Wheel | None, platform: NodePlatform, more: Requirements = NO_REQUIREMENTS
+    ) -> list[Path]:
         """The wheels that a wheel and ``more`` need on a platform, beyond those installed. Raises DeploymentError.
 
         Installed packages stay unchanged, since Ray runs with them: a project that needs another version is refused
         here, rather than breaking Ray on the node. The result is cached while the requirements stay the same.
         """
-        project = normal(wheel.name) if wheel else ""
+        project = normalize_name(wheel.name) if wheel else ""
         kept = tuple(one for one in platform.installed if one[0] not in {*self._replaceable, project})
         platform = replace(platform, installed=kept)
         wanted = f"{wheel.name}{wheel.requires}" if wheel else ""
         wanted += str(more) if more.specifiers else ""
         # The key names the resolver, because earlier releases cached results for the controller's platform.
-        key = hashlib.sha256(f"uv{wanted}{platform}{self._offered()}".encode()).hexdigest()
+        key = hashlib.sha256(f"uv{wanted}{platform}{self._local_wheel_stats()}".encode()).hexdigest()
 
         def fetch(directory: Path) -> None:
             own = [f"{project} @ {wheel.path.absolute().as_uri()}"] if wheel else []
@@ -118,7 +120,7 @@ class WheelCache:
             shutil.rmtree(old, ignore_errors=True)
         return place
 
-    def _offered(self) -> str:
+    def _local_wheel_stats(self) -> str:
         """The name, size and mtime of each local wheel. They are part of the cache key, as they affect the result."""
         if not self._wheels:
             return ""

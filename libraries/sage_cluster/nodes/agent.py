@@ -23,7 +23,7 @@ from sage_cluster.nodes.answers import (
     find_answer,
     messages_to,
     new_nonce,
-    shown,
+    output_excerpt,
 )
 from sage_cluster.nodes.clock import warns_of_skew
 from sage_cluster.nodes.fingerprint import fingerprint
@@ -31,7 +31,7 @@ from sage_cluster.nodes.program import ANSWER, NO_PYTHON, command_line
 from sage_cluster.nodes.prompted import PromptedCall
 from sage_cluster.nodes.spec import RayNode, check_seconds
 from sage_cluster.on_node import private_input, protocol, ray_view
-from sage_cluster.on_node.authentication import NONE_YET, client_environ
+from sage_cluster.on_node.authentication import DRY_RUN_PLACEHOLDER, client_environ
 from sage_cluster.on_node.held_start import held_start
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
@@ -47,13 +47,13 @@ from sage_cluster.state.auth_token import read, read_or_make
 Spec = TypeVar("Spec", bound=protocol.NodeSpec)
 Answer = TypeVar("Answer")
 log = logging.getLogger(__name__)
-ASKED_AT_ONCE = 250
+MAX_RAYLETS_PER_QUERY = 250
 """Maximum raylets per command. Each takes 200 to 300 bytes of one shell argument, which Linux limits to 128 KiB."""
 SILENT_HEARTBEATS = 10
 SILENCE_SECONDS = 20.0
 """A watch ends when its controller is silent for this long, and for at least SILENT_HEARTBEATS heartbeats."""
-REPEATED = f"{ANSWER}{new_nonce()}"
-KEPT_SECONDS = 3.0
+REPEATED_PROBE_FRAME = f"{ANSWER}{new_nonce()}"
+PROBE_IDLE_SECONDS = 3.0
 """Idle timeout of the Python process that a node keeps running for repeated probes."""
 
 
@@ -121,7 +121,7 @@ class RayNodes:
         """Plan a start. Nothing is changed, and no token is made."""
         timeout = node.spec["answer_timeout"]
         spec = self._start_spec(node, request, timeout)
-        token = (read(Path(node.auth_token_path)) or NONE_YET) if node.auth_token_path else ""
+        token = (read(Path(node.auth_token_path)) or DRY_RUN_PLACEHOLDER) if node.auth_token_path else ""
         return self._call_with_env(node, plan_start, spec, 3 * timeout + check_seconds(spec), token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
@@ -160,11 +160,15 @@ class RayNodes:
         """The node's own view of itself, optionally with its ``versions``."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
         if not versions:
-            again: protocol.RepeatedProbeSpec = {**spec, "message_frame": REPEATED, "silence": KEPT_SECONDS}
+            again: protocol.RepeatedProbeSpec = {
+                **spec,
+                "message_frame": REPEATED_PROBE_FRAME,
+                "silence": PROBE_IDLE_SECONDS,
+            }
             argv = command_line(node.spec["pythons"], probe_repeatedly, again, "")
-            if line := self._pool.ask_again(node.target, argv, REPEATED):
-                answer = line.partition(REPEATED)[2]
-                log.debug("%s: probe answered again: %s", node.name, shown(answer))
+            if line := self._pool.ask_again(node.target, argv, REPEATED_PROBE_FRAME):
+                answer = line.partition(REPEATED_PROBE_FRAME)[2]
+                log.debug("%s: probe answered again: %s", node.name, output_excerpt(answer))
                 return answer_of(probe, answer, node.name)
         return self._call(node, probe, spec, node.spec["answer_timeout"])
 
@@ -178,8 +182,8 @@ class RayNodes:
         """
         nodes: list[protocol.RayRow] = []
         blocked: dict[str, str] = {}
-        for begin in range(0, len(joined) or 1, ASKED_AT_ONCE):
-            part = joined[begin : begin + ASKED_AT_ONCE]
+        for begin in range(0, len(joined) or 1, MAX_RAYLETS_PER_QUERY):
+            part = joined[begin : begin + MAX_RAYLETS_PER_QUERY]
             spec: protocol.RayViewSpec = {
                 **head.spec,
                 "address": address,
@@ -347,7 +351,9 @@ class RayNodes:
         log.debug("%s: %s", node.name, command.__name__)
         done = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
         answer = find_answer(done.stdout, nonce)
-        logged = "the record" if command.__name__ == exchange.__name__ else shown(answer or "nothing")  # it has secrets
+        logged = (
+            "the record" if command.__name__ == exchange.__name__ else output_excerpt(answer or "nothing")
+        )  # it has secrets
         log.debug("%s: %s answered after %.2f s: %s", node.name, command.__name__, done.elapsed, logged)
         if answer is not None:
             return answer_of(command, answer, node.name)
@@ -358,7 +364,7 @@ class RayNodes:
                 fix="'sage-cluster start' installs one if cluster.python_version and cluster.ray_version are set; "
                 "for the node's own, set python_path or ray_command",
             )
-        output = printable(done.stderr.strip()[-2000:]) or shown(done.stdout)
+        output = printable(done.stderr.strip()[-2000:]) or output_excerpt(done.stdout)
         if advice := limit_advice(output):
             raise NodeError(
                 f"the node has run out of a resource: {output}", where=node.name, fix=f"{advice}; then try again"

@@ -85,7 +85,7 @@ def checked(kind: Any, text: str, where: str) -> Any:  # noqa: ANN401 - a TypedD
         last = error.errors(include_url=False, include_input=False, include_context=False)[-1]
         place = ".".join(map(str, last["loc"]))
         raise NodeError(
-            f"the node's answer is invalid: {place or 'JSON'}: {last['msg']}; it begins: {shown(text)}",
+            f"the node's answer is invalid: {place or 'JSON'}: {last['msg']}; it begins: {output_excerpt(text)}",
             where=where,
             fix="check which program python_path runs there, then try again",
         ) from error
@@ -101,7 +101,7 @@ def _printable(value: Any) -> Any:  # noqa: ANN401 - whatever is in an answer
     return type(value)(map(_printable, value)) if isinstance(value, list | tuple) else value
 
 
-def shown(text: str) -> str:
+def output_excerpt(text: str) -> str:
     """The beginning of a node's output, with control characters escaped."""
     return ascii(text[:SHOWN_CHARACTERS])
 
@@ -133,7 +133,7 @@ class WatchStream:
 
         Output of login scripts is skipped. Raises ConnectionLostError at the end, NodeError for a wrong message.
         """
-        while self._stream.has_news():
+        while self._stream.is_readable():
             for line in self._stream.lines(0):
                 text = find_answer(line, self._nonce)
                 if text is None:

@@ -9,17 +9,17 @@ from typing import Any
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.protocol import Started
 
-OF_EVERY_NODE = (
+NODE_KEYS = (
     *("ray_command", "python_path", "conda_env", "setup_commands", "bind_host", "ray_args", "env"),
     *("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels"),
 )
-OF_THE_HEAD = ("head_port", "ray_client_server_port", "dashboard", "dashboard_host", "dashboard_port")
+HEAD_KEYS = ("head_port", "ray_client_server_port", "dashboard", "dashboard_host", "dashboard_port")
 
 
 def fingerprint(node: RayNode) -> str:
     """Hash each setting to 16 bits: enough to notice a change, too few to reveal a secret in ``env``."""
     spec: Any = node.spec
-    settings = {key: spec[key] for key in (*OF_EVERY_NODE, *(OF_THE_HEAD if node.role == "head" else ()))}
+    settings = {key: spec[key] for key in (*NODE_KEYS, *(HEAD_KEYS if node.role == "head" else ()))}
     settings |= {"keep_workers": spec["gcs_storage"], "auth_token_path": node.auth_token_path is not None}
     if node.role == "head":
         settings["keepalive"] = spec.get("keepalive")

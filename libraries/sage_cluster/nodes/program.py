@@ -44,7 +44,7 @@ main, command = sys.modules[{entry!r}], getattr(sys.modules[{command!r}], sys.ar
 main.send(main.run(command, sys.argv[2]), {answer!r} + sys.argv[3])
 """
 """The loader compiles each module on first import, so unused modules cost no time."""
-OLDEST = (3, 9)
+MIN_PYTHON = (3, 9)
 """The oldest Python that the modules of `sage_cluster.on_node` run on: str.removeprefix is new in it."""
 UNPACK = (
     "import binascii,json,sys,zlib;"
@@ -63,7 +63,7 @@ RUN = (
     f'done; echo "{NO_PYTHON}: $*" >&2; exit 127'
 )
 """A `sh` script that runs the program with the first Python that exists."""
-DIFFERS = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
+SHELL_SAFE_ESCAPES = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 """JSON escapes for characters that some shells interpret even in single quotes."""
 
 
@@ -75,7 +75,7 @@ def command_line(
     The specification's ``env`` is left out: it may hold secrets.
     """
     specification = json.dumps({**spec, "env": {}} if "env" in spec else spec)
-    for character, escaped in DIFFERS.items():
+    for character, escaped in SHELL_SAFE_ESCAPES.items():
         specification = specification.replace(character, escaped)
     return ["sh", "-c", RUN, "sh", program(command.__module__), command.__name__, specification, nonce, *pythons]
 
@@ -90,10 +90,10 @@ def program(command: str) -> str:
     text = LOADER.format(sources=sources | dict.fromkeys(packages, ""), command=command, entry=ENTRY, answer=ANSWER)
     return UNPACK.format(
         packed=json.dumps(b64encode(zlib.compress(text.encode())).decode()),
-        oldest=OLDEST,
+        oldest=MIN_PYTHON,
         answer=json.dumps(ANSWER),
         kind=json.dumps("PythonTooOldError"),
-        problem=json.dumps(TOO_OLD.format(*OLDEST)),
+        problem=json.dumps(TOO_OLD.format(*MIN_PYTHON)),
     )
 
 

@@ -50,7 +50,7 @@ def head_at(config: Config, host: str, port: int) -> RayNode:
     return head_node(config.model_copy(update={"head": head}))
 
 
-def marking(node: RayNode, head: str) -> RayNode:
+def with_member_mark(node: RayNode, head: str) -> RayNode:
     """A copy of a node whose requests also mark its machine as a member of this head's cluster."""
     return replace(node, spec={**node.spec, "next_cluster": head})
 

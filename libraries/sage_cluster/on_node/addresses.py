@@ -23,7 +23,7 @@ LOOP_SECONDS = 1.0
 def address_here(spec: StartSpec) -> str:
     """The address at which other nodes reach this one. Raises StartError for a wrong bind_host, or without a route."""
     address = _head_address(spec) if spec["role"] == "head" else _worker_address(spec)
-    if spec["bind_host"] and not leads_here(spec, address):
+    if spec["bind_host"] and not routes_to_this_machine(spec, address):
         raise StartError(
             f"{spec['role']}.bind_host '{spec['bind_host']}' is {address}, which is not an address of this machine; "
             "set it to one that 'ip -br address' shows there, or remove it"
@@ -47,7 +47,7 @@ def check_route_to_head(spec: StartSpec) -> None:
     gcs = ports.with_port(spec["head_host"], spec["head_port"])
     if problem := ports.can_connect(spec["head_host"], spec["head_port"], ports.CONNECT_SECONDS):
         raise _unreachable(gcs, problem)
-    problem = ports.blocked(spec["head_raylet"], _towards_head(spec)) if spec["head_raylet"] else ""
+    problem = ports.blocked(spec["head_raylet"], _source_address_for_head(spec)) if spec["head_raylet"] else ""
     if problem:
         raise StartError(problem)
 
@@ -78,7 +78,7 @@ def is_local(address: str) -> bool:
     return False
 
 
-def leads_here(spec: StartSpec, address: str) -> bool:
+def routes_to_this_machine(spec: StartSpec, address: str) -> bool:
     """Whether connections to an address arrive at this machine, directly or through NAT."""
     if is_local(address):
         return True
@@ -98,7 +98,7 @@ def _family(address: str) -> socket.AddressFamily:
 def _resolved(host: str) -> str:
     """The address of a host; empty if it has none that other machines could use, such as 127.0.1.1."""
     with suppress(OSError):
-        if ports.is_for_others(address := ports.resolve(host)):
+        if ports.is_routable(address := ports.resolve(host)):
             return address
     return ""
 
@@ -106,28 +106,28 @@ def _resolved(host: str) -> str:
 def _head_address(spec: StartSpec) -> str:
     """The head's first usable address: from its configured name, the SSH connection, its routes, or the loopback."""
     named = _resolved(spec["bind_host"] or spec["head_host"])
-    if named and (spec["bind_host"] or leads_here(spec, named)):
+    if named and (spec["bind_host"] or routes_to_this_machine(spec, named)):
         return named
     by_ssh = spec["ssh_address"]
-    if by_ssh != named and ports.is_for_others(by_ssh) and leads_here(spec, by_ssh):
+    if by_ssh != named and ports.is_routable(by_ssh) and routes_to_this_machine(spec, by_ssh):
         return by_ssh
     for peer in (*spec["peers"], ports.ANYWHERE):
         with suppress(OSError):
-            if ports.is_for_others(address := ports.own_address(ports.resolve(peer), spec["head_port"])):
+            if ports.is_routable(address := ports.own_address(ports.resolve(peer), spec["head_port"])):
                 return address
-    return "127.0.0.1" if ports.is_for_others(by_ssh) else by_ssh
+    return "127.0.0.1" if ports.is_routable(by_ssh) else by_ssh
 
 
 def _worker_address(spec: StartSpec) -> str:
-    own = _towards_head(spec)
+    own = _source_address_for_head(spec)
     try:
         address = ports.resolve(spec["bind_host"]) if spec["bind_host"] else own
     except OSError as error:
         raise StartError(f"worker.bind_host '{spec['bind_host']}' does not resolve on this node: {error}") from error
-    return address if ports.is_for_others(address) or not ports.is_for_others(spec["head_host"]) else own
+    return address if ports.is_routable(address) or not ports.is_routable(spec["head_host"]) else own
 
 
-def _towards_head(spec: StartSpec) -> str:
+def _source_address_for_head(spec: StartSpec) -> str:
     try:
         return ports.own_address(ports.resolve(spec["head_host"]), spec["head_port"])
     except OSError as error:

@@ -19,7 +19,7 @@ from sage_cluster.on_node.ray_arguments import (
     AGENT_PORT,
     AGENTS_OTHER_PORTS,
     ALL_PORTS,
-    RAYS_PORTS,
+    RAY_PORTS,
     WORKER_PORT_LIST,
     WORKER_PORTS,
     argument,
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
     from sage_cluster.on_node.sessions import Process
 
-OLDEST, NEWEST = (2, 54), (2, 61)
+FIRST_AFFECTED_RAY, LAST_AFFECTED_RAY = (2, 54), (2, 61)
 """The releases with which this was tested. The files are Ray's internals, so any other gets a plain `ray start`."""
 CANDIDATES = range(20000, 32768)
 """Above the ports of Ray's workers, and below those that Linux by default gives to outgoing connections."""
@@ -42,7 +42,7 @@ LISTEN_FILE, RUNTIME_ENV_FILE = "dashboard_agent_listen_port", "runtime_env_agen
 
 def is_affected(ray_version: str) -> bool:
     """Whether this release's raylet waits for port files of the known format. False for an unknown release."""
-    return OLDEST <= minor_release(ray_version) <= NEWEST
+    return FIRST_AFFECTED_RAY <= minor_release(ray_version) <= LAST_AFFECTED_RAY
 
 
 def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collection[int] = ()) -> list[str]:
@@ -52,7 +52,7 @@ def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collectio
     Ports of the processes that are ``ending`` count as free.
     """
     options = (AGENT_PORT, *AGENTS_OTHER_PORTS)
-    unset = [option for option in options if not given_port(arguments, option, RAYS_PORTS.get(option, 0))]
+    unset = [option for option in options if not given_port(arguments, option, RAY_PORTS.get(option, 0))]
     ports = list(islice(_free_ports(spec, arguments, ending), len(unset)))
     if len(ports) < len(unset):
         return list(arguments)
@@ -64,7 +64,7 @@ def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], ending: Collectio
 
 def announce_listen_port(temp_dir: str, raylet: Process, arguments: Sequence[str]) -> None:
     """Write the file that the raylet waits for, unless the agent was faster."""
-    port = given_port(arguments, AGENT_PORT, RAYS_PORTS[AGENT_PORT])
+    port = given_port(arguments, AGENT_PORT, RAY_PORTS[AGENT_PORT])
     path = _port_file(temp_dir, raylet, LISTEN_FILE)
     draft = f"{path}.draft"
     if not port or os.path.exists(path):

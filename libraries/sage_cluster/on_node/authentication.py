@@ -23,7 +23,7 @@ FILE = "sage_cluster_auth_token"
 MODE = "RAY_AUTH_MODE"
 WITHOUT_TOKEN = {MODE: "disabled"}
 KEY = "cluster.auth_token_path"
-NONE_YET = "none yet"
+DRY_RUN_PLACEHOLDER = "none yet"
 """A dry run sends this if the token file is missing. A start would fetch the token, or make one."""
 DEFAULT_SINCE = (2, 61)
 """The first Ray release whose programs expect a token by default."""

@@ -14,9 +14,11 @@ def cpus() -> tuple[float, int]:
     total = os.cpu_count() or 1
     quotas = []
     for group in _groups("cpu"):
-        words = _words(f"{group}/cpu.max") or _words(f"{group}/cpu.cfs_quota_us") + _words(f"{group}/cpu.cfs_period_us")
+        words = _read_fields(f"{group}/cpu.max") or _read_fields(f"{group}/cpu.cfs_quota_us") + _read_fields(
+            f"{group}/cpu.cfs_period_us"
+        )
         quotas.append(int(words[0]) / int(words[1]) if words[1:] and words[0].isdecimal() else total)
-    ranges = [part.split("-") for word in _words(f"{ROOT}/cpuset/cpuset.cpus") for part in word.split(",")]
+    ranges = [part.split("-") for word in _read_fields(f"{ROOT}/cpuset/cpuset.cpus") for part in word.split(",")]
     cpuset = sum(int(ends[-1]) - int(ends[0]) + 1 for ends in ranges) or total
     return min(len(os.sched_getaffinity(0)), *quotas), int(min(quotas[0], cpuset))
 
@@ -26,7 +28,7 @@ def memory() -> tuple[int, int]:
     total = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     limits = []
     for group in _groups("memory"):
-        limit = "".join(_words(f"{group}/memory.max") or _words(f"{group}/memory.limit_in_bytes"))
+        limit = "".join(_read_fields(f"{group}/memory.max") or _read_fields(f"{group}/memory.limit_in_bytes"))
         limits.append(min(total, int(limit)) if limit.isdecimal() else total)
     return min(limits), limits[0]
 
@@ -35,21 +37,21 @@ def oom_kills() -> int:
     """The number of processes that the OOM killer has ended in this container, or else on this machine."""
     is_v1_host = os.path.exists(f"{ROOT}/memory/release_agent")  # its counter leaves out the groups below it
     for path in (f"{ROOT}/memory.events", "" if is_v1_host else f"{ROOT}/memory/memory.oom_control", "/proc/vmstat"):
-        if "oom_kill" in (words := _words(path)):
+        if "oom_kill" in (words := _read_fields(path)):
             return int(words[words.index("oom_kill") + 1])
     return 0
 
 
 def _groups(controller: str) -> list[str]:
     """The directories from the top cgroup down to that of this process."""
-    rows = [line.split(":", 2) for line in _words(OWN_GROUPS) if line.count(":") > 1]
+    rows = [line.split(":", 2) for line in _read_fields(OWN_GROUPS) if line.count(":") > 1]
     paths = {name: path for _, names, path in rows for name in names.split(",")}
     top, path = (f"{ROOT}/{controller}", paths[controller]) if controller in paths else (ROOT, paths.get("", ""))
     names = path.rstrip("/").split("/")
     return [top + "/".join(names[: end + 1]) for end in range(len(names))]
 
 
-def _words(path: str) -> list[str]:
+def _read_fields(path: str) -> list[str]:
     with suppress(OSError), open(path, errors="replace") as file:
         return file.read().split()
     return []

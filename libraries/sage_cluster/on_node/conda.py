@@ -29,7 +29,7 @@ def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
     """
     looked: dict[Path, None] = {}
     roots: list[Path] = []
-    for roots, places in _searches(name, {**os.environ, **environ}):
+    for roots, places in _search_stages(name, {**os.environ, **environ}):
         for place in places:
             looked[place] = None
             if (place / "bin").is_dir():
@@ -51,14 +51,14 @@ def variables_of(home: Path) -> dict[str, str]:
     return {}
 
 
-def _searches(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path], list[Path]]]:
+def _search_stages(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path], list[Path]]]:
     """Yield conda installations and candidate environment directories, cheapest search first."""
     if "/" in name:
         yield _roots(environ), [Path(name).expanduser()]
         return
-    yield _roots(environ), _places(name, environ)
+    yield _roots(environ), _candidate_paths(name, environ)
     environ = {**login_environ(()), **environ, "PATH": f"{environ.get('PATH', '')}:{login_environ(()).get('PATH', '')}"}
-    yield _roots(environ), _places(name, environ)
+    yield _roots(environ), _candidate_paths(name, environ)
     yield _roots(environ), [Path(directory, name) for directory in _configured_directories(environ)]
 
 
@@ -69,7 +69,7 @@ def _roots(environ: Mapping[str, str]) -> list[Path]:
     return [*active, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
 
 
-def _places(name: str, environ: Mapping[str, str]) -> list[Path]:
+def _candidate_paths(name: str, environ: Mapping[str, str]) -> list[Path]:
     """Candidate environment paths, from variables, installations, the user's home and conda's registry."""
     named = [place for key in ("CONDA_ENVS_PATH", "CONDA_ENVS_DIRS") for place in environ.get(key, "").split(":")]
     places = [Path(place, name).expanduser() for place in named if place]

@@ -111,7 +111,7 @@ def find_environment(
     if ray_command:
         ray = _executable(ray_command, path)
     elif python:
-        ray = _beside(python, path)
+        ray = _ray_beside_python(python, path)
     else:
         found = shutil.which("ray", path=f"{path}:{Path(USERS_BIN).expanduser()}")
         if not found:
@@ -177,7 +177,7 @@ def _expanded(variables: Mapping[str, str], known: Mapping[str, str]) -> dict[st
     return found
 
 
-def _beside(python: Path, path: str) -> Path:
+def _ray_beside_python(python: Path, path: str) -> Path:
     """Find the `ray` next to a Python, or in pip's script directories if its shebang names that Python."""
     if not (python.parent / "ray").exists():
         for ray in (Path(directory).expanduser() / "ray" for directory in (USERS_BIN, "/usr/local/bin")):

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.environment import RayEnvironment
     from sage_cluster.on_node.protocol import StartSpec
 
-OWN_SINCE = (2, 55)
+OWN_TEMP_DIR_SINCE = (2, 55)
 
 
 def imposed_directory(spec: StartSpec, environment: RayEnvironment) -> str:
@@ -35,17 +35,17 @@ def imposed_directory(spec: StartSpec, environment: RayEnvironment) -> str:
         version = (spec["head_versions"] or ray_versions(environment))["ray"]
     except VersionMismatchError:
         return ""  # cluster.version_check is off; the session is linked once its raylet runs
-    return directory if () < minor_release(version) < OWN_SINCE else ""
+    return directory if () < minor_release(version) < OWN_TEMP_DIR_SINCE else ""
 
 
 def check(directory: str) -> None:
     """Raise StartError when this user cannot have the head's directory on this machine. Nothing is changed."""
-    with _explained(directory):
-        preflight.check_directory_to_be(directory)
+    with _explain_errors(directory):
+        preflight.check_planned_directory(directory)
 
 
 @contextmanager
-def joining(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
+def linked_session(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
     """Make and link the session for a `ray start`, if a ``directory`` is imposed. Raises StartError.
 
     Nodes on one machine take turns until the ``deadline``: two at once would choose the same names for their sockets.
@@ -54,7 +54,7 @@ def joining(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
         yield
         return
     session = os.path.join(directory, spec["session"])
-    with _explained(directory):
+    with _explain_errors(directory):
         preflight.make_directory(directory)
         link_session(spec["temp_dir"], session)
         descriptor = os.open(session, os.O_RDONLY)
@@ -77,7 +77,7 @@ def _lock(descriptor: int) -> bool:
 
 
 @contextmanager
-def _explained(directory: str) -> Iterator[None]:
+def _explain_errors(directory: str) -> Iterator[None]:
     try:
         yield
     except (StartError, OSError) as error:

@@ -38,7 +38,7 @@ def gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
     if GLOO in environ or not environ.get(INTERFACE):
         return {}
     with suppress(OSError, UnicodeError):
-        if ports.is_for_others(ports.resolve(socket.gethostname())):
+        if ports.is_routable(ports.resolve(socket.gethostname())):
             return {}
     return {GLOO: environ[INTERFACE]}
 

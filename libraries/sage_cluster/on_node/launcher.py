@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 ENTRY = b"from ray.scripts.scripts import main"
 """The line that identifies pip's `ray` script. Any other `ray`, such as a wrapper, is run directly."""
 SCRIPT_BYTES = 1000
-READ_LATER = frozenset({"RAY_AUTH_TOKEN_PATH", ADDRESS, INTERFACE, GLOO})
+VARIABLES_READ_AFTER_IMPORT = frozenset({"RAY_AUTH_TOKEN_PATH", ADDRESS, INTERFACE, GLOO})
 """Variables that Ray does not read while it is imported."""
 PROGRAM = """
 import os, sys
@@ -99,7 +99,12 @@ class Launcher:
     def release(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:
         """Run the command in the launcher. Returns False if it has exited, or imported Ray in another environment."""
         changed = {name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)}
-        if changed - READ_LATER or command[0] != self._ray or self.process.poll() is not None or not self.process.stdin:
+        if (
+            changed - VARIABLES_READ_AFTER_IMPORT
+            or command[0] != self._ray
+            or self.process.poll() is not None
+            or not self.process.stdin
+        ):
             return False
         order = [list(command), {name: environ[name] for name in changed if name in environ}]
         try:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from sage_cluster.on_node.environment import run
 
-RUNS = Path("/run/systemd/seats")
+SEATS_DIRECTORY = Path("/run/systemd/seats")
 OWN_GROUPS = Path("/proc/self/cgroup")
 LINGERING = Path("/var/lib/systemd/linger")
 QUERY = (
@@ -27,7 +27,7 @@ FIRST_ORDINARY_USER = 1000
 
 def logout_warnings() -> list[str]:
     """Warn if a logout would harm Ray. Empty without logind, or if it does not answer."""
-    if not RUNS.is_dir():
+    if not SEATS_DIRECTORY.is_dir():
         return []
     try:
         user = pwd.getpwuid(os.geteuid())

@@ -39,7 +39,7 @@ class NodeBusyError(CannotError):
     """Another controller's command is running on this node, or this command's controller is gone."""
 
 
-def alone(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
+def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
     """Decorate a command to hold the node lock for its ``temp_dir``. The command then also raises NodeBusyError."""
 
     @wraps(command)
@@ -51,7 +51,7 @@ def alone(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
 
 
 def unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
-    """Like `alone`, for starts. A start older than the node's last stop does not run and does not kill that stop."""
+    """Like `with_node_lock`, for starts. A start older than the node's last stop neither runs nor kills that stop."""
 
     @wraps(command)
     def checked(spec: Spec) -> Answer:
@@ -75,16 +75,16 @@ def node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
     before, mark = COMMAND.read_text(errors="replace").strip(), _mark(temp_dir, node)
     COMMAND.write_text(mark)
     try:
-        _end_older(mark, temp_dir)
+        _kill_older_holders(mark, temp_dir)
         yield
     finally:
         COMMAND.write_text(before)
 
 
-def _end_older(mark: str, temp_dir: str) -> None:
+def _kill_older_holders(mark: str, temp_dir: str) -> None:
     """Kill older programs. Each sets its mark before checking for others, so at least one of two sees the other."""
     deadline = time.monotonic() + WAIT_SECONDS
-    while others := _others(mark):
+    while others := _other_holders(mark):
         newest = max(others, key=_age)
         if _age(newest) > _age(read_process(os.getpid())) or time.monotonic() >= deadline:
             raise NodeBusyError(
@@ -95,7 +95,7 @@ def _end_older(mark: str, temp_dir: str) -> None:
         await_end(others, deadline)
 
 
-def _others(mark: str) -> list[ProcessStat]:
+def _other_holders(mark: str) -> list[ProcessStat]:
     """This user's other programs with the mark, excluding forked children, which inherit it until they exec."""
     marked = {p.pid: p for p in all_processes() if p.command == mark and p.pid != os.getpid()}
     return [p for p in marked.values() if p.parent not in marked and owner(p.pid) == os.geteuid()]

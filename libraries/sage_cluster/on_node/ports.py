@@ -40,7 +40,7 @@ def own_address(peer: str, port: int) -> str:
         return str(probe.getsockname()[0])
 
 
-def is_for_others(address: str) -> bool:
+def is_routable(address: str) -> bool:
     """Whether other machines could use this numeric address of a machine."""
     return not address.startswith("127.") and address not in ("0.0.0.0", "::", "::1")  # noqa: S104 - nothing is bound
 
@@ -90,7 +90,7 @@ def all_blocked(raylets: Sequence[ReachedRaylet], own: str) -> dict[str, str]:
 
 
 def can_connect(address: str, port: int, timeout: float) -> str:
-    """Why a TCP connection to the port fails within ``timeout`` seconds; empty when it does not fail."""
+    """Explain why a TCP connection to the port fails within ``timeout`` seconds; empty when it does not fail."""
     try:
         with socket.create_connection((address, port), timeout):
             return ""
@@ -111,12 +111,14 @@ def port_owner(port: int) -> str:
     return ""
 
 
-def listening_ports(pids: Iterable[int], *, for_others: bool = False, sockets: Sequence[Socket] = ()) -> dict[int, int]:
-    """Map the TCP ports on which these processes listen to their pids. ``for_others`` omits loopback ports.
+def listening_ports(
+    pids: Iterable[int], *, routable_only: bool = False, sockets: Sequence[Socket] = ()
+) -> dict[int, int]:
+    """Map the TCP ports on which these processes listen to their pids. ``routable_only`` omits loopback ports.
 
     Pass ``sockets`` to reuse a result of `listening_sockets`, which takes milliseconds.
     """
-    inodes = {inode: port for port, inode, local in sockets or listening_sockets() if not (local and for_others)}
+    inodes = {inode: port for port, inode, local in sockets or listening_sockets() if not (local and routable_only)}
     ports = {}
     for pid in pids:
         for inode in _socket_inodes(pid):
@@ -132,7 +134,7 @@ def identity_of(raylet: Process, sockets: Sequence[Socket] = ()) -> RayletIdenti
         "session": raylet.session,
         "address": raylet.address,
         "gcs_address": raylet.gcs_address,
-        "ports": sorted(listening_ports({raylet.pid}, for_others=True, sockets=sockets)),
+        "ports": sorted(listening_ports({raylet.pid}, routable_only=True, sockets=sockets)),
     }
 
 

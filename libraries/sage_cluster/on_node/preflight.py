@@ -22,7 +22,7 @@ from sage_cluster.on_node.gcs_storage import storage_environ
 from sage_cluster.on_node.health_check import health_failure
 from sage_cluster.on_node.node_lock import is_used_by_another
 from sage_cluster.on_node.processes import owner, variable
-from sage_cluster.on_node.ray_arguments import ALL_PORTS, CLIENT_PORT, RAYS_PORTS, argument, given_port
+from sage_cluster.on_node.ray_arguments import ALL_PORTS, CLIENT_PORT, RAY_PORTS, argument, given_port
 from sage_cluster.on_node.resources import check_resources
 from sage_cluster.on_node.session_files import session_directories
 from sage_cluster.on_node.sessions import (
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 FREE_BYTES = 100_000_000
 FREE_INODES = 100
-OF_DASHBOARD = ("aiohttp", "aiohttp_cors", "grpc", "opencensus", "prometheus_client", "pydantic")
+DASHBOARD_MODULES = ("aiohttp", "aiohttp_cors", "grpc", "opencensus", "prometheus_client", "pydantic")
 """Modules that come with ``ray[default]``."""
 FIND_MISSING = "import sys; from importlib.util import find_spec; print(*(m for m in sys.argv[1:] if not find_spec(m)))"
 QUERY_SECONDS = 30.0
@@ -49,7 +49,7 @@ OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
 
 
 @dataclass(frozen=True)
-class Found:
+class PreflightResult:
     """The preflight result: a ``raylet`` that can be kept, or the ``running`` processes that must end first.
 
     ``keep`` has the environment variables for a GCS that stores its tables on disk. ``versions`` are those of a head
@@ -64,7 +64,7 @@ class Found:
     token: str = ""
 
 
-def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
+def check_start(spec: StartSpec, token: str, launcher: int = 0) -> PreflightResult:
     """Check whether Ray may start here, and change nothing. Raises the CannotError with the reason.
 
     The process ``launcher`` is not treated as a leftover.
@@ -80,7 +80,7 @@ def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
         token = usable_token(environment, temp_dir, token)
     if raylet:
         check_running(temp_dir, raylet.environ, token)
-        return Found(raylet, running, environment, {}, {})
+        return PreflightResult(raylet, running, environment, {}, {})
     _refuse_other_cluster(spec, running)
     _refuse_moved(spec, running)
     # The raylet starts its agents through a shell, which splits a path that has a space (Ray 2.60).
@@ -95,7 +95,7 @@ def look(spec: StartSpec, token: str, launcher: int = 0) -> Found:
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)
     keep = storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
-    return Found(None, running, environment, keep, versions, token)
+    return PreflightResult(None, running, environment, keep, versions, token)
 
 
 def other_ray_warnings(spec: StartSpec) -> list[str]:
@@ -123,7 +123,7 @@ def make_directory(temp_dir: str) -> None:
         ) from error
 
 
-def check_directory_to_be(temp_dir: str) -> None:
+def check_planned_directory(temp_dir: str) -> None:
     """Make the checks of `make_directory` and `check_directory` without changing anything. Raises StartError."""
     above = (Path(temp_dir), *Path(temp_dir).parents)
     place = next(path for path in above if os.path.exists(path))  # Path.exists() raises on EACCES
@@ -201,7 +201,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, ending: Sequence[P
             wanted["head.dashboard_port"] = spec["dashboard_port"]
         if argument(spec["ray_args"], CLIENT_PORT) is None:
             configured = spec["ray_client_server_port"]
-            client = configured or RAYS_PORTS[CLIENT_PORT]
+            client = configured or RAY_PORTS[CLIENT_PORT]
             if (configured or not (client in freed or _is_free(client))) and _has_client(environment):
                 wanted["head.ray_client_server_port"] = client
             elif configured:
@@ -280,7 +280,7 @@ def _refuse_moved(spec: StartSpec, running: list[Process]) -> None:
 
 
 def _check_dashboard_packages(environment: RayEnvironment) -> None:
-    missing = _missing_modules(environment, "ray", *OF_DASHBOARD)
+    missing = _missing_modules(environment, "ray", *DASHBOARD_MODULES)
     if missing and "ray" not in missing:  # a wrapper may run another Python than the one that was asked
         raise StartError(
             f"the Ray of {environment.python} was installed without its dashboard: {', '.join(missing)} cannot be "

@@ -7,19 +7,19 @@ from typing import Annotated, Literal, TypeVar, final
 from pydantic import BeforeValidator, Field
 from typing_extensions import NotRequired, TypedDict  # pydantic, which checks what comes back, needs them before 3.12
 
-FEW = 20
+MAX_ITEMS = 20
 Value = TypeVar("Value")
 
 
-def _few(value: object) -> object:
-    if isinstance(value, dict) and len(value) > FEW:
-        raise ValueError(f"it has {len(value)} keys, should have at most {FEW}")
+def _check_item_count(value: object) -> object:
+    if isinstance(value, dict) and len(value) > MAX_ITEMS:
+        raise ValueError(f"it has {len(value)} keys, should have at most {MAX_ITEMS}")
     return value
 
 
 Many = Annotated[list[Value], Field(fail_fast=True)]
 """A list whose validation stops at the first error. Errors cost memory, and a hostile node may send millions."""
-Few = Annotated[dict[str, Value], BeforeValidator(_few)]
+Few = Annotated[dict[str, Value], BeforeValidator(_check_item_count)]
 Role = Literal["head", "worker"]
 Versions = Few[str]
 """The full versions of "ray" and "python", because Ray compares every part."""
@@ -603,7 +603,7 @@ class NeedsManifest(TypedDict):
 
 
 @final
-class Lacking(TypedDict):
+class MissingFiles(TypedDict):
     """The digests of the files that are missing on a node."""
 
     lacking: Many[str]
@@ -634,13 +634,13 @@ class Facts(TypedDict):
 
 
 @final
-class Found(TypedDict):
+class PlatformFacts(TypedDict):
     """The facts about a node that its package must match."""
 
     facts: Facts
 
 
-DeployMessage = Found | NeedsManifest | Lacking | Ready | Working
+DeployMessage = PlatformFacts | NeedsManifest | MissingFiles | Ready | Working
 
 
 class Manifest(TypedDict):

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 CLIENT_PORT, AGENT_PORT = "--ray-client-server-port", "--dashboard-agent-listen-port"
-RAYS_PORTS = {CLIENT_PORT: 10001, AGENT_PORT: 52365}
+RAY_PORTS = {CLIENT_PORT: 10001, AGENT_PORT: 52365}
 """Arguments that name a port of the head, with Ray's defaults (2.60)."""
 AGENTS_OTHER_PORTS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
 MORE_PORTS = (*AGENTS_OTHER_PORTS, "--node-manager-port", "--object-manager-port")
 """Arguments for ports that Ray chooses itself by default."""
-ALL_PORTS = (*RAYS_PORTS, *MORE_PORTS)
+ALL_PORTS = (*RAY_PORTS, *MORE_PORTS)
 WORKER_PORTS = {"--min-worker-port": 10002, "--max-worker-port": 19999}
 WORKER_PORT_LIST = "--worker-port-list"
 
 
-def a_worker_port(arguments: Sequence[str]) -> int:
+def first_worker_port(arguments: Sequence[str]) -> int:
     """The first port that Ray's workers would use on a node started with these arguments; 0 when they use any."""
     listed = (argument(arguments, WORKER_PORT_LIST) or "").partition(",")[0]
     return int(listed) if listed.isdecimal() else given_port(arguments, *next(iter(WORKER_PORTS.items())))

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
         TimedSpec,
     )
 
-NOT_RAY = (OSError, ValueError, KeyError, TypeError)
+DASHBOARD_ERRORS = (OSError, ValueError, KeyError, TypeError)
 """The errors of an HTTP query that is not answered by Ray's dashboard."""
 LOOPBACK_OF = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - nothing is bound here
 STATE_API = "/api/v0/nodes?detail=1&limit=10000"
@@ -113,12 +113,12 @@ def dashboard(spec: HeadSpec) -> Dashboard:
 
 def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
     """Query the dashboard of the head at ``address``; see `dashboard`."""
-    host, port, patience = dashboard_host(spec, address), spec["dashboard_port"], _patience(spec)
+    host, port, patience = dashboard_host(spec, address), spec["dashboard_port"], _attempt_timeout(spec)
     url = f"http://{with_port(host, port)}"
     try:
         version = json.loads(http_get(host, port, "/api/version", patience, kept_token(spec["temp_dir"])))
         return {"url": url, "ray_version": version["ray_version"], "session": version["session_name"]}
-    except NOT_RAY as error:
+    except DASHBOARD_ERRORS as error:
         return {"url": url, "problem": f"{type(error).__name__}: {error}"}
 
 
@@ -160,7 +160,7 @@ def await_raylet_end(spec: TimedSpec) -> Ended:
 
 
 def _unregister(spec: StartSpec, node_ids: Sequence[str]) -> None:
-    host, port, patience = spec["head_host"], spec["head_port"], _patience(spec)
+    host, port, patience = spec["head_host"], spec["head_port"], _attempt_timeout(spec)
     with suppress(OSError, ValueError):
         for node_id in node_ids:
             unregister_node(host, port, patience, kept_token(spec["temp_dir"]), node_id=node_id, reason=ENDED)
@@ -170,38 +170,40 @@ def _unregister(spec: StartSpec, node_ids: Sequence[str]) -> None:
 
 def _query(spec: NodeSpec, address: str) -> list[RayRow]:
     problem = "the dashboard is off"
-    deadline = time.monotonic() + 2.5 * _patience(spec)  # leave some of the timeout for sending the answer
+    deadline = time.monotonic() + 2.5 * _attempt_timeout(spec)  # leave some of the timeout for sending the answer
     if spec["dashboard"]:
         try:
             return _query_state_api(spec, address)
-        except NOT_RAY as error:
+        except DASHBOARD_ERRORS as error:
             problem = f"state API: {type(error).__name__}: {error}"
     from sage_cluster.on_node.environment import environment_of
 
     # Without its Ray a head can drain no worker, so a wrong ray_command is reported here, before one joins.
     environment_of(spec)
     try:
-        return list_nodes(address, spec["head_port"], _patience(spec), kept_token(spec["temp_dir"]))
+        return list_nodes(address, spec["head_port"], _attempt_timeout(spec), kept_token(spec["temp_dir"]))
     except socket.timeout as error:  # not yet a TimeoutError in Python 3.9
-        raise RayDoesNotAnswerError(f"{problem}; GCS: no answer within {_patience(spec):.0f} s") from error
+        raise RayDoesNotAnswerError(f"{problem}; GCS: no answer within {_attempt_timeout(spec):.0f} s") from error
     except (OSError, ValueError):
         pass
     try:
         seconds = deadline - time.monotonic()
-        answer = _ray_python(spec, seconds, QUERY_GCS, with_port(address, spec["head_port"]), str(_patience(spec)))
+        answer = _ray_python(
+            spec, seconds, QUERY_GCS, with_port(address, spec["head_port"]), str(_attempt_timeout(spec))
+        )
         return list(json.loads(answer.splitlines()[-1]))
     except (RayDoesNotAnswerError, ValueError, IndexError) as error:
         raise RayDoesNotAnswerError(f"{problem}; GCS: {error}") from error
 
 
-def _patience(spec: NodeSpec) -> float:
+def _attempt_timeout(spec: NodeSpec) -> float:
     """The timeout of one attempt: an HTTP query, or starting a Python with Ray and querying the GCS."""
     return spec["answer_timeout"] / 3
 
 
 def _query_state_api(spec: NodeSpec, address: str) -> list[RayRow]:
     host, token = dashboard_host(spec, address), kept_token(spec["temp_dir"])
-    answer = http_get(host, spec["dashboard_port"], STATE_API, _patience(spec), token)
+    answer = http_get(host, spec["dashboard_port"], STATE_API, _attempt_timeout(spec), token)
     rows = json.loads(answer)["data"]["result"]["result"]
     return [
         {

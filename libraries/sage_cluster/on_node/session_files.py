@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import LogLimits
 
 SESSION_NAME = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
-WAITING = "saved_"
+SAVED_LOGS_PREFIX = "saved_"
 MOVE_SECONDS = 10.0
 """Time limit for moving logs. Large logs, or all nodes writing to a shared home, must not time out a stop."""
 CHUNK_BYTES = 2**20
@@ -83,11 +83,11 @@ def remove_sessions(temp_dir: str, log_dir: str, keep: int, limits: LogLimits | 
     """
     earlier = waiting_logs(temp_dir)
     linked = linked_sessions(temp_dir).items()
-    removed = [Path(link).name for link, session in linked if _leave(Path(link), Path(session), bool(log_dir))]
+    removed = [Path(link).name for link, session in linked if _unlink_session(Path(link), Path(session), bool(log_dir))]
     for directory in session_directories(temp_dir):
         if log_dir and (directory / "logs").is_dir():
             with suppress(OSError):  # as on a disk that has become read-only: the next start names it
-                shutil.move(directory / "logs", _new_name(directory.with_name(f"{WAITING}{directory.name}")))
+                shutil.move(directory / "logs", _new_name(directory.with_name(f"{SAVED_LOGS_PREFIX}{directory.name}")))
         _remove(directory)
         if not directory.exists():
             removed.append(directory.name)
@@ -112,13 +112,13 @@ def _remove_leftovers(directory: Path) -> None:
                 leftover.unlink()
 
 
-def _leave(link: Path, session: Path, saves_logs: bool) -> bool:
+def _unlink_session(link: Path, session: Path, saves_logs: bool) -> bool:
     """Remove the link to a session, and the session unless another node needs it. Returns whether that was removed."""
     mark = _mark(str(link.parent), session)
     is_there = _is_own_directory(session)
     if is_there and saves_logs:
         with suppress(OSError):
-            waiting = _new_name(link.with_name(f"{WAITING}{link.name}"))
+            waiting = _new_name(link.with_name(f"{SAVED_LOGS_PREFIX}{link.name}"))
             shutil.copytree(session / "logs", waiting, symlinks=True, copy_function=_link_or_copy)
     try:
         link.unlink()
@@ -171,7 +171,7 @@ def _remove(directory: Path) -> None:
 
 def waiting_logs(temp_dir: str) -> list[Path]:
     """Logs of finished sessions that could not be moved to the log directory yet, newest last."""
-    return _own_directories(temp_dir, f"{WAITING}{SESSION_NAME}")
+    return _own_directories(temp_dir, f"{SAVED_LOGS_PREFIX}{SESSION_NAME}")
 
 
 def _keep_logs(temp_dir: str, log_dir: Path, keep: int) -> None:
@@ -199,7 +199,7 @@ def _keep_logs(temp_dir: str, log_dir: Path, keep: int) -> None:
     for logs in waiting_logs(temp_dir):
         with suppress(OSError):
             log_dir.mkdir(parents=True, exist_ok=True)
-            place = _new_name(log_dir / logs.name.removeprefix(WAITING))
+            place = _new_name(log_dir / logs.name.removeprefix(SAVED_LOGS_PREFIX))
             try:
                 shutil.move(logs, place, copy_function=copy)
             except OSError:

@@ -36,7 +36,7 @@ OTHER = "other"
 AGENTS = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
 """The process titles of Ray's agents. An actor's title comes from its class name, and may look similar."""
 SERVER_ROLES = {"raylet": "raylet", "gcs_server": "gcs"}
-NAMING = {OTHER, *SERVER_ROLES.values()}
+ROLES_WITH_SESSION_ARGUMENT = {OTHER, *SERVER_ROLES.values()}
 """Roles whose command line names the session, so that their node id is not needed."""
 SCRIPT_ROLES = {
     "/ray/dashboard/dashboard.py": "dashboard",
@@ -98,7 +98,7 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
     """Return the `session_processes`, and the Ray processes of other users' sessions in the same directory."""
     everything = {process.pid: process for process in readable_processes(temp_dir)}
     me = os.geteuid()
-    named = [p for p in everything.values() if p.session and not _is_of_neighbour(p, everything, temp_dir)]
+    named = [p for p in everything.values() if p.session and not _belongs_to_neighbour(p, everything, temp_dir)]
     found = {p.pid for p in (*named, *_orphaned_agents(everything, temp_dir)) if owner(p.pid) == me}
     foreign = [p for p in named if p.pid not in found and owner(p.pid) != -1]
     node_ids = {everything[pid].node_id for pid in found} - {""}
@@ -106,7 +106,8 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
     found |= {
         p.pid
         for p in everything.values()
-        if ((p.node_id in node_ids and p.role not in NAMING) or not marks.isdisjoint(p.environ)) and owner(p.pid) == me
+        if ((p.node_id in node_ids and p.role not in ROLES_WITH_SESSION_ARGUMENT) or not marks.isdisjoint(p.environ))
+        and owner(p.pid) == me
     }
     while True:
         children = {p.pid for p in everything.values() if p.parent in found and p.pid not in found}
@@ -130,7 +131,7 @@ def linked_sessions(temp_dir: str) -> dict[str, str]:
     return {path: target for path, target in links.items() if os.path.basename(target) == os.path.basename(path)}
 
 
-def named(processes: Sequence[Process]) -> list[str]:
+def describe_processes(processes: Sequence[Process]) -> list[str]:
     """Describe each process by its role and pid."""
     return [f"{process.role} {process.pid}" for process in processes]
 
@@ -177,23 +178,23 @@ def _is_same(directory: str, other: str) -> bool:
     return os.path.normpath(directory) == os.path.normpath(other)
 
 
-def _raylet_above(process: Process, everything: dict[int, Process]) -> Process | None:
+def _ancestor_raylet(process: Process, everything: dict[int, Process]) -> Process | None:
     """The raylet that has started an agent, directly or by a shell."""
     parent = everything.get(process.parent)
     above = (parent, everything.get(parent.parent)) if parent else ()
     return next((one for one in above if one and one.role == "raylet"), None)
 
 
-def _is_of_neighbour(process: Process, everything: dict[int, Process], temp_dir: str) -> bool:
+def _belongs_to_neighbour(process: Process, everything: dict[int, Process], temp_dir: str) -> bool:
     """Whether the process was started for another node of this machine, which shares the session."""
-    raylet = _raylet_above(process, everything) if process.role == "agent" else None
+    raylet = _ancestor_raylet(process, everything) if process.role == "agent" else None
     started_for = (raylet or process).started_for
     return bool(started_for) and not _is_same(started_for, temp_dir)
 
 
 def _orphaned_agents(everything: dict[int, Process], temp_dir: str) -> list[Process]:
     """Agents in a linked session whose raylet has ended: only their open files tell where they belong."""
-    orphans = [p for p in everything.values() if p.role == "agent" and not _raylet_above(p, everything)]
+    orphans = [p for p in everything.values() if p.role == "agent" and not _ancestor_raylet(p, everything)]
     places = tuple(f"{os.path.realpath(link)}/" for link in linked_sessions(temp_dir)) if orphans else ()
     return [p for p in orphans if places and any(path.startswith(places) for path in open_files(p.pid))]
 

@@ -27,7 +27,7 @@ from sage_cluster.on_node import (
 )
 from sage_cluster.on_node.argument_check import check_arguments
 from sage_cluster.on_node.authentication import (
-    NONE_YET,
+    DRY_RUN_PLACEHOLDER,
     driver_advice,
     keep_token,
     kept_token,
@@ -48,11 +48,19 @@ from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_neighbours, unless_stopped
 from sage_cluster.on_node.ports import identity_of, listening_ports, port_owner, with_port
 from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_strings, variable
-from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAYS_PORTS, WORKER_PORT_LIST, WORKER_PORTS
+from sage_cluster.on_node.ray_arguments import AGENT_PORT, RAY_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_ended
 from sage_cluster.on_node.resources import raise_file_limit, resource_warnings
 from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, session_logs
-from sage_cluster.on_node.sessions import COOKIE, FINGERPRINT, HEAD, Process, linked_sessions, named, session_processes
+from sage_cluster.on_node.sessions import (
+    COOKIE,
+    FINGERPRINT,
+    HEAD,
+    Process,
+    describe_processes,
+    linked_sessions,
+    session_processes,
+)
 from sage_cluster.on_node.start_advice import REFUSAL, advice_for
 from sage_cluster.on_node.stop import force_stop
 from sage_cluster.on_node.versions import as_environ, versions_in
@@ -69,13 +77,13 @@ FATAL = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 """A line of the highest severity in the log of a raylet or a GCS: why it aborted."""
 DASHBOARD_FAILURE = re.compile(r"Failed to start the dashboard.*|Module \w+ failed to start.*")
 """Matches dashboard failures. Ray prints the dashboard's log after them, so the output's tail would miss them."""
-LOOK_SECONDS = 0.5
-EARLY_LOOKS = 2400
+POLL_SECONDS = 0.5
+EARLY_POLLS = 2400
 """Polls per start timeout until the raylet appears. It waits for a file that is written once it is detected."""
 BEGUN, REGISTERED = "begun", "registered"
 """A head's start stages. BEGUN: `ray start` runs. REGISTERED: workers can join, but the agents are not ready."""
 GONE_SECONDS = 1.0
-NOT_YET = 1 / 24
+SERVER_GRACE_FRACTION = 1 / 24
 """Fraction of the start timeout for which a server may be missing. On a slow machine its log appears well before it."""
 SERVERS = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
 """The servers that `ray start` waits for, by their role, and the log that each creates first."""
@@ -110,11 +118,13 @@ def start_head(spec: StartSpec) -> HeadStarted:
     left = max(1.0, deadline - time.monotonic())
     nodes = query_ray(spec, address, await_alive=[started["node_id"]], timeout=left)
 
-    def is_over(found: Dashboard) -> bool:
+    def is_finished(found: Dashboard) -> bool:
         return "problem" not in found or all(p.role != "dashboard" for p in session_processes(spec["temp_dir"]))
 
     # `ray start` waits for the dashboard, but with kept GCS tables it accepts the old one's address (2.60).
-    dashboard = wait_until(partial(query_dashboard, spec, address), deadline, is_over) if spec["dashboard"] else None
+    dashboard = (
+        wait_until(partial(query_dashboard, spec, address), deadline, is_finished) if spec["dashboard"] else None
+    )
     warnings = [*started.get("warnings", ()), *default_address.announce(with_port(address, spec["head_port"]))]
     has_token = bool(kept_token(spec["temp_dir"]))
     versions = versions_in(read_strings(started["raylet_pid"], "environ"))
@@ -145,7 +155,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     if spec["role"] == "worker":
         member_mark.mark(spec)
     raise_file_limit()
-    found = preflight.look(spec, token, launcher.process.pid if launcher else 0)
+    found = preflight.check_start(spec, token, launcher.process.pid if launcher else 0)
     adopt_sessions(temp_dir, found.running)
     if found.raylet:
         pid, identity = found.raylet.pid, identity_of(found.raylet)
@@ -162,7 +172,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     if imposed := head_directory.imposed_directory(spec, found.environment):
         head_directory.check(imposed)
     preflight.make_directory(temp_dir)
-    cleared = named(found.running)
+    cleared = describe_processes(found.running)
     if found.running:
         force_stop(temp_dir)
     cleared += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
@@ -177,7 +187,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> Started:
     # One at another address is a live raylet on the machine that had this name before.
     ended = [node_id for node_id, its_address in spec["counts_on"].items() if its_address == address]
     oom_kills = cgroups.oom_kills()
-    turn = head_directory.joining(imposed, spec, time.monotonic() + spec["timeout"])
+    turn = head_directory.linked_session(imposed, spec, time.monotonic() + spec["timeout"])
     with turn, ThreadPoolExecutor(max_workers=1) as executor:
         keep_token(temp_dir, found.token)
         make_room_for_storage(found.keep)
@@ -212,12 +222,12 @@ def plan_start(spec: StartSpec) -> StartPlan:
     If several nodes share a machine, the real start may use different ports.
     """
     token = receive_token() if spec["token_authentication"] else ""
-    if token == NONE_YET:
+    if token == DRY_RUN_PLACEHOLDER:
         token = kept_token(spec["temp_dir"]) or token
-    found = preflight.look(spec, token)
+    found = preflight.check_start(spec, token)
     if found.raylet:
         return {"already_running": True, "address": found.raylet.address, "ends": [], "command": []}
-    preflight.check_directory_to_be(spec["temp_dir"])
+    preflight.check_planned_directory(spec["temp_dir"])
     if imposed := head_directory.imposed_directory(spec, found.environment):
         head_directory.check(imposed)
     if spec["head_raylet"]:
@@ -228,7 +238,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
     address = addresses.address_here(spec)
     command = _command(spec, found, address, {process.pid for process in found.running})
     check_arguments(spec, found.environment, command, bool(found.running))
-    ends = named(found.running)
+    ends = describe_processes(found.running)
     return {
         "already_running": False,
         "address": address,
@@ -284,12 +294,14 @@ def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str)
     return [*command, *spec["ray_args"], *keepalive]
 
 
-def _command(spec: StartSpec, found: preflight.Found, address: str, ending: Collection[int] = ()) -> list[str]:
+def _command(
+    spec: StartSpec, found: preflight.PreflightResult, address: str, ending: Collection[int] = ()
+) -> list[str]:
     command = [*ray_start_command(spec, found.environment, address), *_free_ports(spec, ending)]
     return agent_ports.with_fixed_ports(spec, command, ending) if _waits_for_port_files(spec, found) else command
 
 
-def _waits_for_port_files(spec: StartSpec, found: preflight.Found) -> bool:
+def _waits_for_port_files(spec: StartSpec, found: preflight.PreflightResult) -> bool:
     """Whether this Ray waits for port files. A worker has the head's release, unknown if version checks are off."""
     return agent_ports.is_affected((found.versions or spec["head_versions"]).get("ray", ""))
 
@@ -299,7 +311,7 @@ def _free_ports(spec: StartSpec, ending: Collection[int] = ()) -> list[str]:
 
     Processes that are ``ending`` do not count.
     """
-    port = RAYS_PORTS[AGENT_PORT]
+    port = RAY_PORTS[AGENT_PORT]
     if not has_neighbours(ending) and (port in listening_ports(set(ending)) or not port_owner(port)):
         return []
     options = {AGENT_PORT: (AGENT_PORT,), WORKER_PORT_LIST: tuple(WORKER_PORTS)}
@@ -321,7 +333,9 @@ def environ_of_ray(spec: StartSpec, environment: RayEnvironment, own: Mapping[st
     return environ | deployed_environ(spec["sage_home"], environ)
 
 
-def _run(command: list[str], found: preflight.Found, spec: StartSpec, launcher: Launcher | None, address: str) -> None:
+def _run(
+    command: list[str], found: preflight.PreflightResult, spec: StartSpec, launcher: Launcher | None, address: str
+) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
     has_port_files = _waits_for_port_files(spec, found)
     oom_kills = cgroups.oom_kills()
@@ -383,10 +397,10 @@ def _await_agents(temp_dir: str, deadline: float) -> str:
     """Wait until jobs and runtime environments work, or the raylet exits. Returns the problem, or ""."""
     raylets = [process for process in session_processes(temp_dir) if process.role == "raylet"]
 
-    def is_over() -> bool:
+    def is_finished() -> bool:
         return all(agent_ports.agents_are_ready(temp_dir, raylet) or not is_alive(raylet) for raylet in raylets)
 
-    return "" if wait_until(is_over, deadline) else "ended well, but Ray's agents were not ready in time"
+    return "" if wait_until(is_finished, deadline) else "ended well, but Ray's agents were not ready in time"
 
 
 def _await_end(
@@ -405,8 +419,8 @@ def _await_end(
     missing_since: dict[str, float] = {}
     handle = ProcessHandle(process.pid)
     try:
-        while not _ends_soon(
-            process, handle, LOOK_SECONDS if "raylet" in seen else min(LOOK_SECONDS, timeout / EARLY_LOOKS)
+        while not _exits_within(
+            process, handle, POLL_SECONDS if "raylet" in seen else min(POLL_SECONDS, timeout / EARLY_POLLS)
         ):
             now = time.monotonic()
             begun = {role for log, role in _server_logs(temp_dir).items() if log not in earlier_logs}
@@ -418,10 +432,10 @@ def _await_end(
                     on_raylet(seen["raylet"])
             missing_since = {role: missing_since.get(role, now) for role in begun - alive}
             for role, since in missing_since.items():
-                if now - since >= (GONE_SECONDS if role in seen else timeout * NOT_YET):
-                    return _given_up(process, now - began, f": the {ROLE_NAMES[role]} had ended")
+                if now - since >= (GONE_SECONDS if role in seen else timeout * SERVER_GRACE_FRACTION):
+                    return _timeout_message(process, now - began, f": the {ROLE_NAMES[role]} had ended")
             if now - began >= timeout:
-                return _given_up(process, now - began)
+                return _timeout_message(process, now - began)
     finally:
         handle.close()
     status = process.wait()
@@ -435,13 +449,13 @@ def _server_logs(temp_dir: str) -> dict[str, str]:
     return {str(log): role for place in places for role, pattern in patterns.items() for log in place.glob(pattern)}
 
 
-def _ends_soon(process: subprocess.Popen[bytes], handle: ProcessHandle, seconds: float) -> bool:
+def _exits_within(process: subprocess.Popen[bytes], handle: ProcessHandle, seconds: float) -> bool:
     if handle.descriptor is not None:  # Popen.wait() with a timeout polls only every 50 ms
         return bool(select.select([handle.descriptor], [], [], seconds)[0])
     return wait_until(lambda: process.poll() is not None, time.monotonic() + seconds)
 
 
-def _given_up(process: subprocess.Popen[bytes], seconds: float, why: str = "") -> str:
+def _timeout_message(process: subprocess.Popen[bytes], seconds: float, why: str = "") -> str:
     os.killpg(process.pid, signal.SIGKILL)
     process.wait()
     return f"gave up after {seconds:.0f} s{why}"

@@ -13,12 +13,19 @@ from sage_cluster.on_node import cluster_files, default_address, stop_mark
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
-from sage_cluster.on_node.node_lock import alone
-from sage_cluster.on_node.ports import CONNECT_SECONDS, can_connect, is_for_others, resolve
+from sage_cluster.on_node.node_lock import with_node_lock
+from sage_cluster.on_node.ports import CONNECT_SECONDS, can_connect, is_routable, resolve
 from sage_cluster.on_node.processes import ProcessStat, await_end, send, variable
 from sage_cluster.on_node.ray_arguments import argument
 from sage_cluster.on_node.session_files import adopt_sessions, remove_sessions, waiting_logs
-from sage_cluster.on_node.sessions import HEAD, Process, find_processes, named, refuse_foreign, session_processes
+from sage_cluster.on_node.sessions import (
+    HEAD,
+    Process,
+    describe_processes,
+    find_processes,
+    refuse_foreign,
+    session_processes,
+)
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Killed, NodeSpec, Stopped, StopPlan, StopSpec
@@ -31,7 +38,7 @@ class OtherClusterError(CannotError):
     """Ray works here for another cluster of this user, and was left alone; the message names its head."""
 
 
-@alone
+@with_node_lock
 def stop(spec: StopSpec) -> Stopped:
     """Stop the Ray of this user here, and delete its sessions, the GCS's tables and the token.
 
@@ -83,7 +90,7 @@ def plan_stop(spec: NodeSpec) -> StopPlan:
     processes, foreign = find_processes(spec["temp_dir"])
     refuse_foreign(foreign, spec["temp_dir"])
     _refuse_other_cluster(processes, spec)
-    return {"ends": named(processes)}
+    return {"ends": describe_processes(processes)}
 
 
 def kill_raylet(spec: NodeSpec) -> Killed:
@@ -136,7 +143,7 @@ def _is_same(host: str, other: str) -> bool:
         addresses = {resolve(host), resolve(other)}
     except OSError:
         return True
-    return len(addresses) == 1 or not all(map(is_for_others, addresses))
+    return len(addresses) == 1 or not all(map(is_routable, addresses))
 
 
 def _end(processes: Sequence[ProcessStat], deadline: float) -> None:

@@ -111,7 +111,7 @@ def _control(*arguments: str) -> None:
 
 
 def _failure(argv: Sequence[str]) -> str:
-    """Why a command failed; empty when it succeeded."""
+    """Explain why a command failed; empty when it succeeded."""
     # A login without PAM does not say where the user's systemd listens.
     environ = {"XDG_RUNTIME_DIR": os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.geteuid()}"}
     try:

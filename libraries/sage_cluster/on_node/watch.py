@@ -32,9 +32,9 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Heartbeat, ProcessEnded, RayRow, WatchMessage, WatchSpec
 
 WATCHED = ("raylet", "gcs", "dashboard")
-LOOK_SECONDS = 0.5
+POLL_SECONDS = 0.5
 QUERY_SECONDS = 1.0
-SERVES_NOTHING = "--disable-frontend"
+DISABLE_FRONTEND_FLAG = "--disable-frontend"
 """The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
 OOM_HEARTBEATS = 3
 """An OOM kill within this many heartbeats is reported with the end of a process."""
@@ -58,38 +58,38 @@ class Watch:
     def run(self) -> None:
         """Watch; ends when the controller is gone."""
         self._poll.register(STDIN, select.POLLIN)
-        self._look()
+        self._find_processes()
         threading.Thread(target=self._keep_querying, daemon=True).start()
-        looked = time.monotonic()
+        polled = time.monotonic()
         next_heartbeat = 0.0
-        self._live_on()
+        self._reset_silence_timer()
         while True:
             now = time.monotonic()
             if now >= next_heartbeat:
                 self._send({"heartbeat": self._state()})
                 self._oom_kills = [*self._oom_kills[1:], oom_kills()]
                 next_heartbeat = now + self._spec["heartbeat_interval"]
-            for descriptor, _ in self._poll.poll(min(LOOK_SECONDS, next_heartbeat - now) * 1000):
+            for descriptor, _ in self._poll.poll(min(POLL_SECONDS, next_heartbeat - now) * 1000):
                 if descriptor == STDIN:
                     pings = os.read(STDIN, 4096)
                     if not pings:
                         return
-                    self._live_on()
+                    self._reset_silence_timer()
                     if b"respawn dashboard\n" in pings:
                         self._respawn_dashboard()
                 else:
                     self._ended(descriptor)
             for key in [key for key, process in self._known.items() if key < 0 and not is_alive(process)]:
                 self._ended(key)
-            if time.monotonic() - looked >= LOOK_SECONDS:
-                self._look()
-                looked = time.monotonic()
+            if time.monotonic() - polled >= POLL_SECONDS:
+                self._find_processes()
+                polled = time.monotonic()
 
-    def _live_on(self) -> None:
+    def _reset_silence_timer(self) -> None:
         """Reset the timer that kills this process after the silence timeout, even if it is blocked in a write."""
         signal.setitimer(signal.ITIMER_REAL, self._spec["silence"])
 
-    def _look(self) -> None:
+    def _find_processes(self) -> None:
         """Find watched processes that are new. The whole process table is read only while one is missing."""
         wanted = {"raylet"}
         if self._spec["role"] == "head":
@@ -148,7 +148,7 @@ class Watch:
                 stderr=subprocess.DEVNULL,
                 start_new_session=True,
             )
-            self._look()
+            self._find_processes()
 
     def _state(self) -> Heartbeat:
         raylet = next((p for p in self._known.values() if p.role == "raylet"), None)
@@ -178,7 +178,7 @@ class Watch:
         gcs = next((p for p in known if p.role == "gcs"), None)
         # Without a dashboard that answers, each query would start a Python, which takes long on a busy head: workers
         # that joined meanwhile are not in the last view, and would be ended.
-        answers = any(process.role == "dashboard" and SERVES_NOTHING not in process.argv for process in known)
+        answers = any(process.role == "dashboard" and DISABLE_FRONTEND_FLAG not in process.argv for process in known)
         self._nodes = self._ask_ray(gcs) if gcs and self._spec["dashboard"] and answers else None
 
     def _ask_ray(self, gcs: Process) -> list[RayRow] | None:

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 FILE = "work"
 RECORDED = "recorded"
 """The ``env`` key for the work in the cluster's record, used by a head that has not run it yet."""
-KEPT = "the work that was accepted before stays in effect"
+PREVIOUS_WORK_NOTE = "the work that was accepted before stays in effect"
 ACTIVE = ("PENDING", "RUNNING")
 UNSETTLED = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
 POLL_SECONDS = 0.25
@@ -76,7 +76,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
         runs = _change(spec, ray, working, declared)
     _settled(spec, ray, working, runs)
     part = f"{failed['kind']} {failed['name']}"
-    raise WorkError(f"Ray could not start {part}: {failed['message']}\ncorrect it; {KEPT}")
+    raise WorkError(f"Ray could not start {part}: {failed['message']}\ncorrect it; {PREVIOUS_WORK_NOTE}")
 
 
 def _change_or_revert(
@@ -97,7 +97,7 @@ def _change_or_revert(
             except WorkError as second:
                 raise WorkError(f"{error}\nthe previous work was not restored either: {second}") from second
         if previous and any(previous.values()):
-            raise WorkError(f"{error}; {KEPT}") from error
+            raise WorkError(f"{error}; {PREVIOUS_WORK_NOTE}") from error
         raise
 
 

@@ -18,7 +18,7 @@ from typing_extensions import TypedDict  # pydantic needs it before Python 3.12
 from sage_cli.formats import KEY, STAMP, newer_format
 from sage_cluster.compat import CallableJournal
 from sage_cluster.state.holder import now
-from sage_cluster.state.lock import Lock, NotFreeError, open_private
+from sage_cluster.state.lock import Lock, LockTimeoutError, open_private
 from sage_cluster.state.paths import StatePaths
 
 ROTATE_BYTES = 5_000_000
@@ -115,7 +115,7 @@ class Journal(CallableJournal):
             try:
                 held.enter_context(self._lock.held("write the journal", LOCK_SECONDS))
                 self._rotate()
-            except NotFreeError:
+            except LockTimeoutError:
                 pass  # appending is safe without the lock; only rotation needs it
             descriptor = open_private(self.path, os.O_RDWR | os.O_APPEND)
             held.callback(os.close, descriptor)

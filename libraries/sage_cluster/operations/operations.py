@@ -20,12 +20,12 @@ from sage_cluster.operation import Kind, Operation, kind_of
 from sage_cluster.operations.journal import Journal
 from sage_cluster.progress import Report, log_progress
 from sage_cluster.state.holder import describe, is_here, send_signal
-from sage_cluster.state.lock import Lock, NotFreeError, cannot_open
+from sage_cluster.state.lock import Lock, LockTimeoutError, open_error
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.waiting import Deadline
 
-GIVE_WAY = signal.SIGUSR1
-GIVE_WAY_SECONDS = 20.0
+PREEMPT_SIGNAL = signal.SIGUSR1
+PREEMPT_SECONDS = 20.0
 """The signal that asks a repair to yield to an operator, and the time that it has to do so."""
 Work = Callable[[], Iterable[NodeResult | OperationResult]]
 
@@ -77,7 +77,7 @@ class Operations:
             return
         deadline, operation = Deadline(wait), Operation.of(operation)
         with (
-            self._held(operation, wait) as interrupted,
+            self._hold_lock(operation, wait) as interrupted,
             nullcontext() if dry_run else self.coordination.hold(operation, deadline.left()),
         ):
             began = time.monotonic()
@@ -127,38 +127,38 @@ class Operations:
         return self._lock.left_behind()
 
     @contextmanager
-    def _held(self, operation: Operation, wait: float) -> Iterator[Holder | None]:
+    def _hold_lock(self, operation: Operation, wait: float) -> Iterator[Holder | None]:
         with ExitStack() as holding:
             try:
                 self._lock.path.parent.mkdir(parents=True, exist_ok=True)
                 holder = self.current()
-                if self._gives_way(holder):
-                    wait = max(wait, GIVE_WAY_SECONDS)
+                if self._preempt_repair(holder):
+                    wait = max(wait, PREEMPT_SECONDS)
                 waited_for = holder if wait else None
                 if waited_for:
                     self._report("cluster", f"waiting for {describe(waited_for)}")
                 interrupted = holding.enter_context(self._lock.held(operation, wait))
                 if waited_for:
                     self._report("cluster", f"{operation.label} begins")
-            except NotFreeError as error:
-                raise self._busy(operation.label, error.holder) from error
+            except LockTimeoutError as error:
+                raise self._busy_error(operation.label, error.holder) from error
             except OSError as error:
-                raise cannot_open("cluster", self._lock.path, error) from error
+                raise open_error("cluster", self._lock.path, error) from error
             yield interrupted
 
-    def _gives_way(self, holder: Holder | None) -> bool:
+    def _preempt_repair(self, holder: Holder | None) -> bool:
         """Ask the holder to yield if it is a supervisor's repair. Returns whether to wait for it."""
         if not holder or kind_of(holder) is not Kind.REPAIR or holder["pid"] == os.getpid():
             return False
         if "format_version" not in holder:  # the signal would kill the supervisor of the first release
             return is_here(holder)
         try:
-            send_signal(holder, GIVE_WAY, {self._lock.owner(), os.geteuid()})
+            send_signal(holder, PREEMPT_SIGNAL, {self._lock.owner(), os.geteuid()})
         except PermissionError:
             return False
         return is_here(holder)
 
-    def _busy(self, operation: str, holder: Holder | None) -> ClusterBusyError:
+    def _busy_error(self, operation: str, holder: Holder | None) -> ClusterBusyError:
         by, unless = "another, unnamed operation", ""
         if holder:
             by = describe(holder)

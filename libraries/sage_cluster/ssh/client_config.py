@@ -25,7 +25,7 @@ SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
 SYSTEM_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
 DEFAULT_KEYS = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
 READ_SECONDS = 10.0
-MATTERS = re.compile(
+RELEVANT_OPTION = re.compile(
     r"^\s*(HostName|Port|User|Identit\w+|Proxy\w+|UserKnownHostsFile|GlobalKnownHostsFile|HostKeyAlias|Match|Canonical\w+)"
     r"\b",
     re.IGNORECASE | re.MULTILINE,
@@ -107,7 +107,7 @@ def _options_for(host: str, port: int, settings: SshConfig) -> Mapping[str, str]
         except OSError:
             continue
     program = shutil.which("ssh")
-    if not program or not _matters(own, tuple(version)):
+    if not program or not _has_relevant_options(own, tuple(version)):
         return {}
     argv = [program, "-G", *_file()]
     argv += ["-p", str(port)] if port != SSH_PORT else []
@@ -126,13 +126,13 @@ def _file() -> tuple[str, ...]:
 
 
 @lru_cache(maxsize=8)
-def _matters(own: Path, version: tuple[tuple[str, int, int], ...]) -> bool:
+def _has_relevant_options(own: Path, version: tuple[tuple[str, int, int], ...]) -> bool:
     for name, *_ in version:
         try:
             text = Path(name).read_text(encoding="utf-8", errors="replace")
         except OSError:
             continue
-        if MATTERS.search(text) or (Path(name) == own and re.search(r"^\s*Include\b", text, re.I | re.M)):
+        if RELEVANT_OPTION.search(text) or (Path(name) == own and re.search(r"^\s*Include\b", text, re.I | re.M)):
             return True
     return False
 

@@ -25,7 +25,7 @@ from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, StaleC
 from sage_cluster.ssh.kept_commands import KeptCommands
 from sage_cluster.ssh.target import Target
 from sage_cluster.ssh.text import printable
-from sage_cluster.ssh.transport import BROKEN, ClientTransport, shut
+from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down
 from sage_cluster.ssh.watchdog import within
 from sage_cluster.waiting import Deadline
 
@@ -34,14 +34,14 @@ TRAILING_SECONDS = 1.0
 READY_SECONDS = 10.0
 END_OF_INPUT = "\x04"
 """Ctrl-D: ends the input of the program that reads the terminal, which stays open."""
-AGAIN_SECONDS = 0.5
+RETRY_SECONDS = 0.5
 SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 OUTPUT_BYTES = 10_000_000
 LINE_BYTES = 10_000_000
 KILLED = -1  # paramiko's exit status for a command killed by a signal, or whose connection broke
-UNEXPLAINED = "Unable to open channel."
+GENERIC_CHANNEL_ERROR = "Unable to open channel."
 """paramiko's message for a failed channel if it has no reason, or gave the reason to another thread."""
-OUT_OF_TIME = (124, 137, KILLED)
+TIMEOUT_STATUSES = (124, 137, KILLED)
 """Exit statuses of timeout(1): after SIGTERM, and after the SIGKILL that it also sends to itself."""
 UNREACHABLE = {errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ETIMEDOUT, errno.EHOSTDOWN}
 """The errors of a host that does not answer: which of them comes depends on timing."""
@@ -95,7 +95,7 @@ class SshConnection:
             return self._transport.open_channel(
                 "direct-tcpip", (host, port), ("127.0.0.1", 0), timeout=self.answer_timeout
             )
-        except BROKEN as error:
+        except CONNECTION_ERRORS as error:
             raise ConnectionLostError(
                 f"no connection is forwarded to {host}:{port}: {printable(str(error))}",
                 where=str(self.target),
@@ -124,7 +124,7 @@ class SshConnection:
 
     def abort(self) -> None:
         """Break the connection at once; its users get an error."""
-        shut(self._transport.sock)
+        shut_down(self._transport.sock)
 
     def run(
         self,
@@ -148,12 +148,12 @@ class SshConnection:
                 if self._kept.end():
                     continue
                 # Give up only when alone twice: the server may not yet have noticed that the last other session ended.
-                was_alone, alone = alone, not self._sessions.await_end_of_another(AGAIN_SECONDS)
+                was_alone, alone = alone, not self._sessions.await_free_session(RETRY_SECONDS)
                 if was_alone and alone:
                     raise
             finally:
                 self._sessions.end()
-        raise self._late(argv, timeout, "it did not begin: others run, and the node allows no more at once")
+        raise self._timeout_error(argv, timeout, "it did not begin: others run, and the node allows no more at once")
 
     def _run(
         self, argv: Sequence[str], timeout: float, stdin: str | Iterable[bytes], on_output: Callable[[str], None] | None
@@ -171,18 +171,18 @@ class SshConnection:
                 ended = reader.read()
                 if ended and channel.exit_status == KILLED:  # or the connection is closing; a reply tells which
                     self._transport.global_request("keepalive@openssh.com")
-            except BROKEN as error:
+            except CONNECTION_ERRORS as error:
                 if watchdog.passed:
-                    raise self._late(argv, timeout, "the node did not answer the request to run it") from error
+                    raise self._timeout_error(argv, timeout, "the node did not answer the request to run it") from error
                 raise self.lost(error) from error
             finally:
-                with contextlib.suppress(*BROKEN):
+                with contextlib.suppress(*CONNECTION_ERRORS):
                     channel.close()
         elapsed = time.monotonic() - began
         returncode = channel.recv_exit_status() if ended and channel.exit_status_ready() else None
         # A command may also exit with these statuses itself.
-        if not ended or (returncode in OUT_OF_TIME and elapsed >= timeout and self.is_open):
-            raise self._late(argv, timeout, f"last output: {reader.tail()}")
+        if not ended or (returncode in TIMEOUT_STATUSES and elapsed >= timeout and self.is_open):
+            raise self._timeout_error(argv, timeout, f"last output: {reader.tail()}")
         if returncode is None or (returncode == KILLED and not self.is_open):
             raise self.lost("the connection closed before the command ended")
         return CommandResult(returncode, reader.text("stdout"), reader.text("stderr"), elapsed, reader.truncated)
@@ -225,11 +225,11 @@ class SshConnection:
                 if terminal:
                     channel.get_pty("dumb")
                 channel.exec_command(shlex.join(argv).encode())
-            except BROKEN as error:
+            except CONNECTION_ERRORS as error:
                 raise self.lost(error) from error
         return SshStream(self, channel, self._transport)
 
-    def _late(self, argv: Sequence[str], timeout: float, what: str) -> CommandTimeoutError:
+    def _timeout_error(self, argv: Sequence[str], timeout: float, what: str) -> CommandTimeoutError:
         return CommandTimeoutError(
             f"'{shlex.join(argv)[:200]}' did not end within {timeout:g} s; {what}",
             where=str(self.target),
@@ -239,9 +239,11 @@ class SshConnection:
     def _open_channel(self, timeout: float) -> paramiko.Channel:
         try:
             return self._transport.open_session(timeout=timeout)
-        except BROKEN as error:
+        except CONNECTION_ERRORS as error:
             # If several channels are refused at once, paramiko gives the reason to only one.
-            refused = isinstance(error, paramiko.ChannelException) or (str(error) == UNEXPLAINED and self.is_open)
+            refused = isinstance(error, paramiko.ChannelException) or (
+                str(error) == GENERIC_CHANNEL_ERROR and self.is_open
+            )
             raise self.lost(error, _SessionRefusedError if refused else StaleConnectionError) from error
 
     def lost(self, reason: object, kind: type[ConnectionLostError] = ConnectionLostError) -> ConnectionLostError:
@@ -288,7 +290,7 @@ class _Sessions:
             self._running -= 1
             self._ended.notify_all()
 
-    def await_end_of_another(self, seconds: float) -> bool:
+    def await_free_session(self, seconds: float) -> bool:
         """Wait up to ``seconds`` for another command to end. Returns False if no other was running."""
         with self._ended:
             others = self._running > 1
@@ -313,7 +315,7 @@ class SshStream:
         while not deadline.passed():
             if meanwhile:
                 self.send(meanwhile)
-            self._unread = [line for line in self.lines(min(AGAIN_SECONDS, deadline.left())) if marker in line]
+            self._unread = [line for line in self.lines(min(RETRY_SECONDS, deadline.left())) if marker in line]
             if self._unread:
                 return True
         return False
@@ -326,7 +328,7 @@ class SshStream:
         self._transport.listeners[self._channel] = listener
         return self._transport
 
-    def has_news(self) -> bool:
+    def is_readable(self) -> bool:
         """Whether `lines` would return at once, because data has arrived or the stream has ended."""
         channel = self._channel
         return bool(self._unread or channel.recv_ready() or channel.eof_received or channel.closed)
@@ -338,7 +340,7 @@ class SshStream:
         try:
             with self._bounded(seconds):
                 self._channel.sendall(text.encode() if isinstance(text, str) else text)
-        except BROKEN as error:
+        except CONNECTION_ERRORS as error:
             raise self._connection.lost(error) from error
 
     def lines(self, timeout: float) -> list[str]:
@@ -352,7 +354,7 @@ class SshStream:
                 chunk = self._channel.recv(65536)
         except TimeoutError:
             return []
-        except BROKEN as error:
+        except CONNECTION_ERRORS as error:
             raise self._connection.lost(error) from error
         if not chunk:
             reason = self._channel.recv_stderr(2000) if self._channel.recv_stderr_ready() else b""
@@ -370,7 +372,7 @@ class SshStream:
     def close(self) -> None:
         """Close it; the connection stays open. A broken connection is ignored."""
         self._transport.listeners.pop(self._channel, None)
-        with contextlib.suppress(*BROKEN), self._bounded(0.0):
+        with contextlib.suppress(*CONNECTION_ERRORS), self._bounded(0.0):
             self._channel.close()
 
     def _bounded(self, seconds: float) -> contextlib.AbstractContextManager[object]:
@@ -396,13 +398,13 @@ class _Reader:
         poll.register(self._channel.fileno(), select.POLLIN)
         ended_at = None
         while True:
-            busy = self._take()
+            busy = self._read_chunks()
             now = time.monotonic()
             if now >= self._deadline:
                 return False
             if self._channel.eof_received or self._channel.closed:
                 self._channel.status_event.wait(self._deadline - now)
-                while self._take() and time.monotonic() < self._deadline:
+                while self._read_chunks() and time.monotonic() < self._deadline:
                     pass
                 return self._channel.status_event.is_set()
             if self._channel.exit_status_ready():
@@ -421,19 +423,19 @@ class _Reader:
         lines = (self.text("stderr") or self.text("stdout")).strip().splitlines()
         return f"'{printable(lines[-1][-200:])}'" if lines else "none"
 
-    def _take(self) -> bool:
+    def _read_chunks(self) -> bool:
         """Read one chunk each from stdout and stderr. Returns False if neither had data."""
         out, err = self._channel.recv_ready(), self._channel.recv_stderr_ready()
         if out:
             chunk = self._channel.recv(65536)
-            self._keep("stdout", chunk)
+            self._append("stdout", chunk)
             if self._on_output:
                 self._on_output(self._decoder.decode(chunk))
         if err:
-            self._keep("stderr", self._channel.recv_stderr(65536))
+            self._append("stderr", self._channel.recv_stderr(65536))
         return out or err
 
-    def _keep(self, stream: str, chunk: bytes) -> None:
+    def _append(self, stream: str, chunk: bytes) -> None:
         free = OUTPUT_BYTES - len(self._parts[stream])
         self._parts[stream] += chunk[:free]
         self.truncated = self.truncated or len(chunk) > free

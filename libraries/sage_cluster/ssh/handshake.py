@@ -36,14 +36,14 @@ from sage_cluster.ssh.host_keys import HostKey, KnownHosts
 from sage_cluster.ssh.identities import Identities
 from sage_cluster.ssh.target import Target, settings_for
 from sage_cluster.ssh.text import printable
-from sage_cluster.ssh.transport import BROKEN, ClientTransport, shut
+from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down
 from sage_cluster.ssh.watchdog import within
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 KEEPALIVE_SECONDS = 5
 IDLE_SECONDS = 1.0
 WAITED_SECONDS = 10.0
-SHUT_OUT = "Not allowed at this time"
+PENALTY_BANNER = "Not allowed at this time"
 """OpenSSH's answer (since 9.8) to an address from which logins failed."""
 log = logging.getLogger(__name__)
 BANNER_BYTES = 8192  # OpenSSH's limit for a line before the banner
@@ -122,9 +122,9 @@ def _handshake(target: Target, route: Route, sock: socket.socket, settings: SshC
     except SshError:
         _end(transport)
         raise
-    except BROKEN as error:
+    except CONNECTION_ERRORS as error:
         _end(transport)
-        raise _dropped(str(target), printable(str(error)) or type(error).__name__) from error
+        raise _handshake_error(str(target), printable(str(error)) or type(error).__name__) from error
     return transport
 
 
@@ -132,10 +132,10 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
     transport.clear_to_send_timeout = seconds
     transport.banner_timeout = 2 * seconds  # paramiko's own error would name no cause
     failure: Exception = paramiko.SSHException("the node closed the connection")
-    with within(seconds, partial(shut, transport.sock)) as watchdog:
+    with within(seconds, partial(shut_down, transport.sock)) as watchdog:
         try:
             transport.start_client(timeout=seconds + 1)
-        except BROKEN as error:
+        except CONNECTION_ERRORS as error:
             failure = error
         if transport.initial_kex_done and transport.is_active():
             return
@@ -149,7 +149,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
 
 
 def _end(transport: paramiko.Transport) -> None:
-    shut(transport.sock)  # the transport thread notices this at once, but a close only when it wakes up
+    shut_down(transport.sock)  # the transport thread notices this at once, but a close only when it wakes up
     transport.close()
     transport.sock.close()
 
@@ -178,10 +178,10 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
             fix="start sshd on the node, or correct the port",
         ) from error
     except TimeoutError as error:
-        raise _unanswered(where, f"no answer within {timeout:g} s") from error
+        raise _timeout_error(where, f"no answer within {timeout:g} s") from error
     except OSError as error:
         if error.errno in UNREACHABLE:
-            raise _unanswered(where, error.strerror or str(error)) from error
+            raise _timeout_error(where, error.strerror or str(error)) from error
         raise ConnectionLostError(f"cannot connect: {error}", where=where) from error
     try:
         _await_banner(target, sock, timeout)
@@ -189,12 +189,12 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
         complaint = sock.complaint() if isinstance(sock, _ProxySocket) else ""
         sock.close()
         if complaint:
-            raise _dropped(where, f"'{route.proxy}' says: {complaint}") from error
+            raise _handshake_error(where, f"'{route.proxy}' says: {complaint}") from error
         if isinstance(error, OSError) and error.errno in UNREACHABLE:
-            raise _unanswered(where, error.strerror or str(error)) from error
+            raise _timeout_error(where, error.strerror or str(error)) from error
         if isinstance(error, SshError):
             raise
-        raise _dropped(where, str(error)) from error
+        raise _handshake_error(where, str(error)) from error
     if isinstance(sock, _ProxySocket):
         return sock
     # Unacknowledged data ends the connection after this time: without it a cut-off node is noticed after 15 minutes.
@@ -242,7 +242,7 @@ def _resolve(target: Target, route: Route, deadline: Deadline) -> list[_Address]
     try:
         found = answer.get(timeout=deadline.left())
     except queue.Empty:
-        raise _unanswered(str(target), "the resolver (DNS) did not answer in time") from None
+        raise _timeout_error(str(target), "the resolver (DNS) did not answer in time") from None
     if isinstance(found, Exception):
         raise found
     return found
@@ -263,26 +263,26 @@ def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
             )
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(seen) + 1)  # so that poll waits for more
         if deadline.passed() or not (events := poll.poll(deadline.left() * 1000)):
-            raise _unanswered(
+            raise _timeout_error(
                 str(target), f"it accepts connections, but sent no SSH banner within {seconds:g} s{received}"
             )
         before, seen = seen, sock.recv(BANNER_BYTES, socket.MSG_PEEK)
         if len(seen) > len(before):
             continue
         if events[0][1] & (select.POLLRDHUP | select.POLLHUP | select.POLLERR):
-            if SHUT_OUT in received:
+            if PENALTY_BANNER in received:
                 raise ConnectionLostError(
                     "sshd temporarily refuses logins from this machine, because earlier ones failed",
                     where=str(target),
                     fix="correct the user or key that failed, wait a minute, then try again (PerSourcePenalties in "
                     "sshd_config(5)); sshd also refuses while too many logins are pending (MaxStartups)",
                 )
-            raise _dropped(str(target), f"it closed the connection before its banner{received}")
+            raise _handshake_error(str(target), f"it closed the connection before its banner{received}")
         time.sleep(POLL_SECONDS)  # a proxy's socket ignores SO_RCVLOWAT
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 1)
 
 
-def _dropped(where: str, reason: str) -> ConnectionLostError:
+def _handshake_error(where: str, reason: str) -> ConnectionLostError:
     return ConnectionLostError(
         f"the SSH handshake failed: {reason}",
         where=where,
@@ -290,7 +290,7 @@ def _dropped(where: str, reason: str) -> ConnectionLostError:
     )
 
 
-def _unanswered(where: str, reason: str) -> ConnectTimeoutError:
+def _timeout_error(where: str, reason: str) -> ConnectTimeoutError:
     return ConnectTimeoutError(
         f"the node does not answer: {reason}",
         where=where,
@@ -307,7 +307,7 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
     with closing(Identities(route, where, seconds)) as identities:
 
         def give_up() -> None:
-            shut(transport.sock)
+            shut_down(transport.sock)
             identities.close()
 
         with within(seconds, give_up) as watchdog:
@@ -322,7 +322,7 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
                     if not transport.is_active():
                         break
                     refused = True
-                except BROKEN:
+                except CONNECTION_ERRORS:
                     if transport.is_active() and not watchdog.passed:
                         raise
                     break
@@ -331,7 +331,7 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
                 if wanted:
                     break
     if watchdog.passed:
-        raise _unanswered(where, f"the login had no answer in {seconds:g} s")
+        raise _timeout_error(where, f"the login had no answer in {seconds:g} s")
     if wanted:
         raise AuthenticationError(
             f"the node requires more than a key from user '{user}': {printable(', '.join(wanted))}",

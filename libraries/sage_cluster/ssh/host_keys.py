@@ -44,7 +44,7 @@ UNRECORDABLE = set("@?*#[]|'\"\\")  # not valid in a host name, and special in t
 LOCK_SECONDS = 5.0
 
 
-def _plain(algorithm: str) -> str:
+def _base_key_type(algorithm: str) -> str:
     """The type of the key that an algorithm signs with, without its certificate."""
     plain = algorithm.removesuffix(CERTIFICATE)
     return "ssh-rsa" if plain in RSA_ALGORITHMS else plain
@@ -73,7 +73,7 @@ class HostKey:
             except (ValueError, UnsupportedAlgorithm):
                 identity = None
             certificate = identity if isinstance(identity, SSHCertificate) else None
-        return cls(_plain(key.get_name()), key.asbytes(), certificate)
+        return cls(_base_key_type(key.get_name()), key.asbytes(), certificate)
 
     def __str__(self) -> str:
         return f"{_fingerprint(self.blob)} ({self.type})"
@@ -144,10 +144,10 @@ class KnownHosts:
             if not entry.marker:
                 first_keys.setdefault(entry.type, entry.blob)
         known = {kind for kind, blob in first_keys.items() if blob not in revoked}
-        if _plain(offered[0]) in known:
+        if _base_key_type(offered[0]) in known:
             return offered
         authority = any(entry.marker == AUTHORITY for entry in entries)
-        first = [a for a in offered if _plain(a) in known or (authority and a.endswith(CERTIFICATE))]
+        first = [a for a in offered if _base_key_type(a) in known or (authority and a.endswith(CERTIFICATE))]
         return (*first, *(a for a in offered if a not in first))
 
     def check(self, host: str, port: int, key: HostKey, *, accept_new: bool) -> None:
@@ -344,7 +344,7 @@ def _parse_key(text: str) -> tuple[str, bytes] | None:
     fields = re.split(r"[ \t]+", text)
     if len(fields) < 2:  # noqa: PLR2004
         return None
-    kind = _plain(fields[0]) if fields[0] in RSA_ALGORITHMS else fields[0]
+    kind = _base_key_type(fields[0]) if fields[0] in RSA_ALGORITHMS else fields[0]
     try:
         blob = base64.b64decode(fields[1], validate=True)
         load_ssh_public_key(f"{kind} {fields[1]}".encode())

@@ -18,9 +18,9 @@ from paramiko.pkey import OPENSSH_AUTH_MAGIC, PublicBlob
 from sage_cluster.errors import AuthenticationError, PassphraseWantedError
 from sage_cluster.ssh.client_config import Route
 from sage_cluster.ssh.key_file import UNREADABLE, load
-from sage_cluster.ssh.transport import BROKEN, shut
+from sage_cluster.ssh.transport import CONNECTION_ERRORS, shut_down
 
-OTHERS = 0o077
+GROUP_AND_OTHER_BITS = 0o077
 
 
 class Identities:
@@ -39,7 +39,7 @@ class Identities:
     def each(self) -> Iterator[paramiko.PKey]:
         """The keys, each with its certificate first."""
         if self._route.key_path:
-            yield from _with_certificate(self._of_file(self._route.key_path), self._route.key_path)
+            yield from _with_certificate(self._keys_from_file(self._route.key_path), self._route.key_path)
             return
         none, problem = True, None
         files = [path for path in self._route.key_files if path.exists()]
@@ -50,7 +50,7 @@ class Identities:
                 yield held
         for path in files:
             try:
-                key = self._of_file(path)
+                key = self._keys_from_file(path)
             except AuthenticationError as error:
                 problem = error
                 continue
@@ -67,14 +67,14 @@ class Identities:
         """Close the connection to the agent; a thread that waits for it gets an error at once."""
         self._agent.close()
 
-    def _of_file(self, path: Path) -> paramiko.PKey:
+    def _keys_from_file(self, path: Path) -> paramiko.PKey:
         try:
             file = path.stat()
             data = path.read_bytes()
         except OSError as error:
             raise self._unusable(path, error.strerror or str(error), "correct ssh.key_path") from error
         public = _public_part(path, data)
-        if file.st_uid == os.getuid() and stat.S_IMODE(file.st_mode) & OTHERS and b"PRIVATE KEY" in data:
+        if file.st_uid == os.getuid() and stat.S_IMODE(file.st_mode) & GROUP_AND_OTHER_BITS and b"PRIVATE KEY" in data:
             raise self._unusable(
                 path, f"its mode is {stat.S_IMODE(file.st_mode):04o}, so that others can read it", f"chmod 600 {path}"
             )
@@ -121,13 +121,13 @@ class _Agent(AgentSSH):
                     where=where,
                     fix="restart the agent, or unset SSH_AUTH_SOCK and set ssh.key_path",
                 ) from error
-            except BROKEN:  # treat a stale socket as no agent
+            except CONNECTION_ERRORS:  # treat a stale socket as no agent
                 sock.close()
         return tuple(self.get_keys())
 
     def close(self) -> None:
         if self._sock is not None:
-            shut(self._sock)
+            shut_down(self._sock)
             self._sock.close()
 
 
@@ -150,10 +150,10 @@ def _public_part(path: Path, data: bytes) -> bytes:
         public = path.with_name(f"{path.name}.pub")
         if public.exists():
             return bytes(PublicBlob.from_file(str(public)).key_blob)
-    return _open_part(data)
+    return _unencrypted_part(data)
 
 
-def _open_part(data: bytes) -> bytes:
+def _unencrypted_part(data: bytes) -> bytes:
     found = re.search(rb"-----BEGIN OPENSSH PRIVATE KEY-----(.*?)-----END", data, re.DOTALL)
     with suppress(*UNREADABLE):
         if found:

@@ -23,7 +23,7 @@ from sage_cluster.waiting import await_ends
 
 BACKOFF_SECONDS = 0.2
 BACKOFF_LIMIT_SECONDS = 3.0
-HANDSHAKES_AT_ONCE = 50
+MAX_PARALLEL_HANDSHAKES = 50
 """Maximum parallel handshakes. They share the CPU, so a thousand at once would all miss their deadlines."""
 SLOT_SECONDS = 2.0
 """Time after which a handshake gives up its slot. By then it is waiting for its node, not for the CPU."""
@@ -43,8 +43,8 @@ class SshPool:
         self._connections: dict[Target, SshConnection] = {}
         self._contacts: dict[Target, _Contact] = {}
         self._guard = threading.Lock()
-        self._handshakes = threading.BoundedSemaphore(HANDSHAKES_AT_ONCE)
-        self._handshakes_after_failure = threading.BoundedSemaphore(HANDSHAKES_AT_ONCE)
+        self._handshakes = threading.BoundedSemaphore(MAX_PARALLEL_HANDSHAKES)
+        self._handshakes_after_failure = threading.BoundedSemaphore(MAX_PARALLEL_HANDSHAKES)
 
     def run(
         self,
@@ -60,18 +60,20 @@ class SshPool:
         A command that may have begun is never repeated. Raises a specific SshError.
         """
         limit = self._settings().command_timeout if timeout is None else timeout
-        return self._over(target, lambda kept: kept.run(argv, timeout=limit, stdin=stdin, on_output=on_output))
+        return self._with_connection(
+            target, lambda kept: kept.run(argv, timeout=limit, stdin=stdin, on_output=on_output)
+        )
 
     def stream(self, target: Target, argv: Sequence[str], marker: str) -> SshStream:
         """As `SshConnection.stream`, over the node's kept connection. Raises a specific SshError."""
-        return self._over(target, lambda kept: kept.stream(argv, marker))
+        return self._with_connection(target, lambda kept: kept.stream(argv, marker))
 
     def ask_again(self, target: Target, argv: Sequence[str], marker: str) -> str | None:
         """Like `SshConnection.ask_again`, but also returns None if there is no open connection."""
         known = self._connections.get(target)
         return known.ask_again(argv, marker) if known and known.is_open else None
 
-    def _over(self, target: Target, work: Callable[[SshConnection], Answer]) -> Answer:
+    def _with_connection(self, target: Target, work: Callable[[SshConnection], Answer]) -> Answer:
         kept = self.connection(target)
         try:
             return work(kept)

@@ -20,7 +20,7 @@ UNREAD_BYTES = 4 * 1024 * 1024  # twice the offered window: only a peer that ign
 READ_AHEAD_BYTES = 2048
 
 Feed = Callable[[paramiko.Channel, paramiko.Message], object]
-BROKEN = (
+CONNECTION_ERRORS = (
     OSError, EOFError, paramiko.SSHException,
     RuntimeError,  # no further thread can be made
     # paramiko lets these escape when it parses a malformed message.
@@ -35,7 +35,7 @@ if _log.level == logging.NOTSET:
     _log.setLevel(logging.CRITICAL)
 
 
-def shut(sock: socket.socket | paramiko.Channel) -> None:
+def shut_down(sock: socket.socket | paramiko.Channel) -> None:
     """End both directions: all waiting reads and writes fail at once."""
     with suppress(OSError):
         sock.shutdown(socket.SHUT_RDWR)

@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from sage_cluster.errors import SageError, SshError
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.target import Target
-from sage_cluster.ssh.transport import BROKEN
+from sage_cluster.ssh.transport import CONNECTION_ERRORS
 
 LOOPBACK = "127.0.0.1"
 CHUNK_BYTES = 65536
@@ -43,7 +43,7 @@ def tunnel(
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
             try:
-                with suppress(*BROKEN):
+                with suppress(*CONNECTION_ERRORS):
                     first = self.request.recv(CHUNK_BYTES)
                     if own := answer(first):
                         self.request.sendall(own)

@@ -32,7 +32,7 @@ class Watchdog:
             return not self.passed
 
     @property
-    def is_over(self) -> bool:
+    def is_finished(self) -> bool:
         """Whether it has acted, or was cancelled."""
         return self._act is None
 
@@ -67,7 +67,7 @@ class _Watch(threading.Thread):
 
     def add(self, watchdog: Watchdog) -> None:
         with self._changed:
-            self._forget_those_over()
+            self._drop_finished()
             heapq.heappush(self._pending, (watchdog.at, next(self._numbers), watchdog))
             if watchdog.at < self._wakes_at:
                 self._changed.notify()
@@ -78,13 +78,13 @@ class _Watch(threading.Thread):
                 while not self._pending or self._pending[0][0] > time.monotonic():
                     self._wakes_at = self._pending[0][0] if self._pending else math.inf
                     self._changed.wait(self._wakes_at - time.monotonic() if self._pending else None)
-                    self._forget_those_over()
+                    self._drop_finished()
                 watchdog = heapq.heappop(self._pending)[2]
             watchdog.act()
 
-    def _forget_those_over(self) -> None:
+    def _drop_finished(self) -> None:
         """Drop finished watchdogs. Most finish long before their deadline, and each would wake this thread."""
-        while self._pending and self._pending[0][2].is_over:
+        while self._pending and self._pending[0][2].is_finished:
             heapq.heappop(self._pending)
 
 

@@ -9,7 +9,7 @@ import stat
 from pathlib import Path
 
 from sage_cluster.errors import ConfigError
-from sage_cluster.state.writing import cannot, locked, replace_text
+from sage_cluster.state.writing import file_error, locked, replace_text
 
 LOCK_SECONDS = 10.0
 TOKEN_BYTES = 32
@@ -40,7 +40,7 @@ def read(path: Path) -> str:
     except FileNotFoundError:
         return ""
     except OSError as error:
-        raise cannot("be read", path, error) from error
+        raise file_error("be read", path, error) from error
     if token and mode & OTHERS_READ:
         raise ConfigError(
             f"other users can read this authentication token (mode {mode:o})",

@@ -20,7 +20,7 @@ from sage_cluster.operation import Operation
 MAX_PID = 1 << 22
 
 
-def myself(operation: Operation) -> Holder:
+def current_holder(operation: Operation) -> Holder:
     pid = os.getpid()
     return {
         "operation": operation.label,
@@ -78,7 +78,7 @@ def describe(holder: Holder) -> str:
     return f"'{holder['operation']}' by process {holder['pid']} on {holder['host']} since {holder['since']}"
 
 
-def is_of_earlier_release(holder: Holder) -> bool:
+def runs_earlier_release(holder: Holder) -> bool:
     """Whether an earlier release wrote this holder. Release 0.2.0 has today's format, but no kinds."""
     return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
 

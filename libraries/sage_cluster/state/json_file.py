@@ -51,7 +51,7 @@ class JsonFile(Generic[Value]):
             pass
         try:
             with locked(self.path, LOCK_SECONDS):
-                return self._value_or_aside()  # under the lock: it may have been replaced by a good one meanwhile
+                return self._read_or_move_aside()  # under the lock: it may have been replaced by a good one meanwhile
         except ConfigError as error:
             log.warning("%s: it cannot be read, %s; and %s", self.path, self._then, error)
             return self._empty
@@ -62,7 +62,7 @@ class JsonFile(Generic[Value]):
         The empty value is stored by removing the file, which works on a full disk.
         """
         with locked(self.path, LOCK_SECONDS) as target:
-            old = self._value_or_aside()
+            old = self._read_or_move_aside()
             new = change(old)
             if new == self._empty:
                 remove(target)
@@ -74,7 +74,7 @@ class JsonFile(Generic[Value]):
         """Replace the value without locking or syncing, for a single writer's transient state. Raises ConfigError."""
         replace_text(self.path, json.dumps(_stamped(value)), private=True, durable=False)
 
-    def _value_or_aside(self) -> Value:
+    def _read_or_move_aside(self) -> Value:
         try:
             return self._value()
         except NewerFormatError:

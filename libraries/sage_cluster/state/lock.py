@@ -18,7 +18,7 @@ from pathlib import Path
 from sage_cluster.errors import SageError
 from sage_cluster.on_node.protocol import Holder
 from sage_cluster.operation import Operation
-from sage_cluster.state.holder import holder_by_pid, is_alive, is_here, myself, parse_holder
+from sage_cluster.state.holder import current_holder, holder_by_pid, is_alive, is_here, parse_holder
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 FILE_MODE = 0o600
@@ -33,7 +33,7 @@ WITHOUT_LOCKS = dict.fromkeys(
 log = logging.getLogger(__name__)
 
 
-class NotFreeError(Exception):
+class LockTimeoutError(Exception):
     """Another process held the lock until the deadline; ``holder`` is None when its name is unknown."""
 
     def __init__(self, holder: Holder | None) -> None:
@@ -59,12 +59,12 @@ class Lock:
     def held(self, operation: Operation | str, wait: float = 0.0) -> Iterator[Holder | None]:
         """Hold the lock, waiting up to ``wait`` seconds.
 
-        Yields the previous holder if it died with the lock. Raises NotFreeError, OSError.
+        Yields the previous holder if it died with the lock. Raises LockTimeoutError, OSError.
         """
         descriptor = self._acquire(wait)
         try:
             left_behind = _holder_in(descriptor)
-            holder = myself(Operation.of(operation))
+            holder = current_holder(Operation.of(operation))
             self._write(descriptor, json.dumps(holder).encode())
             self._held = descriptor, holder
             try:
@@ -88,7 +88,7 @@ class Lock:
         try:
             if os.pread(descriptor, len(name), 0) != name:
                 self._write(descriptor, name)
-            return _is_at(descriptor, self.path)
+            return _is_same_file(descriptor, self.path)
         except OSError:
             return True  # with a failing disk no one else can take it either
 
@@ -118,18 +118,18 @@ class Lock:
     def current(self) -> Holder | None:
         """The holder that runs, as far as can be seen from here. Takes no lock."""
         holder = self.named()
-        return holder if holder and self._counts(holder) else None
+        return holder if holder and self._is_valid_holder(holder) else None
 
     def left_behind(self) -> Holder | None:
         """The last holder, if its process ended without releasing the lock; None once another one held it."""
         holder = self.named()
-        return holder if holder and not self._counts(holder) else None
+        return holder if holder and not self._is_valid_holder(holder) else None
 
     def owner(self) -> int:
         """The uid of the lock file's owner. Raises OSError."""
         return self.path.lstat().st_uid
 
-    def _counts(self, holder: Holder) -> bool:
+    def _is_valid_holder(self, holder: Holder) -> bool:
         return is_alive(holder) or (self._believes_other_hosts and not is_here(holder))
 
     def _acquire(self, wait: float) -> int:
@@ -138,7 +138,7 @@ class Lock:
             holder = self.current()
             # A holder that is just starting has not written its name yet; one that is ending has removed it.
             if deadline.passed() and (holder or named.passed()):
-                raise NotFreeError(holder)
+                raise LockTimeoutError(holder)
             time.sleep(POLL_SECONDS)
         return descriptor
 
@@ -148,7 +148,7 @@ class Lock:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             holder = _holder_in(descriptor)
             theirs = holder and self._believes_other_hosts and not is_here(holder)
-            if theirs or not _is_at(descriptor, self.path):
+            if theirs or not _is_same_file(descriptor, self.path):
                 os.close(descriptor)
                 return None
         except BlockingIOError:
@@ -191,7 +191,7 @@ def open_private(path: Path, flags: int) -> int:
     return descriptor
 
 
-def cannot_open(whose: str, path: Path, error: OSError) -> SageError:
+def open_error(whose: str, path: Path, error: OSError) -> SageError:
     """Build the error for a lock file that cannot be opened. ``whose`` names what it locks."""
     return SageError(
         f"the {whose}'s lock cannot be opened: {error.strerror}",
@@ -209,7 +209,7 @@ def _holder_in(descriptor: int) -> Holder | None:
         return None
 
 
-def _is_at(descriptor: int, path: Path) -> bool:
+def _is_same_file(descriptor: int, path: Path) -> bool:
     """Whether the open file is still the one at the path: it may have been removed."""
     try:
         return os.path.samestat(os.fstat(descriptor), path.lstat())

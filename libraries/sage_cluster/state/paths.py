@@ -28,10 +28,10 @@ class StatePaths:
         """The state paths for a configuration file, which need not exist."""
         config = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` side by side are two clusters.
-        present = cls._named(config, config.stem if config.suffix == ".yaml" else f".{config.name}")
+        present = cls._from_base_name(config, config.stem if config.suffix == ".yaml" else f".{config.name}")
         # The first release named the files by the stem, and followed no link.
         given = Path(os.path.realpath(config_path.parent), config_path.name)
-        former = cls._named(given, given.stem)
+        former = cls._from_base_name(given, given.stem)
         is_anothers = given.suffix != ".yaml" and os.path.lexists(given.with_suffix(".yaml"))
         if former == present or is_anothers or not former._has_journal():
             return present
@@ -39,7 +39,7 @@ class StatePaths:
         return replace(present, former_journal=former.journal) if present._has_journal() else former
 
     @classmethod
-    def _named(cls, config: Path, base: str) -> StatePaths:
+    def _from_base_name(cls, config: Path, base: str) -> StatePaths:
         return cls(
             journal=config.with_name(f"{base}.journal.jsonl"),
             journal_lock=config.with_name(f".{config.name}.journal"),

@@ -10,10 +10,10 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from sage_cluster.errors import ConfigBusyError, ConfigError
-from sage_cluster.state.lock import FILE_MODE, WITHOUT_LOCKS, Lock, NotFreeError
+from sage_cluster.state.lock import FILE_MODE, WITHOUT_LOCKS, Lock, LockTimeoutError
 
 
-class SavedMeanwhileError(Exception):
+class ConcurrentWriteError(Exception):
     """A program that ignores the lock, such as an editor, has saved the file since it was read; it is unchanged."""
 
 
@@ -54,7 +54,7 @@ def locked(path: Path, timeout: float) -> Iterator[Path]:
             target.parent.mkdir(parents=True, exist_ok=True)
             lock = Lock(lock_of(target))
             holding.enter_context(lock.held(f"write {target.name}", timeout))
-        except NotFreeError as error:
+        except LockTimeoutError as error:
             holder = f"process {error.holder['pid']}" if error.holder else "process unknown"
             raise ConfigBusyError(
                 f"{holder} has been writing it for more than {timeout:g} s (lock {lock.path})",
@@ -62,7 +62,7 @@ def locked(path: Path, timeout: float) -> Iterator[Path]:
                 fix="try again; if that does not help, check what that process is doing",
             ) from error
         except (OSError, RuntimeError) as error:
-            raise cannot("be locked for writing", path, error) from error
+            raise file_error("be locked for writing", path, error) from error
         yield target
 
 
@@ -72,7 +72,7 @@ def replace_text(
     """Replace the file's content atomically. The caller must hold its write lock.
 
     After any failure the file has the old or the new content; with ``durable``, even after a power cut. It keeps its
-    mode and owner, unless ``private`` restricts it to this user. Raises ConfigError, and SavedMeanwhileError if the
+    mode and owner, unless ``private`` restricts it to this user. Raises ConfigError, and ConcurrentWriteError if the
     file's `identity` no longer equals ``made_from``.
     """
     # A fixed name is safe under the lock, and lets the next writer replace a killed writer's leftover.
@@ -89,14 +89,14 @@ def replace_text(
                 os.fsync(file.fileno())
         if made_from is not None and identity(target) != made_from:
             fresh.unlink()
-            raise SavedMeanwhileError
+            raise ConcurrentWriteError
         fresh.replace(target)
         if durable:
             _sync_directory(target.parent)
     except OSError as error:
         with suppress(OSError):  # the reason is reported already
             fresh.unlink(missing_ok=True)
-        raise cannot("be written", target, error) from error
+        raise file_error("be written", target, error) from error
 
 
 def remove(target: Path) -> None:
@@ -105,7 +105,7 @@ def remove(target: Path) -> None:
         target.unlink(missing_ok=True)
         _sync_directory(target.parent)
     except OSError as error:
-        raise cannot("be removed", target, error) from error
+        raise file_error("be removed", target, error) from error
 
 
 def _sync_directory(path: Path) -> None:
@@ -127,7 +127,7 @@ def _copy_owner_and_mode(target: Path, descriptor: int) -> None:
     os.fchmod(descriptor, stat.S_IMODE(old.st_mode))
 
 
-def cannot(done: str, path: Path, error: OSError | RuntimeError) -> ConfigError:
+def file_error(done: str, path: Path, error: OSError | RuntimeError) -> ConfigError:
     """Build the error for a failed file operation, with a suggested fix."""
     reason = error.strerror if isinstance(error, OSError) else str(error)
     fixes = {

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
-from sage_cluster.config.definition import OF_HEAD, OF_WORKERS
+from sage_cluster.config.definition import HEAD_SECTIONS, WORKER_SECTIONS
 from sage_cluster.config.environment import VERSION_KEYS
 from sage_cluster.config.exposure import open_ports_warning
 from sage_cluster.context import ClusterContext
@@ -56,7 +56,7 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: OnStage
             except NodeError as error:
                 details["problem"] = problem = str(error)
         if runs_as_configured(head, answer):
-            sections = OF_HEAD if config.workers else (*OF_HEAD, *OF_WORKERS)
+            sections = HEAD_SECTIONS if config.workers else (*HEAD_SECTIONS, *WORKER_SECTIONS)
             context.coordinator.accept_edits(lambda key: key[0] in sections and key not in VERSION_KEYS)
         context.membership.want([head.name])
         return details

@@ -11,7 +11,7 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, head_node, peers_of, worker_nodes
 from sage_cluster.on_node.protocol import StartPlan
 from sage_cluster.steps.parallel import on_all
-from sage_cluster.steps.rolling_restart import left_alone
+from sage_cluster.steps.rolling_restart import skipped_result
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 CHECKING = "checking"
@@ -73,7 +73,7 @@ class Plans:
         planned = self.join(worker_nodes(self._context.config.load()) if workers is None else workers, restart=True)
         refused = ", ".join(result.name for result in planned if not result.success)
         why = f"{refused} would not start again"
-        return tuple(left_alone(result.name, why) if refused and result.success else result for result in planned)
+        return tuple(skipped_result(result.name, why) if refused and result.success else result for result in planned)
 
     def stop(self) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
@@ -84,7 +84,7 @@ class Plans:
         """Plan the removal of workers. Those named in ``configured`` also leave the configuration."""
 
         def plan(node: RayNode) -> Mapping[str, object]:
-            status, head_address = self._steps.look_before_removal(node, node.name in configured)
+            status, head_address = self._steps.check_removable(node, node.name in configured)
             steps = ["drain it"] if head_address else []
             if status.state is not NodeState.UNREACHABLE:
                 steps += _ended(self._nodes.plan_stop(node)["ends"])

@@ -43,7 +43,7 @@ class RollingRestart:
         results: dict[str, NodeResult] = {}
         held_up = ""
         for node in sorted(chosen, key=lambda one: one.name in alive):
-            result = left_alone(node.name, f"{held_up} is away") if held_up else self._restart(node, needed)
+            result = skipped_result(node.name, f"{held_up} is away") if held_up else self._restart(node, needed)
             results[node.name] = result
             if not result.success and not held_up:
                 held_up = node.name
@@ -58,7 +58,7 @@ class RollingRestart:
             if row:
                 missing = [name for name in needed if name != node.name and name not in by_name]
                 if missing:
-                    return left_alone(node.name, f"{', '.join(missing)} is away")
+                    return skipped_result(node.name, f"{', '.join(missing)} is away")
                 self._context.journal.record("away", node=node.name)
                 stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row["node_id"])
                 stopped = on_all(self._context, [node], stop, doing="draining", done="stopped")[0]
@@ -83,7 +83,7 @@ class RollingRestart:
         return raylet["address"], [row for row in view["nodes"] if row["state"] == "ALIVE"]
 
 
-def left_alone(node: str, why: str) -> NodeResult:
+def skipped_result(node: str, why: str) -> NodeResult:
     """The result of a worker that is not restarted, because something is wrong with others."""
     error = f"{node}: not restarted, because {why}\n  -> see to that first, then restart again, or add --no-check"
     return NodeResult(node, False, WAITING, error=error)

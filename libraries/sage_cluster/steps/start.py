@@ -19,7 +19,7 @@ from sage_cluster.operations.operations import result_of
 from sage_cluster.steps.head import HeadStart, start_head
 from sage_cluster.steps.held_starts import HeldStarts
 from sage_cluster.steps.worker_steps import WorkerSteps
-from sage_cluster.waiting import HEED_SECONDS, await_ends
+from sage_cluster.waiting import SIGNAL_POLL_SECONDS, await_ends
 
 
 class ClusterStart:
@@ -45,7 +45,7 @@ class ClusterStart:
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
         with closing(self._held):
             thread.start()
-            while not self._may_join.wait(HEED_SECONDS):
+            while not self._may_join.wait(SIGNAL_POLL_SECONDS):
                 pass
             attempts, is_early = self._attempts, not self._head.done()
             if is_early:  # before any worker: this controller may be killed from now on

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from sage_cluster.config.definition import MEMBER, OF_WORKERS
+from sage_cluster.config.definition import MEMBER, WORKER_SECTIONS
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult, NodeState, NodeStatus
@@ -14,7 +14,7 @@ from sage_cluster.nodes.fingerprint import runs_as_configured
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.nodes.status import RayRows, UnknownNode, node_status, probe_or_error, query_all, unknown_nodes
 from sage_cluster.on_node.protocol import Probe, RayletIdentity, RayRow, ReachedRaylet, RunningRaylet, Started
-from sage_cluster.on_node.ray_arguments import a_worker_port
+from sage_cluster.on_node.ray_arguments import first_worker_port
 from sage_cluster.steps.held_starts import HeldStarts
 from sage_cluster.steps.parallel import on_all, start_with_retry
 from sage_cluster.waiting import wait_until
@@ -60,7 +60,7 @@ class WorkerSteps:
             self._context.membership.want(begun)  # they complete their start, and nobody else would watch them
             raise
         self._record(nodes, {n.name for n in nodes if n.name in started and runs_as_configured(n, started[n.name])})
-        joined = [reached(node, started[node.name]) for node in nodes if node.name in started]
+        joined = [raylet_endpoints(node, started[node.name]) for node in nodes if node.name in started]
         timeout = config.cluster.answer_timeout
         try:
             seen = self._nodes.ray_view(head, address=request.head_address, joined=joined, timeout=timeout)
@@ -83,7 +83,9 @@ class WorkerSteps:
             key[1] for key, entry in self._context.config.compare().recorded.items() if key[0] == MEMBER and entry.value
         }
         members = {(MEMBER, node.name) for node in nodes if node.name in accepted or node.name not in known}
-        self._context.coordinator.accept_edits(lambda key: key in members or (bool(accepted) and key[0] in OF_WORKERS))
+        self._context.coordinator.accept_edits(
+            lambda key: key in members or (bool(accepted) and key[0] in WORKER_SECTIONS)
+        )
 
     def join_request(self, *, fence: bool) -> StartRequest:
         """The request by which workers join the running head. Raises NodeError when none runs."""
@@ -94,7 +96,7 @@ class WorkerSteps:
             session=raylet["session"],
             head_address=raylet["address"],
             # Workers of a Ray before 2.55 take over the head's directory.
-            head_raylet={**reached(head, raylet), "temp_dir": view.get("temp_dir", "")},
+            head_raylet={**raylet_endpoints(head, raylet), "temp_dir": view.get("temp_dir", "")},
             head_versions=view.get("versions"),
             alive=[row for row in view.get("nodes", []) if row["state"] == "ALIVE"],
         )
@@ -113,7 +115,7 @@ class WorkerSteps:
             self._context, nodes, lambda node: self._nodes.stop(node, grace=grace), doing="stopping", done="stopped"
         )
 
-    def look_before_removal(self, node: RayNode, configured: bool) -> tuple[NodeStatus, str]:
+    def check_removable(self, node: RayNode, configured: bool) -> tuple[NodeStatus, str]:
         """A worker's status and, if it must be drained, the head's address. Raises NodeError, SshError."""
         config = self._context.config.load()
         view = probe_or_error(self._nodes, head_node(config))
@@ -144,7 +146,7 @@ class WorkerSteps:
 
     def remove(self, node: RayNode, configured: bool) -> Mapping[str, object]:
         """Drain a worker, wait for its work to end, and stop it. Raises NodeError, SshError."""
-        status, head_address = self.look_before_removal(node, configured)
+        status, head_address = self.check_removable(node, configured)
         if status.state is NodeState.UNREACHABLE:
             return {"drained": False, "note": "the node does not answer and Ray does not call it ALIVE"}
         if head_address:
@@ -186,9 +188,9 @@ class WorkerSteps:
         return {"drained": True}
 
 
-def reached(node: RayNode, raylet: RayletIdentity) -> ReachedRaylet:
+def raylet_endpoints(node: RayNode, raylet: RayletIdentity) -> ReachedRaylet:
     """The address and ports at which other nodes reach a node's raylet and workers."""
-    port = a_worker_port(node.spec["ray_args"])
+    port = first_worker_port(node.spec["ray_args"])
     return {"node_id": raylet["node_id"], "address": raylet["address"], "ports": raylet["ports"], "worker_port": port}
 
 

@@ -26,7 +26,7 @@ NAMES = {
 }
 """Maps journal event names to alert names."""
 DETAILS = ("reason", "action", "seconds", "error", "tried", "job", "attempt")
-LOOK_SECONDS = 0.5
+POLL_SECONDS = 0.5
 SETTLE_HEARTBEATS = 3
 """Heartbeat intervals allowed for restarted nodes to be seen running after an operator's operation."""
 log = logging.getLogger(__name__)
@@ -61,7 +61,7 @@ class Alerts:
         while True:
             try:
                 with suppress(queue.Empty):
-                    if (event := self._events.get(timeout=LOOK_SECONDS if self._unconfirmed else None)) is None:
+                    if (event := self._events.get(timeout=POLL_SECONDS if self._unconfirmed else None)) is None:
                         return
                     self._follow(event)
                 if self._unconfirmed and self._events.empty():

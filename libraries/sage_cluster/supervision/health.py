@@ -68,7 +68,7 @@ class NodeRecord:
     watch_error: str = ""  # an unexpected error, kept until it is reported
     state: Health | None = None
     reason: str = ""
-    unwell_since: float | None = None
+    unhealthy_since: float | None = None
     running_since: float | None = None
     attempts: int = 0
     next_attempt: float = 0.0
@@ -91,7 +91,7 @@ class NodeRecord:
 
     def forget_signals(self, now: float) -> None:
         """Discard earlier signals, because they describe a raylet that has been replaced."""
-        self.known_since, self.heartbeat, self.unwell_since = now, None, None
+        self.known_since, self.heartbeat, self.unhealthy_since = now, None, None
 
     def reset(self, now: float) -> None:
         """Forget earlier repairs, and a heartbeat that shows the node down, after an operator has started it.
@@ -137,7 +137,7 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
     if record.heartbeat is None and record.state and silence <= settings.suspect_after:
         return Verdict(record.state, record.reason)
     if record.heartbeat is None or silence > settings.suspect_after:
-        return _of_silence(record, ray, silence, settings)
+        return _judge_silence(record, ray, silence, settings)
     heartbeat = record.heartbeat
     cause = " after an OOM kill" if record.oom_victims - {"dashboard"} else ""
     if record.role == "head" and "gcs" not in heartbeat["running"]:
@@ -147,7 +147,7 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
     if heartbeat["health"] == FILES_MISSING:
         what = "its sockets or logs were deleted from temp_dir"
         # A raylet that is ending removes its sockets itself.
-        if record.unwell_since is None or now - record.unwell_since < STEADY_SECONDS:
+        if record.unhealthy_since is None or now - record.unhealthy_since < STEADY_SECONDS:
             return Verdict(Health.SUSPECT, what)
         return Verdict(Health.LOST, what, Repair.FENCE)
     rejoining = now < record.rejoin_by
@@ -158,7 +158,7 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
         if rejoining and not hung:
             return Verdict(Health.SUSPECT, f"{what}: it is looking for its head")
         patience = settings.hung_after if hung else BUSY_FACTOR * settings.hung_after
-        if record.unwell_since is None or now - record.unwell_since < patience:
+        if record.unhealthy_since is None or now - record.unhealthy_since < patience:
             return Verdict(Health.SUSPECT, what)
         return Verdict(Health.LOST, what, Repair.FENCE)
     ray_state = ray.get(heartbeat["node_id"], "unknown") if ray is not None else "ALIVE"
@@ -169,7 +169,7 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
         what = f"its raylet runs, but Ray calls it {ray_state}"
         if rejoining:
             return Verdict(Health.SUSPECT, f"{what}: it is looking for its head")
-        if record.unwell_since is None or now - record.unwell_since < steady:
+        if record.unhealthy_since is None or now - record.unhealthy_since < steady:
             return Verdict(Health.SUSPECT, what)
         return Verdict(Health.LOST, what, Repair.FENCE)
     if record.role == "head" and "dashboard" not in heartbeat["running"] and heartbeat["dashboard_wanted"]:
@@ -179,7 +179,9 @@ def judge(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe fir
     return Verdict(Health.RUNNING)
 
 
-def _of_silence(record: NodeRecord, ray: Mapping[str, str] | None, silence: float, settings: RecoveryConfig) -> Verdict:
+def _judge_silence(
+    record: NodeRecord, ray: Mapping[str, str] | None, silence: float, settings: RecoveryConfig
+) -> Verdict:
     node_id = record.heartbeat["node_id"] if record.heartbeat else ""
     if record.sshd_refuses and ray is not None and ray.get(node_id) == "ALIVE":
         return Verdict(Health.SUSPECT, "its sshd does not listen, but Ray calls it ALIVE: nothing is repaired")
@@ -223,7 +225,7 @@ class NodeSignals:
         return ended
 
 
-def rays_view(head: NodeRecord | None, now: float, settings: RecoveryConfig) -> dict[str, str] | None:
+def ray_node_states(head: NodeRecord | None, now: float, settings: RecoveryConfig) -> dict[str, str] | None:
     """Ray's states by node id. None while Ray cannot be queried: a silent head's last view is outdated."""
     if head is None or head.heartbeat is None or head.heartbeat["nodes"] is None:
         return None

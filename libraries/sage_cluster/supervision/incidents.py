@@ -9,7 +9,7 @@ from sage_cluster.model import Incident
 from sage_cluster.operations.journal import JournalEvent
 
 JOURNAL_EVENTS = 400
-UNWELL = ("suspect", "lost")
+UNHEALTHY_STATES = ("suspect", "lost")
 
 
 def last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
@@ -21,15 +21,15 @@ def last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
             incidents = {name: replace(t, over=t.over or event["time"]) for name, t in incidents.items()}
         name = event.get("node", "")
         known = incidents.get(name)
-        if event["event"] == "observed" and event.get("state") in UNWELL and (known is None or known.over):
+        if event["event"] == "observed" and event.get("state") in UNHEALTHY_STATES and (known is None or known.over):
             incidents[name] = Incident(event.get("reason", ""), event["time"])
             noticed_at[name] = event["monotonic"]
         elif known and not known.over:
-            incidents[name] = _went_on(known, event, round(event["monotonic"] - noticed_at[name], 3))
+            incidents[name] = _update_incident(known, event, round(event["monotonic"] - noticed_at[name], 3))
     return incidents
 
 
-def _went_on(incident: Incident, event: JournalEvent, seconds: float) -> Incident:
+def _update_incident(incident: Incident, event: JournalEvent, seconds: float) -> Incident:
     now = event["time"]
     match event["event"], event.get("state"):
         case "observed", "running":

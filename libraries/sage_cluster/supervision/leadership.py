@@ -18,7 +18,7 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.operation import Operation
 from sage_cluster.waiting import Deadline
 
-SOON_SECONDS = 1.0
+FAST_RENEWAL_SECONDS = 1.0
 """Renewal interval while repairs wait for news from the witnesses."""
 SHOWN_NODES = 50
 REASON_CHARACTERS = 200
@@ -78,9 +78,9 @@ class Leadership:
             except Exception:  # without this thread nothing would be repaired again
                 log.exception("renewing the supervisor's lease failed and is retried")
             is_waiting = self.other_operator_is_active or not self._lease.has_majority
-            seconds = min(self._lease.period, SOON_SECONDS) if is_waiting else self._lease.period
+            seconds = min(self._lease.period, FAST_RENEWAL_SECONDS) if is_waiting else self._lease.period
             deadline = Deadline(seconds * random.uniform(0.8, 1.0))  # noqa: S311 - breaks ties, no secret
-            while not self._wake.wait(min(SOON_SECONDS, deadline.left())):
+            while not self._wake.wait(min(FAST_RENEWAL_SECONDS, deadline.left())):
                 if deadline.passed() or (self.is_leader and self._note != self._lease.note):
                     break
             self._wake.clear()

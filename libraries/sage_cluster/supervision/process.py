@@ -17,11 +17,11 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigNotFoundError, SageError
 from sage_cluster.on_node.protocol import Holder
 from sage_cluster.operation import SUPERVISE, SUPERVISE_AS_SERVICE, Kind, kind_of
-from sage_cluster.operations.operations import GIVE_WAY
+from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.ssh import key_file
-from sage_cluster.state.holder import is_alive, is_here, is_of_earlier_release, send_signal
+from sage_cluster.state.holder import is_alive, is_here, runs_earlier_release, send_signal
 from sage_cluster.state.json_file import JsonFile
-from sage_cluster.state.lock import FILE_MODE, Lock, NotFreeError, cannot_open
+from sage_cluster.state.lock import FILE_MODE, Lock, LockTimeoutError, open_error
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.supervisor import States, Supervisor
 from sage_cluster.waiting import wait_until
@@ -68,18 +68,18 @@ class SupervisorProcess:
                 return
             try:
                 held.enter_context(self._lock.held(SUPERVISE_AS_SERVICE if is_service else SUPERVISE))
-            except NotFreeError as error:
+            except LockTimeoutError as error:
                 raise SageError(
                     f"process {self.pid()} supervises this cluster already",
                     where=str(self._config_path),
                     fix="let it continue, or stop the cluster first",
                 ) from error
             except OSError as error:
-                raise cannot_open("supervisor", self._lock.path, error) from error
+                raise open_error("supervisor", self._lock.path, error) from error
             self._states.path.unlink(missing_ok=True)  # left by a killed supervisor
             for number in ending:
                 signal.signal(number, lambda *_: supervisor.stop())
-            signal.signal(GIVE_WAY, lambda *_: supervisor.give_way())
+            signal.signal(PREEMPT_SIGNAL, lambda *_: supervisor.give_way())
             signal.pthread_sigmask(signal.SIG_UNBLOCK, ending)
             try:
                 supervisor.run()
@@ -97,7 +97,7 @@ class SupervisorProcess:
     def is_outdated(self) -> bool:
         """Whether a supervisor that an earlier release started runs on this machine."""
         holder = self._lock.current()
-        return holder is not None and is_of_earlier_release(holder) and self.is_running()
+        return holder is not None and runs_earlier_release(holder) and self.is_running()
 
     def end_outdated(self) -> None:
         """Stop a supervisor of an earlier release, so that `begin` can replace it. A failure only warns."""
@@ -183,7 +183,7 @@ class SupervisorProcess:
                 ) from error
             if wait_until(lambda: not self.is_running(), STOP_SECONDS):
                 if self.died():  # remove the name that it left
-                    with suppress(NotFreeError), self._lock.held("end the supervisor"):
+                    with suppress(LockTimeoutError), self._lock.held("end the supervisor"):
                         pass
                 return True
         raise SageError(f"the supervisor, process {holder['pid']}, survived SIGKILL", where=str(self._lock.path))

@@ -37,9 +37,9 @@ from sage_cluster.supervision.process import START_SECONDS, SupervisorProcess
 from sage_cluster.waiting import wait_until
 from sage_cluster.work_manager import declaration
 
-HERE = "this machine"
+LOCAL_NAME = "this machine"
 KEPT_RELEASES = 2
-SILENT = (NodeState.UNREACHABLE, NodeState.CUT_OFF)
+UNREACHABLE_STATES = (NodeState.UNREACHABLE, NodeState.CUT_OFF)
 Answer = TypeVar("Answer")
 
 
@@ -57,27 +57,33 @@ class LocalService:
     def install(self) -> list[NodeResult]:
         """Install and start the service. Raises NodeError."""
         began, process = time.monotonic(), SupervisorProcess(self._config.path)
-        _here(systemd.prepare)
+        _run_locally(systemd.prepare)
         environ = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
         argv = [*self._command, "status", "--json"]
         done = subprocess.run(argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         _check_reach(
             done.stdout,
             done.stderr,
-            HERE,
+            LOCAL_NAME,
             "a service has no SSH agent: set ssh.key_path to a key without a passphrase, or use --on head",
             [self._config.load().head.host],
         )
-        log = _here(lambda: systemd.install(self._unit, [*self._command, "supervise", "--service"]))
+        log = _run_locally(lambda: systemd.install(self._unit, [*self._command, "supervise", "--service"]))
         if not process.is_service():
             process.end()
         if not wait_until(process.is_service, START_SECONDS):
-            raise NodeError("the service was installed, but does not supervise", where=HERE, fix=f"see why: {log}")
-        return [NodeResult(HERE, True, "installed", time.monotonic() - began, details={"unit": self._unit, "log": log})]
+            raise NodeError(
+                "the service was installed, but does not supervise", where=LOCAL_NAME, fix=f"see why: {log}"
+            )
+        return [
+            NodeResult(
+                LOCAL_NAME, True, "installed", time.monotonic() - began, details={"unit": self._unit, "log": log}
+            )
+        ]
 
     def uninstall(self) -> list[NodeResult]:
         """Remove the service; the result is empty if none is installed. Raises NodeError."""
-        return [NodeResult(HERE, True, "uninstalled")] if _here(lambda: systemd.remove(self._unit)) else []
+        return [NodeResult(LOCAL_NAME, True, "uninstalled")] if _run_locally(lambda: systemd.remove(self._unit)) else []
 
 
 class HeadService:
@@ -222,18 +228,20 @@ def _unit_name(label: str, identity: str) -> str:
     return f"sage-supervisor-{plain}-{zlib.crc32(os.fsencode(identity)):08x}.service"
 
 
-def _here(work: Callable[[], Answer]) -> Answer:
+def _run_locally(work: Callable[[], Answer]) -> Answer:
     try:
         return work()
     except CannotError as error:
-        raise NodeError(str(error), where=HERE) from error
+        raise NodeError(str(error), where=LOCAL_NAME) from error
 
 
 def _check_reach(output: str, errors: str, where: str, fix: str, nodes: Iterable[str]) -> None:
     """Raise NodeError unless `status --json`, run in the service's environment, reached these nodes."""
     try:
         status = json.JSONDecoder().raw_decode(output[output.index("{") :])[0]
-        silent = {n["name"]: n["problem"] for n in (status["head"], *status["workers"]) if n["state"] in SILENT}
+        silent = {
+            n["name"]: n["problem"] for n in (status["head"], *status["workers"]) if n["state"] in UNREACHABLE_STATES
+        }
     except (ValueError, KeyError, TypeError) as error:
         reason = (errors or output).strip()[-1000:]
         raise NodeError(f"sage-cluster does not work as a service: {reason}", where=where, fix=fix) from error

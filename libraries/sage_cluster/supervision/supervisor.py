@@ -18,7 +18,7 @@ from sage_cluster.coordination.membership import Start
 from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
-from sage_cluster.operations.operations import GIVE_WAY_SECONDS
+from sage_cluster.operations.operations import PREEMPT_SECONDS
 from sage_cluster.state.writing import is_gone
 from sage_cluster.supervision.health import (
     REJOIN_SECONDS,
@@ -29,7 +29,7 @@ from sage_cluster.supervision.health import (
     Verdict,
     backoff,
     judge,
-    rays_view,
+    ray_node_states,
 )
 from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.repair import Outcome, Repairer
@@ -43,8 +43,8 @@ GONE_SECONDS = 3.0
 PAUSE_SECONDS = 1.0
 RESUME_SECONDS = 5.0
 """Time for which silence is ignored after a pause of the supervisor, which may have to reconnect."""
-REPAIRS_AT_ONCE = 8
-SETTLED = (Health.RUNNING, Health.QUARANTINED)
+MAX_PARALLEL_REPAIRS = 8
+SETTLED_STATES = (Health.RUNNING, Health.QUARANTINED)
 REST_FACTOR = 50
 """The pause after judging all nodes, as a multiple of the CPU time that it took."""
 REST_SECONDS = 1.0  # max pause: journaling a mass failure takes long, and more failures may follow
@@ -80,7 +80,7 @@ class Supervisor:
         self._signals = NodeSignals()
         self._records: dict[str, NodeRecord] = {}
         self._watchers: dict[str, NodeWatcher] = {}
-        self._executor = ThreadPoolExecutor(max_workers=REPAIRS_AT_ONCE, thread_name_prefix="repair")
+        self._executor = ThreadPoolExecutor(max_workers=MAX_PARALLEL_REPAIRS, thread_name_prefix="repair")
         self._repairs: list[tuple[dict[str, Repair], Future[Outcome]]] = []
         self._starts: dict[str, Start] = {}
         self._config: Config | None = None
@@ -103,7 +103,7 @@ class Supervisor:
 
     def give_way(self) -> None:
         """Yield to an operator: interrupt running repairs, and start no new ones before the operation begins."""
-        self._gives_way = Deadline(GIVE_WAY_SECONDS)
+        self._gives_way = Deadline(PREEMPT_SECONDS)
 
     def run(self) -> None:
         """Supervise until `stop`, or until the configuration is gone. It changes settings of the whole process."""
@@ -149,7 +149,7 @@ class Supervisor:
         # An operation may have changed the wanted nodes, so they are read again before anything is judged.
         if (was_busy and not busy) or self._look_again.passed():
             self._look_again = Deadline(CONFIG_SECONDS)
-            self._attempt("looking at the configuration", self._look)
+            self._attempt("looking at the configuration", self._sync_watchers)
         # An operator who waited for the end of that operation goes first: a repair begun now would be in the way.
         free = not busy and not was_busy
         # Judge a process exit at once, but not all nodes each time, which would take quadratic time.
@@ -161,7 +161,7 @@ class Supervisor:
             names = {*ended, head.name} if (head := self._head()) else ended
             records = [record for name in names if (record := self._records.get(name))]
             self._attempt("judging", lambda: self._judge(records, self._settings))
-        self._team.head_is(self._settled_head() if free else "")
+        self._team.set_head_id(self._settled_head() if free else "")
         if self._unpublished:
             self._attempt("publishing", self._publish_states)
 
@@ -195,7 +195,7 @@ class Supervisor:
         for record in self._records.values():
             record.forget_signals(time.monotonic() + RESUME_SECONDS)
 
-    def _look(self) -> None:
+    def _sync_watchers(self) -> None:
         """Watch exactly the wanted nodes of the configuration; a broken configuration changes nothing."""
         if self._gone:
             return
@@ -229,18 +229,18 @@ class Supervisor:
         }
         self._checks.follow(nodes.values(), started)
         for node in nodes.values():
-            self._attempt(f"watching {node.name}", partial(self._look_at, node, started))
+            self._attempt(f"watching {node.name}", partial(self._ensure_watched, node, started))
         self._starts = wanted
 
-    def _look_at(self, node: RayNode, started: Collection[str]) -> None:
+    def _ensure_watched(self, node: RayNode, started: Collection[str]) -> None:
         """Ensure that the node is watched as configured. ``started``: an operator started it since the last check."""
         watcher = self._watchers.get(node.name)
         if watcher is None:
             self._watch(NodeRecord(node.name, node.role, time.monotonic()), node)
         elif not watcher.watches(node, self._settings.heartbeat_interval):
-            self._watch_anew(node, "its configuration changed")
+            self._restart_watcher(node, "its configuration changed")
         elif not watcher.is_alive():
-            self._watch_anew(node, "its watch had ended")
+            self._restart_watcher(node, "its watch had ended")
         record = self._records[node.name]
         if record.watch_error:
             self._report_defect(f"the watch of {node.name}", record.watch_error)
@@ -256,7 +256,7 @@ class Supervisor:
         self._watchers[node.name] = NodeWatcher(node, self._nodes, interval, signal, len(self._configured))
         self._watchers[node.name].start()
 
-    def _watch_anew(self, node: RayNode, reason: str) -> None:
+    def _restart_watcher(self, node: RayNode, reason: str) -> None:
         """Replace the node's watcher; signals of the old one may be about another machine."""
         self._watchers[node.name].stop(node)
         self._journal.record("watched anew", node=node.name, reason=reason)
@@ -281,8 +281,8 @@ class Supervisor:
         self._notice_pause()  # most likely while it waited for events
         under_repair = {name for names, _ in self._repairs for name in names}
         now = time.monotonic()
-        ray = rays_view(self._head(), now, settings)
-        head_is_away = self._head_is_away()
+        ray = ray_node_states(self._head(), now, settings)
+        head_is_away = self._is_head_down()
         due: dict[str, Repair] = {}
 
         def judge_one(record: NodeRecord) -> None:
@@ -294,7 +294,7 @@ class Supervisor:
             verdict = judge(record, ray, now, settings)
             if self._awaits_head(record, verdict, settings):
                 verdict = Verdict(Health.RECOVERING, "it restarts with its head")
-            self._note(record, verdict, now, settings)
+            self._record_verdict(record, verdict, now, settings)
             if verdict.repair is Repair.DASHBOARD:
                 self._respawn_dashboard(record, now, settings)
             elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_attempt:
@@ -314,7 +314,7 @@ class Supervisor:
             self._repairer.interrupt()  # no worker can start without the head, whose own repair would wait for theirs
         elif head:
             self._begin_repair({head: due[head]}, settings)  # it restarts the workers too
-        elif due and not self._head_is_away():
+        elif due and not self._is_head_down():
             self._begin_repair(due, settings)
 
     def _follow_check(self, record: NodeRecord, now: float) -> None:
@@ -342,7 +342,7 @@ class Supervisor:
         is_restarted = bool(verdict.repair) or not settings.keep_workers
         return answers and is_restarted and head is not None and head.state in (Health.LOST, Health.RECOVERING)
 
-    def _head_is_away(self) -> bool:
+    def _is_head_down(self) -> bool:
         """Whether the head is known not to work. A worker cannot start without it, so each has to wait for it."""
         head = self._head()
         return head is not None and head.state in (Health.LOST, Health.RECOVERING, Health.QUARANTINED)
@@ -356,17 +356,17 @@ class Supervisor:
         """The head's record, if it is watched. It is nearly always the first record, so the search is short."""
         return next((record for record in self._records.values() if record.role == "head"), None)
 
-    def _note(self, record: NodeRecord, verdict: Verdict, now: float, settings: RecoveryConfig) -> None:
+    def _record_verdict(self, record: NodeRecord, verdict: Verdict, now: float, settings: RecoveryConfig) -> None:
         """Store the verdict, and journal any change of state."""
         if verdict.state is Health.RUNNING:
-            record.unwell_since = None
+            record.unhealthy_since = None
             record.running_since = record.running_since or now
             if now - record.running_since >= settings.stable_after:
                 self._unpublished |= bool(record.tried)
                 record.attempts, record.respawns, record.tried = 0, 0, []
         else:
             record.running_since = None
-            record.unwell_since = record.unwell_since or now
+            record.unhealthy_since = record.unhealthy_since or now
             if record.state is Health.QUARANTINED:
                 return
         self._set_state(record, verdict.state, verdict.reason)
@@ -380,7 +380,7 @@ class Supervisor:
     def _publish_states(self) -> None:
         known = [r for r in self._records.values() if r.state]
         states: States = {r.name: r.view for r in known}
-        self._team.show(states, has_all_workers=all(r.state in SETTLED for r in self._records.values()))
+        self._team.show(states, has_all_workers=all(r.state in SETTLED_STATES for r in self._records.values()))
         self._publish(states)
         self._unpublished = False  # only now, so that a failed write is retried
 

@@ -11,10 +11,10 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.intent import ALL
 from sage_cluster.operation import SUPERVISE, SUPERVISE_AS_SERVICE
 from sage_cluster.supervision.alerts import Alerts
-from sage_cluster.supervision.chores import Chores
 from sage_cluster.supervision.event_command import EventCommand
 from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.leadership import Leadership
+from sage_cluster.supervision.maintenance import MaintenanceTasks
 from sage_cluster.supervision.metrics import Metrics
 from sage_cluster.supervision.repair import Repairer
 
@@ -30,24 +30,24 @@ class Team:
         self._metrics = Metrics(context, self._leadership)
         self._command = EventCommand(context)
         self._alerts = Alerts(context, self._leadership, [self._metrics, self._command])
-        self._chores: Chores | None = None
+        self._maintenance: MaintenanceTasks | None = None
         self._earlier_stop = self._coordinator.intent.entries.get(ALL)
         self._is_enabled = True
 
     def start(self, repairer: Repairer, checks: HealthChecks) -> None:
         self._coordinator.give_way = repairer.interrupt
-        self._chores = Chores(repairer, self._leadership, checks, self._may_do_chores)
-        for part in (self._leadership, self._alerts, self._chores):
+        self._maintenance = MaintenanceTasks(repairer, self._leadership, checks, self._may_run_maintenance)
+        for part in (self._leadership, self._alerts, self._maintenance):
             part.start()
 
     def stop(self) -> None:
-        for part in (self._chores, self._alerts, self._command, self._leadership, self._metrics):
+        for part in (self._maintenance, self._alerts, self._command, self._leadership, self._metrics):
             if part:
                 part.stop()
 
     def show(self, states: Mapping[str, SupervisorView], *, has_all_workers: bool) -> None:
-        if self._chores:
-            self._chores.has_all_workers = has_all_workers
+        if self._maintenance:
+            self._maintenance.has_all_workers = has_all_workers
         self._metrics.states = states
         self._leadership.show(states)
 
@@ -62,9 +62,9 @@ class Team:
             return f"{intent.author(MOVED)} moved the head to {successor}"
         return f"{intent.author(ALL)} stopped the cluster" if intent.entries.get(ALL) != self._earlier_stop else ""
 
-    def head_is(self, node_id: str) -> None:
-        if self._chores:
-            self._chores.head_is(node_id)
+    def set_head_id(self, node_id: str) -> None:
+        if self._maintenance:
+            self._maintenance.set_head_id(node_id)
 
     def repair_was_deferred(self) -> None:
         self._leadership.refresh_soon()
@@ -75,5 +75,5 @@ class Team:
     def other_operator_is_active(self) -> bool:
         return self._leadership.other_operator_is_active
 
-    def _may_do_chores(self) -> bool:
+    def _may_run_maintenance(self) -> bool:
         return self.may_repair() and not self.other_operator_is_active() and not self._context.operations.current()

@@ -19,15 +19,15 @@ from sage_cluster.supervision.health import Contact, NodeEvent
 
 Signal = Callable[[NodeEvent], None]
 
-LOOK_SECONDS = 2.0  # max delay until `stop` is noticed
+POLL_SECONDS = 2.0  # max delay until `stop` is noticed
 PING_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
-LATE = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
+LATE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
 RETRY_SECONDS = 1.0
 SSHD_SECONDS = 5.0  # each check adds a line to the node's sshd log
-SSHD_LOOKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
-SSHD_AGAIN_SECONDS = 1.0  # a restarting sshd listens again within this time
+SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
+SSHD_RECHECK_SECONDS = 1.0  # a restarting sshd listens again within this time
 SSHD_TIMEOUT = 2.0
-FIRST_WATCHES = threading.BoundedSemaphore(40)
+STARTUP_SLOTS = threading.BoundedSemaphore(40)
 """Limits watches that start in parallel, as each needs an extra thread. Retries are exempt, so they block none."""
 
 
@@ -37,7 +37,7 @@ class NodeWatcher:
     def __init__(
         self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, signal: Signal, cluster_size: int = 1
     ) -> None:
-        self._sshd_seconds = max(SSHD_SECONDS, cluster_size / SSHD_LOOKS_PER_SECOND)
+        self._sshd_seconds = max(SSHD_SECONDS, cluster_size / SSHD_CHECKS_PER_SECOND)
         self._node = node
         self._nodes = nodes
         self._heartbeat_seconds = heartbeat_seconds
@@ -77,7 +77,7 @@ class NodeWatcher:
 
     def _begin(self) -> None:
         first, self._is_new = self._is_new, False
-        with slot(FIRST_WATCHES) if first else nullcontext():
+        with slot(STARTUP_SLOTS) if first else nullcontext():
             if not self._ended.is_set():
                 self._try_to_begin()
 
@@ -104,7 +104,7 @@ class NodeWatcher:
             why = _failure(error)
         stream.close()
         self._end(why)
-        return LOOK_SECONDS
+        return POLL_SECONDS
 
     def _listen(self, stream: WatchStream) -> float:
         """Forward received messages, and ping if due. Returns the seconds until a heartbeat is overdue."""
@@ -112,7 +112,7 @@ class NodeWatcher:
         for message in stream.messages():
             self._signal(message)
             self._heard = now
-        late = LATE * self._heartbeat_seconds
+        late = LATE_FACTOR * self._heartbeat_seconds
         if self._requests or now - self._pinged >= PING_SECONDS or now - max(self._heard, self._pinged) >= late:
             requests, self._requests = self._requests, []
             stream.send("".join(f"{request}\n" for request in requests) or "ping\n")
@@ -120,8 +120,8 @@ class NodeWatcher:
         if now >= self._next_look:
             before, self._sshd_refused = self._sshd_refused, self._nodes.sshd_refuses(self._node, SSHD_TIMEOUT)
             self._signal({"sshd_refuses": before and self._sshd_refused})
-            self._next_look = now + (SSHD_AGAIN_SECONDS if self._sshd_refused else self._sshd_seconds)
-        return min(LOOK_SECONDS, late)
+            self._next_look = now + (SSHD_RECHECK_SECONDS if self._sshd_refused else self._sshd_seconds)
+        return min(POLL_SECONDS, late)
 
     def _end(self, why: Contact) -> None:
         """Report why the watch ended, and restart it unless it was stopped."""

@@ -122,7 +122,7 @@ class Lines:
     def __init__(self, *lines: str) -> None:
         self._lines = list(lines)
 
-    def has_news(self) -> bool:
+    def is_readable(self) -> bool:
         return bool(self._lines)
 
     def lines(self, timeout: float) -> list[str]:

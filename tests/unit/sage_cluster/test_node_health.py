@@ -63,17 +63,17 @@ def test_a_worker_that_joined_before_rays_answer_knows_it_is_no_incident() -> No
         (record("head", beats("raylet", "gcs", dashboard_wanted=True)), ALIVE, Health.SUSPECT, Repair.DASHBOARD),
         (record(last=beats("raylet", stopped=["raylet"])), ALIVE, Health.SUSPECT, Repair.NONE),
         (
-            record(last=beats("raylet", stopped=["raylet"]), unwell_since=NOW - 1),
+            record(last=beats("raylet", stopped=["raylet"]), unhealthy_since=NOW - 1),
             ALIVE,
             Health.SUSPECT,
             Repair.NONE,
         ),
-        (record(last=beats("raylet", stopped=["raylet"]), unwell_since=NOW - 3), ALIVE, Health.LOST, Repair.FENCE),
-        (record(last=beats("raylet", health="hung"), unwell_since=NOW - 9), ALIVE, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet", health="hung"), unwell_since=NOW - 11), ALIVE, Health.LOST, Repair.FENCE),
+        (record(last=beats("raylet", stopped=["raylet"]), unhealthy_since=NOW - 3), ALIVE, Health.LOST, Repair.FENCE),
+        (record(last=beats("raylet", health="hung"), unhealthy_since=NOW - 9), ALIVE, Health.SUSPECT, Repair.NONE),
+        (record(last=beats("raylet", health="hung"), unhealthy_since=NOW - 11), ALIVE, Health.LOST, Repair.FENCE),
         (record(last=beats("raylet")), {"abc": "DEAD"}, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet"), unwell_since=NOW - 3), {"abc": "DEAD"}, Health.LOST, Repair.FENCE),
-        (record(last=beats("raylet"), unwell_since=NOW - 3), {"other": "ALIVE"}, Health.LOST, Repair.FENCE),
+        (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"abc": "DEAD"}, Health.LOST, Repair.FENCE),
+        (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"other": "ALIVE"}, Health.LOST, Repair.FENCE),
         (record(last=beats("raylet"), sshd_refuses=True), ALIVE, Health.SUSPECT, Repair.NONE),
         (record(last=beats("raylet"), heartbeat_at=NOW - 3), ALIVE, Health.SUSPECT, Repair.NONE),
         (record(last=beats("raylet"), heartbeat_at=NOW - 5), ALIVE, Health.LOST, Repair.NONE),
@@ -143,7 +143,7 @@ def test_a_beat_clears_what_went_wrong_with_the_connection() -> None:
     [(beats("raylet"), {}), (beats("raylet"), {"abc": "DEAD"}), (beats("raylet", health="hung"), ALIVE)],
 )
 def test_a_kept_worker_may_look_for_its_head_for_a_while(last: dict[str, Any], ray: dict[str, str]) -> None:
-    node = record(last=last, state=Health.RUNNING, unwell_since=NOW - 20, rejoin_by=NOW + 1)
+    node = record(last=last, state=Health.RUNNING, unhealthy_since=NOW - 20, rejoin_by=NOW + 1)
     waiting = judge(node, ray, NOW, SETTINGS)
     assert (waiting.state, waiting.repair) == (Health.SUSPECT, Repair.NONE)
     assert waiting.reason.endswith("it is looking for its head")
@@ -153,13 +153,15 @@ def test_a_kept_worker_may_look_for_its_head_for_a_while(last: dict[str, Any], r
 
 @pytest.mark.parametrize("last", [beats(), beats("raylet", stopped=["raylet"])])
 def test_a_kept_worker_that_cannot_find_its_head_any_more_is_repaired(last: dict[str, Any]) -> None:
-    node = record(last=last, unwell_since=NOW - 20, rejoin_by=NOW + 1)
+    node = record(last=last, unhealthy_since=NOW - 20, rejoin_by=NOW + 1)
     assert judge(node, {}, NOW, SETTINGS).state is Health.LOST
 
 
 def test_a_node_that_a_person_started_again_is_not_judged_by_the_trouble_before() -> None:
     """It had been in trouble for minutes: without a new beginning, Ray's late view alone would fence it at once."""
-    node = record(last=beats(), state=Health.QUARANTINED, unwell_since=NOW - 60, attempts=2, tried=["start: started"])
+    node = record(
+        last=beats(), state=Health.QUARANTINED, unhealthy_since=NOW - 60, attempts=2, tried=["start: started"]
+    )
     node.reset(NOW)
     node.state = Health.SUSPECT
     node.update({"heartbeat": beats("raylet", node_id="new")}, NOW + 0.1)

@@ -92,7 +92,7 @@ def test_an_object_store_on_the_disk_is_a_warning(tmp_path, monkeypatch, directo
 )
 def test_what_logind_does_at_logout_is_a_warning(tmp_path, monkeypatch, answers, group, warning):
     (tmp_path / "cgroup").write_text(f"0::/user.slice/{group}\n")
-    for name, path in {"RUNS": tmp_path, "LINGERING": tmp_path, "OWN_GROUPS": tmp_path / "cgroup"}.items():
+    for name, path in {"SEATS_DIRECTORY": tmp_path, "LINGERING": tmp_path, "OWN_GROUPS": tmp_path / "cgroup"}.items():
         monkeypatch.setattr(logind, name, path)
     monkeypatch.setattr(logind, "run", lambda *_: SimpleNamespace(stdout=answers.replace("|", "\n")))
     monkeypatch.setattr(pwd, "getpwuid", lambda _: SimpleNamespace(pw_name="ann", pw_uid=1000))

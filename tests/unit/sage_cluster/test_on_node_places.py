@@ -19,7 +19,7 @@ from sage_cluster.on_node import start as start_module
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import answer
-from sage_cluster.on_node.ports import ANYWHERE, all_blocked, is_for_others
+from sage_cluster.on_node.ports import ANYWHERE, all_blocked, is_routable
 from sage_cluster.on_node.protocol import ReachedRaylet
 from sage_cluster.on_node.session_files import remove_sessions, waiting_logs
 from tests.support.ports import free_port
@@ -34,7 +34,7 @@ ENVIRONMENT = RayEnvironment("/none/ray", "/none/python", (), {})
     [("127.0.1.1", False), ("0.0.0.0", False), ("::", False), ("::1", False), ("10.0.0.5", True), ("fd00::5", True)],
 )
 def test_addresses_that_others_can_use(address: str, expected: bool) -> None:
-    assert is_for_others(address) is expected
+    assert is_routable(address) is expected
 
 
 def test_what_does_not_pass_is_reported_with_port_direction_and_rule() -> None:
@@ -132,7 +132,7 @@ def test_a_dry_run_looks_into_a_directory_that_is_written_with_a_slash(
 ) -> None:
     monkeypatch.setattr(preflight, "FREE_BYTES", 2**62)
     with pytest.raises(StartError, match="is full"):
-        preflight.check_directory_to_be(f"{tmp_path}/")
+        preflight.check_planned_directory(f"{tmp_path}/")
 
 
 @pytest.mark.parametrize(

@@ -131,7 +131,7 @@ def test_a_login_that_has_ended_lets_the_next_begin(monkeypatch: pytest.MonkeyPa
         with slot:
             return target.host
 
-    monkeypatch.setattr(pool_module, "HANDSHAKES_AT_ONCE", 1)
+    monkeypatch.setattr(pool_module, "MAX_PARALLEL_HANDSHAKES", 1)
     monkeypatch.setattr(pool_module, "open_connection", connect)
     pool, made = SshPool(SshConfig), list[Any]()
     nodes = [Target(f"worker-{number}") for number in range(3)]
@@ -155,7 +155,7 @@ def test_a_letter_that_arrives_in_two_pieces_is_passed_on_whole() -> None:
     channel: Any = Channel()
     passed_on: list[str] = []
     reader = _Reader(channel, 0.0, passed_on.append)
-    while reader._take():
+    while reader._read_chunks():
         pass
     assert "".join(passed_on) == "é雷"
 

@@ -48,7 +48,7 @@ from sage_cluster.errors import (
 from sage_cluster.ssh import connection, handshake
 from sage_cluster.ssh import pool as pool_module
 from sage_cluster.ssh.connection import CommandResult, Target
-from sage_cluster.ssh.pool import HANDSHAKES_AT_ONCE, SshPool
+from sage_cluster.ssh.pool import MAX_PARALLEL_HANDSHAKES, SshPool
 from tests.support.hostile_ssh import KINDS, hostile_server
 from tests.support.waiting import wait_for
 
@@ -313,7 +313,7 @@ def test_sick_nodes_do_not_hold_up_a_good_one(key: Path, tmp_path: Path) -> None
         sick = [
             stack.enter_context(hostile_server(kind))
             for kind in ("silent", "greets and is silent")
-            for _ in range(HANDSHAKES_AT_ONCE + 10)
+            for _ in range(MAX_PARALLEL_HANDSHAKES + 10)
         ]
         good = stack.enter_context(hostile_server("a command gives nonsense for an answer"))
         pool = stack.enter_context(SshPool(lambda: config))
@@ -329,7 +329,7 @@ def test_sick_nodes_do_not_hold_up_a_good_one(key: Path, tmp_path: Path) -> None
 def test_a_node_that_failed_does_not_hold_up_those_that_did_not(
     key: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(pool_module, "HANDSHAKES_AT_ONCE", 1)
+    monkeypatch.setattr(pool_module, "MAX_PARALLEL_HANDSHAKES", 1)
     monkeypatch.setattr(pool_module, "SLOT_SECONDS", 60.0)
     config = settings(key, tmp_path / "known", retries=0)
     with (

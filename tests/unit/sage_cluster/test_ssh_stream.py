@@ -74,7 +74,7 @@ def test_who_listens_hears_at_once_that_the_command_ended() -> None:
     heard: list[bool] = []
 
     def listen() -> float:
-        heard.append(stream.has_news())
+        heard.append(stream.is_readable())
         return 60.0
 
     stream.listen(listen)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from sage_cluster.config.check import doubts
+from sage_cluster.config.check import setting_warnings
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.clock import warns_of_skew
 from sage_cluster.on_node import addresses, cgroups, conditions, ports, preflight, resources, versions
@@ -74,7 +74,7 @@ def test_more_gpus_than_are_visible_are_refused():
 def test_config_check_warns_of_gpus_and_ports():
     head = {"num_gpus": 1, "env": {"CUDA_VISIBLE_DEVICES": ""}}
     worker = {"num_cpus": 2, "ray_args": ["--worker-port-list=12000,12001"]}
-    gpus, few = doubts(Config.model_validate({"head": head, "worker": worker, "workers_ssh_hosts": "a,b"}))
+    gpus, few = setting_warnings(Config.model_validate({"head": head, "worker": worker, "workers_ssh_hosts": "a,b"}))
     assert "lists 0" in gpus
     assert few.startswith("a, b: ray_args allow 2 worker ports")
 
@@ -111,12 +111,12 @@ def test_the_disk_of_a_missing_directory_is_checked(tmp_path, monkeypatch, block
     monkeypatch.setattr(os, "statvfs", lambda _: disk)
     assert conditions.noexec_warnings(str(tmp_path / "ray"))
     with pytest.raises(StartError, match=expected):
-        preflight.check_directory_to_be(str(tmp_path / "ray"))
+        preflight.check_planned_directory(str(tmp_path / "ray"))
 
 
 @pytest.mark.parametrize("ssh_address", ["192.0.2.5", "192.0.2.8", "127.0.0.1"])
 def test_the_head_does_not_take_another_machines_address(monkeypatch, ssh_address):
-    monkeypatch.setattr(addresses, "leads_here", lambda _, address: address == "192.0.2.5")
+    monkeypatch.setattr(addresses, "routes_to_this_machine", lambda _, address: address == "192.0.2.5")
     monkeypatch.setattr(ports, "own_address", lambda *_: "192.0.2.5")
     spec = head_spec(NOWHERE, "", head_host="192.0.2.9", ssh_address=ssh_address)
     assert addresses.address_here(spec) == "192.0.2.5"
@@ -127,7 +127,7 @@ def test_the_head_does_not_take_another_machines_address(monkeypatch, ssh_addres
 
 def test_an_address_that_is_forwarded_here_is_accepted(monkeypatch):
     monkeypatch.setattr(addresses, "is_local", lambda _: False)
-    assert addresses.leads_here(head_spec(NOWHERE, ""), "127.0.0.1")
+    assert addresses.routes_to_this_machine(head_spec(NOWHERE, ""), "127.0.0.1")
 
 
 def test_only_a_worker_on_the_heads_machine_may_have_its_address():
@@ -166,7 +166,7 @@ def test_a_dry_run_names_a_read_only_file_system(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "access", lambda *_: False)
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY))
     with pytest.raises(StartError, match=r"read-only file system.*change temp_dir"):
-        preflight.check_directory_to_be(f"{tmp_path}/ray")
+        preflight.check_planned_directory(f"{tmp_path}/ray")
 
 
 @pytest.mark.parametrize(("soft", "hard", "raised"), [(1024, 524288, 65536), (1024, 4096, 4096), (99999, 99999, 99999)])

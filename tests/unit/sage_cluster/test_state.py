@@ -30,9 +30,9 @@ from sage_cluster.errors import ClusterBusyError, SageError
 from sage_cluster.operation import Operation
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state import lock as lock_module
-from sage_cluster.state.holder import is_alive, myself, parse_holder, send_signal, start_of
+from sage_cluster.state.holder import current_holder, is_alive, parse_holder, send_signal, start_of
 from sage_cluster.state.json_file import JsonFile
-from sage_cluster.state.lock import Lock, NotFreeError
+from sage_cluster.state.lock import Lock, LockTimeoutError
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.waiting import wait_until
@@ -60,7 +60,7 @@ def full_disk(*_: Any) -> int:
 
 
 def holder_of(process: subprocess.Popen[bytes]) -> dict[str, Any]:
-    return {**myself(Operation.of("supervise")), "pid": process.pid, "start": start_of(process.pid)}
+    return {**current_holder(Operation.of("supervise")), "pid": process.pid, "start": start_of(process.pid)}
 
 
 def test_every_file_beside_the_configuration_is_for_its_owner_alone(config: Path) -> None:
@@ -119,7 +119,7 @@ def test_configurations_side_by_side_share_no_file(tmp_path: Path) -> None:
 
 
 def test_a_holder_is_distinguished_from_another_process_with_its_number() -> None:
-    holder = myself(Operation.of("work"))
+    holder = current_holder(Operation.of("work"))
     assert parse_holder(json.dumps(holder)) == holder
     assert is_alive(holder)
     assert not is_alive({**holder, "start": holder["start"] - 1})
@@ -135,7 +135,7 @@ def test_a_holder_is_distinguished_from_another_process_with_its_number() -> Non
         "{",
         '{"pid": 1}',
         "[" * 100_000,
-        json.dumps({**myself(Operation.of("x")), "pid": -1}),
+        json.dumps({**current_holder(Operation.of("x")), "pid": -1}),
         "\x00" * 40,
     ],
 )
@@ -154,7 +154,7 @@ def test_a_process_that_has_ended_is_no_holder_though_nobody_took_note(stranger:
     holder = holder_of(stranger)
     stranger.kill()
     os.waitid(os.P_PID, stranger.pid, os.WEXITED | os.WNOWAIT)
-    assert not is_alive(parse_holder(json.dumps(holder)) or myself(Operation.of("nothing")))
+    assert not is_alive(parse_holder(json.dumps(holder)) or current_holder(Operation.of("nothing")))
 
 
 def test_a_lock_removed_while_it_is_waited_for_is_no_second_lock(tmp_path: Path) -> None:
@@ -190,13 +190,13 @@ def test_a_lock_names_its_holder_on_a_full_disk_too(tmp_path: Path, monkeypatch:
         size = lock.path.stat().st_size
     assert lock.path.stat().st_size == size, "the room was given back"
     monkeypatch.setattr(lock_module.os, "pwrite", full_disk)
-    with lock.held("second"), pytest.raises(NotFreeError), lock.held("third"):
+    with lock.held("second"), pytest.raises(LockTimeoutError), lock.held("third"):
         pass
 
 
 def test_an_operation_of_another_machine_counts_as_running(config: Path) -> None:
     path = StatePaths.beside(config).operation_lock
-    holder = {**myself(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
+    holder = {**current_holder(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     path.write_text(json.dumps(holder))
     operations = Operations(config)
     assert (operations.current(), operations.interrupted()) == (holder, None)
@@ -355,7 +355,7 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
     Membership(config).want(["127.0.0.1"])
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
-        path.write_text(json.dumps({**myself(Operation.of("supervise")), "host": "elsewhere"}))
+        path.write_text(json.dumps({**current_holder(Operation.of("supervise")), "host": "elsewhere"}))
         manager = ClusterManager(ConfigManager(config))
         stopped = manager.stop_cluster()
     assert "the supervisor is process" in stopped.message
@@ -365,7 +365,7 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
 
 
 def test_the_status_names_an_operation_of_another_machine(config: Path) -> None:
-    holder = {**myself(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
+    holder = {**current_holder(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     StatePaths.beside(config).operation_lock.write_text(json.dumps(holder))
     (warning,) = ClusterManager(ConfigManager(config)).status_cluster().warnings
     assert warning.startswith("'start cluster' by process 1 on elsewhere since ")

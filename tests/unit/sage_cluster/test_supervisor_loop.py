@@ -169,7 +169,7 @@ def test_any_part_that_fails_is_reported_once_and_begun_anew(running: Running, m
     def fail(*_: Any) -> None:
         raise ZeroDivisionError("once more")
 
-    for part in ("_judge", "_look", "_operator_is_active"):
+    for part in ("_judge", "_sync_watchers", "_operator_is_active"):
         with monkeypatch.context() as patched:
             before = len(running.events("supervisor error"))
             patched.setattr(running.supervisor, part, fail)
@@ -262,7 +262,7 @@ def test_who_waited_for_an_operation_goes_before_a_repair(running: Running, monk
     running.thread.join(10)
     busy = iter([True, False, False])
     monkeypatch.setattr(supervisor, "_operator_is_active", lambda: next(busy))
-    monkeypatch.setattr(supervisor, "_look", lambda: None)
+    monkeypatch.setattr(supervisor, "_sync_watchers", lambda: None)
     monkeypatch.setattr(supervisor, "_judge", lambda *_: judged.append("all"))
     supervisor._rest = Deadline(0)
     for expected in ([], [], ["all"]):

@@ -14,7 +14,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import DeployConfig
 from sage_cluster.deployment.own_package import NEEDED, own_package
-from sage_cluster.deployment.platform import NodePlatform, normal
+from sage_cluster.deployment.platform import NodePlatform, normalize_name
 from sage_cluster.errors import DeploymentError
 from sage_cluster.on_node import authorized_keys, systemd
 from sage_cluster.supervision import service
@@ -22,7 +22,7 @@ from tests.support.programs import make_program
 
 
 def platform(python="3.11.2"):
-    installed = tuple(sorted({normal(one.name): one.version for one in distributions()}.items()))
+    installed = tuple(sorted({normalize_name(one.name): one.version for one in distributions()}.items()))
     return NodePlatform(python, "cp", "x86_64", "glibc 2.36", installed)
 
 
@@ -78,7 +78,7 @@ def test_the_package_names_every_dependency_that_the_managers_import():
     # Only a subprocess of an installation imports rattler, and a supervisor installs nothing.
     assert graph.find_modules_that_directly_import("rattler") == {"sage_cluster.environment.conda"}
     assert not graph.find_modules_that_directly_import("sage_cluster.environment.conda")
-    assert {normal(owners[name][0]) for name in outside} - {"pydantic-core", "py-rattler"} == NEEDED
+    assert {normalize_name(owners[name][0]) for name in outside} - {"pydantic-core", "py-rattler"} == NEEDED
 
 
 def test_the_package_runs_by_itself(tmp_path):

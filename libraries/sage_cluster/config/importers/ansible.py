@@ -21,7 +21,11 @@ _VARIABLES = {
     "key_path": ("ansible_ssh_private_key_file", "ansible_private_key_file"),
 }
 """The variables for each setting; the first takes precedence."""
-_TAKEN = {"ansible_connection", "ansible_group_priority", *(name for names in _VARIABLES.values() for name in names)}
+_IMPORTED_VARIABLES = {
+    "ansible_connection",
+    "ansible_group_priority",
+    *(name for names in _VARIABLES.values() for name in names),
+}
 _REASONS = {
     r"ansible_(ssh_)?pass(word)?": USE_A_KEY,
     r"ansible_ssh_(common_|extra_)?args": "write these options into ~/.ssh/config",
@@ -48,7 +52,7 @@ def from_ansible(where: str, data: Mapping[Any, Any], group: str) -> Draft:
     defaults = ssh_defaults(Path(where), draft)
     variables = {host: defaults | inventory.variables(host) for host in chosen}
     nodes = {host: node for host in chosen if (node := _node(where, host, variables[host], draft))}
-    for name in dict.fromkeys(name for host in nodes for name in variables[host] if name not in _TAKEN):
+    for name in dict.fromkeys(name for host in nodes for name in variables[host] if name not in _IMPORTED_VARIABLES):
         draft.leave_out(name, next(why for pattern, why in _REASONS.items() if re.match(pattern, name)))
     if inventory.groups == ["all", "ungrouped"] and {node.get("port", SSH_PORT) for node in nodes.values()} - {
         SSH_PORT

@@ -37,7 +37,7 @@ def parse_ini(where: str, text: str) -> dict[str, Any]:
         if header := _SECTION.fullmatch(line):
             name, part = header[1], header[2] or "hosts"
         group = groups.setdefault(name, {"hosts": {}, "children": {}, "vars": {}})
-        if part not in group or not (header or _take(line, part, group[part])):
+        if part not in group or not (header or _parse_line(line, part, group[part])):
             # The line is not quoted, as it may have a password.
             raise ConfigError(
                 "is not a valid line of an Ansible inventory",
@@ -47,7 +47,7 @@ def parse_ini(where: str, text: str) -> dict[str, Any]:
     return groups
 
 
-def _take(line: str, part: str, entries: dict[str, Any]) -> bool:
+def _parse_line(line: str, part: str, entries: dict[str, Any]) -> bool:
     """Add a line to the hosts, children or variables of its group; False if it is malformed."""
     if part == "vars":
         key, equals, value = (text.strip() for text in line.partition("="))

@@ -95,9 +95,9 @@ class Inventory:
                 fix="move it below one of these",
             )
         self._variables.setdefault(name, {}).update(self._mapping(group.get("vars"), f"{name}.vars"))
-        for pattern, variables in self._named(group.get("hosts"), f"{name}.hosts").items():
+        for pattern, variables in self._entries_by_name(group.get("hosts"), f"{name}.hosts").items():
             self._add_hosts(name, pattern, self._mapping(variables, pattern))
-        for child, inner in self._named(group.get("children"), f"{name}.children").items():
+        for child, inner in self._entries_by_name(group.get("children"), f"{name}.children").items():
             self._children[name].add(child)
             self._add_group(child, inner)
 
@@ -143,7 +143,7 @@ class Inventory:
         self._values += values
         check_limit(self._where, self._values, MAX_VALUES, "group memberships and variables over all hosts")
 
-    def _named(self, value: object, what: str) -> dict[str, Any]:
+    def _entries_by_name(self, value: object, what: str) -> dict[str, Any]:
         """Hosts or children, which may also be a single name or a list of names."""
         names = [value] if isinstance(value, str) else value
         names = [_unwrapped(name) for name in names] if isinstance(names, list) else names

@@ -22,7 +22,7 @@ _START_COMMANDS = {"head_start_ray_commands": "head", "worker_start_ray_commands
 def from_ray_launcher(where: str, data: Mapping[Any, Any]) -> Draft:
     """The draft for the content of the file ``where``. Raises ConfigError if it names no machines or is malformed."""
     draft = Draft()
-    _take_machines(where, data["provider"], draft)
+    _import_machines(where, data["provider"], draft)
     auth = section_of(where, data, "auth")
     for theirs, ours in _AUTH.items():
         draft.set("ssh", ours, auth.get(theirs), source=f"auth.{theirs}")
@@ -59,7 +59,7 @@ def _script(command: object) -> str:
     return "" if command is None else str(command)
 
 
-def _take_machines(where: str, provider: Mapping[Any, Any], draft: Draft) -> None:
+def _import_machines(where: str, provider: Mapping[Any, Any], draft: Draft) -> None:
     if not provider.get("head_ip"):
         kind = provider.get("type", "unknown")
         raise ConfigError(

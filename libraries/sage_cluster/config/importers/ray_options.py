@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from sage_cluster.config.importers.draft import Draft
 from sage_cluster.config.shell.syntax import Word
-from sage_cluster.config.values import OWN_WHERE_SET
+from sage_cluster.config.values import KEY_BY_RAY_OPTION
 from sage_cluster.on_node.ray_arguments import AGENT_PORT, MORE_PORTS, WORKER_PORT_LIST, WORKER_PORTS
 
 _KEYS = {
@@ -18,7 +18,7 @@ _KEYS = {
     "--ray-client-server-port": "ray_client_server_port",
     "--temp-dir": "temp_dir",
     "--node-ip-address": "bind_host",
-    **OWN_WHERE_SET,
+    **KEY_BY_RAY_OPTION,
 }
 _PASSED_FLAGS = frozenset(
     {"--no-redirect-output", "--enable-object-reconstruction", "--no-monitor", "--ray-debugger-external"}
@@ -44,7 +44,7 @@ _BOOLEANS = {
 }
 
 
-def take_options(draft: Draft, role: str, options: Sequence[Word], variables: Mapping[str, str]) -> None:
+def import_options(draft: Draft, role: str, options: Sequence[Word], variables: Mapping[str, str]) -> None:
     """Put the options into the section ``role``, or leave them out. Raises ValueError for broken JSON in one."""
     remaining = list(options)
     while remaining:
@@ -63,10 +63,10 @@ def take_options(draft: Draft, role: str, options: Sequence[Word], variables: Ma
             key = _KEYS.get(option, "ray_args")
             draft.leave_out(source, f"only the node's shell knows its value; set {role}.{key} if it is needed")
         else:
-            _take(draft, role, "=".join(values), source)
+            _import_option(draft, role, "=".join(values), source)
 
 
-def _take(draft: Draft, role: str, argument: str, source: str) -> None:
+def _import_option(draft: Draft, role: str, argument: str, source: str) -> None:
     option, _, value = argument.partition("=")
     key = _KEYS.get(option)
     if key == "bind_host" and role == "worker" and len(draft.workers) > 1:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 
 from sage_cluster.config.importers.draft import Draft
-from sage_cluster.config.importers.ray_options import take_options
+from sage_cluster.config.importers.ray_options import import_options
 from sage_cluster.config.shell.hazards import CONTROLS_RAY, hazard_of
 from sage_cluster.config.shell.preparation import CONDAS, is_condition, is_harmless, prepares_environment
 from sage_cluster.config.shell.ray_call import RayCall, inner_scripts, ray_call
@@ -58,7 +58,7 @@ class StartCommands:
                 self._draft.leave_out(condition, "Ray is started without a condition")
             self._visit_start(statement)
         elif prepares_environment(statement):
-            self._keep(statement, conditions)
+            self._keep_setup_command(statement, conditions)
         else:
             self._drop(statement, conditions)
 
@@ -76,29 +76,29 @@ class StartCommands:
                     self._drop(part)
             return
         if call := ray_call(statement):
-            self._take_wrapper(call.wrapper)
-            self._take_call(call)
+            self._import_wrapper(call.wrapper)
+            self._import_call(call)
         for wrapper, script in () if call else inner_scripts(statement):
             if _starts(script):
-                self._take_wrapper(wrapper)
+                self._import_wrapper(wrapper)
                 self._visit(script)
         for redirection in statement.redirections:
             self._draft.leave_out(redirection, "Ray's logs are kept in temp_dir and log_dir")
 
-    def _take_call(self, call: RayCall) -> None:
+    def _import_call(self, call: RayCall) -> None:
         self._started = True
         program = call.program.value(self._variables) or re.sub(r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted)
         if re.fullmatch(r"~?/[^$`]*", program):
             self._draft.set(self._role, "ray_command", program, source=call.program.text)
         elif re.search("[/$`]", program):
             self._draft.leave_out(call.program.text, f"set {self._role}.ray_command to its absolute path")
-        take_options(self._draft, self._role, call.options, self._variables)
+        import_options(self._draft, self._role, call.options, self._variables)
 
-    def _take_wrapper(self, wrapper: Sequence[Word]) -> None:
+    def _import_wrapper(self, wrapper: Sequence[Word]) -> None:
         rest: list[Word] = []
         for word in wrapper:
             if word.is_assignment and (not rest or {"env", "sudo"} & {_name(one) for one in rest}):
-                self._take_variable(word)
+                self._import_variable(word)
             else:
                 rest.append(word)
         text = " ".join(word.text for word in rest)
@@ -112,14 +112,14 @@ class StartCommands:
         if text and text != "env":
             self._draft.leave_out(text, reason)
 
-    def _take_variable(self, word: Word) -> None:
+    def _import_variable(self, word: Word) -> None:
         name, _, value = (word.value(self._variables) or "").partition("=")
         if name.isidentifier() and name.isascii():
             self._settings.setdefault("env", {})[name] = value
         else:
             self._visit(parse_script(f"export {word.text}"))  # env has no expansions
 
-    def _keep(self, statement: Statement, conditions: tuple[str, ...]) -> None:
+    def _keep_setup_command(self, statement: Statement, conditions: tuple[str, ...]) -> None:
         text = f"if {' && '.join(conditions)}; then {statement.text}; fi" if conditions else statement.text
         self._remember_variables(statement, is_certain=isinstance(statement, Command) and not conditions)
         words = statement.words if isinstance(statement, Command) and not conditions else ()

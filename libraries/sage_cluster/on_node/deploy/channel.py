@@ -46,17 +46,17 @@ class Channel:
         while (end := self._unread.find(b"\n", searched)) < 0:
             searched = len(self._unread)
             self._unread += _read(CHUNK_BYTES, seconds)
-        message: DeployOrder = json.loads(self._take(end + 1).lstrip(END_OF_INPUT).decode())
+        message: DeployOrder = json.loads(self._consume(end + 1).lstrip(END_OF_INPUT).decode())
         return message
 
     def chunks(self, length: int) -> Iterator[bytes]:
         """Yield the next ``length`` raw bytes. Raises DeployError as `receive` does."""
         while length:
-            chunk = self._take(length) or _read(min(length, CHUNK_BYTES), SILENCE_SECONDS)
+            chunk = self._consume(length) or _read(min(length, CHUNK_BYTES), SILENCE_SECONDS)
             length -= len(chunk)
             yield chunk
 
-    def _take(self, limit: int) -> bytes:
+    def _consume(self, limit: int) -> bytes:
         data = bytes(self._unread[:limit])
         del self._unread[:limit]
         return data

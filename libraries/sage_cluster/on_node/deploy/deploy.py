@@ -17,7 +17,7 @@ from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, with_chann
 from sage_cluster.on_node.deploy.environ import CURRENT
 from sage_cluster.on_node.deploy.facts import facts
 from sage_cluster.on_node.deploy.signatures import Signatures, signature
-from sage_cluster.on_node.deploy.store import BEFORE, NODE, DeployError, Store
+from sage_cluster.on_node.deploy.store import NODE, PREDECESSOR_FILE, DeployError, Store
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
@@ -70,11 +70,11 @@ def rollback(spec: RollbackSpec, channel: Channel) -> Deployed:
                 f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot go back one by one; "
                 "deploy the former project again, and give each node its own directory (sage_home: ~/.sage/{name})"
             )
-        install.try_out(store.releases / before, store.manifest(before), environment, spec["timeout"])
+        install.check_imports(store.releases / before, store.manifest(before), environment, spec["timeout"])
         channel.send({"ready": True})
         channel.receive()
         store.switch(before)
-        return {"release": before, "previous": current, **_afterwards(spec, store, before)}
+        return {"release": before, "previous": current, **_finish_switch(spec, store, before)}
 
 
 def _environment(spec: NodeSpec, store: Store) -> RayEnvironment:
@@ -114,9 +114,9 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
         Signatures(key, files, blobs).write(directory)
         # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
         again = previous.partition("-")[2] == manifest["name"] and store.nodes_of(previous) == {spec["name"]}
-        (directory / BEFORE).write_text((again and store.before(previous)) or previous, encoding="utf-8")
+        (directory / PREDECESSOR_FILE).write_text((again and store.before(previous)) or previous, encoding="utf-8")
         (directory / NODE).write_text(spec["name"], encoding="utf-8")
-        install.try_out(directory, manifest, environment, spec["timeout"])
+        install.check_imports(directory, manifest, environment, spec["timeout"])
         install.finish(directory, manifest)
         tried = time.monotonic()
         channel.send({"ready": True})
@@ -137,7 +137,7 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
         "unchanged": False,
         "removed": store.prune(spec["keep"]),
         "seconds": {"receive": round(received - began, 3), "install and try": round(tried - received, 3)},
-        **_afterwards(spec, store, directory.name),
+        **_finish_switch(spec, store, directory.name),
     }
 
 
@@ -156,10 +156,10 @@ def _check_blobs(store: Store, manifest: Manifest, known: Signatures) -> tuple[d
 
 def _unchanged(spec: NodeSpec, store: Store, channel: Channel, release: str) -> Deployed:
     channel.send({"lacking": []})
-    return {"release": release, "previous": release, "unchanged": True, **_afterwards(spec, store, release)}
+    return {"release": release, "previous": release, "unchanged": True, **_finish_switch(spec, store, release)}
 
 
-def _afterwards(spec: NodeSpec, store: Store, release: str) -> OptionalDeployed:
+def _finish_switch(spec: NodeSpec, store: Store, release: str) -> OptionalDeployed:
     return {
         "restart_needed": store.is_outdated(release, spec["temp_dir"]),
         "configuration": install.link_configuration(store),

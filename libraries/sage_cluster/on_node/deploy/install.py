@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 CONFIG = "config.yaml"
 ANY_PYTHON = b"#!python"
-TRIED = "sage-cluster-tried:"
-TRY = """
+IMPORT_CHECK_MARKER = "sage-cluster-tried:"
+IMPORT_CHECK_PROGRAM = """
 import importlib, json, sys
 site, names, entry_points = json.loads(sys.argv[1])
 problems = []
@@ -50,7 +50,7 @@ for name in names:
 for value in entry_points:
     trying(f"entry point {value}", lambda: resolve(value))
 print({tried!r} + json.dumps(problems))
-""".replace("{tried!r}", repr(TRIED))
+""".replace("{tried!r}", repr(IMPORT_CHECK_MARKER))
 SCRIPT = """#!{python}
 import sys
 sys.path.insert(0, {site!r})
@@ -69,7 +69,7 @@ def lay_out(store: Store, directory: Path, manifest: Manifest, python: str, blob
     """
     scripts = _scripts(store, directory, manifest, python)
     paths = [*(file[0] for file in manifest["files"]), *scripts]
-    for parent in sorted({"site", *(inside(path).rpartition("/")[0] for path in paths)}):
+    for parent in sorted({"site", *(checked_release_path(path).rpartition("/")[0] for path in paths)}):
         os.makedirs(f"{directory}/{parent}", exist_ok=True)
     signatures = {}
     for path, digest, _, executable in manifest["files"]:
@@ -109,7 +109,7 @@ def verify(
         digests[path] = hashlib.sha256(data).hexdigest()
     signatures = {}
     for path, digest in digests.items():
-        file = f"{directory}/{inside(path)}"
+        file = f"{directory}/{checked_release_path(path)}"
         signatures[path] = signature(file)
         if signatures[path] != blobs.get(digest) and not (os.path.isfile(file) and file_digest(file) == digest):
             return None
@@ -128,15 +128,15 @@ def _scripts(store: Store, directory: Path, manifest: Manifest, python: str) -> 
         module, _, attribute = value.partition(":")
         names = {"module": module.strip(), "attribute": attribute.strip()}
         script = SCRIPT.format(python=python, site=str(directory / "site"), **names)
-        scripts[f"bin/{inside(name)}"] = script.encode()
+        scripts[f"bin/{checked_release_path(name)}"] = script.encode()
     return scripts
 
 
-def try_out(directory: Path, manifest: Manifest, environment: RayEnvironment, timeout: float) -> None:
+def check_imports(directory: Path, manifest: Manifest, environment: RayEnvironment, timeout: float) -> None:
     """Import the project and load its entry points, as Ray's workers would. Raises DeployError with what failed."""
     site = str(directory / "site")
     what = json.dumps([site, manifest["imports"], manifest["entry_points"]])
-    argv = [*environment.activate, environment.python, "-c", TRY, what]
+    argv = [*environment.activate, environment.python, "-c", IMPORT_CHECK_PROGRAM, what]
     path = ":".join(filter(None, (site, environment.environ.get("PYTHONPATH"))))
     try:
         done = run(argv, {**environment.environ, "PYTHONPATH": path}, timeout)
@@ -145,11 +145,11 @@ def try_out(directory: Path, manifest: Manifest, environment: RayEnvironment, ti
     except OSError as error:
         raise DeployError(f"cannot run {environment.python}: {error.strerror}") from error
     lines = done.stdout.splitlines()
-    answer = next((line for line in reversed(lines) if line.startswith(TRIED)), None)
+    answer = next((line for line in reversed(lines) if line.startswith(IMPORT_CHECK_MARKER)), None)
     if answer is None:
         tail = done.stderr.strip()[-2000:]
         raise DeployError(f"importing {manifest['name']} ended with status {done.returncode}: {tail}")
-    problems = json.loads(answer.removeprefix(TRIED))
+    problems = json.loads(answer.removeprefix(IMPORT_CHECK_MARKER))
     if problems:
         raise DeployError(f"{manifest['name']} does not work on this node: {'; '.join(problems)}")
 
@@ -174,7 +174,7 @@ def link_configuration(store: Store) -> str:
     return "linked"
 
 
-def inside(path: str) -> str:
+def checked_release_path(path: str) -> str:
     """The path, if it lies inside of a release. Raises DeployError."""
     parts = path.split("/")
     if ".." in parts or parts[0] in ("", ".", MANIFEST, SIGNATURES):

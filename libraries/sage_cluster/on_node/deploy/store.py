@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 MANIFEST = "manifest.json"
 FORMAT_VERSION = 3
 """The manifest's format version. Repeated from `sage_cli.formats`, which is not sent to nodes."""
-BEFORE = "before"
+PREDECESSOR_FILE = "before"
 """File in each release that names its predecessor, skipping releases that differ only in configuration."""
 NODE = "node"
 """File in each release that names the node it was sent to, because nodes may share a home."""
 RELEASE = re.compile(r"[0-9]{4,}-.+")
 BLOB = re.compile(r"[0-9a-f]{64}")
-HALF_BLOB = re.compile(r"\.[0-9a-f]{64}")
+PARTIAL_BLOB = re.compile(r"\.[0-9a-f]{64}")
 RESERVE_BYTES = 20_000_000
 CHUNK_BYTES = 1 << 20
 
@@ -104,7 +104,7 @@ class Store:
         """
         complete = self.complete()
         with suppress(FileNotFoundError):
-            replaced = (self.releases / release / BEFORE).read_text("utf-8")
+            replaced = (self.releases / release / PREDECESSOR_FILE).read_text("utf-8")
             if replaced in complete:
                 return replaced
         return max((name for name in complete if name < release), default="")
@@ -183,7 +183,7 @@ class Store:
         for path in self._release_directories():
             if path.name not in whole:
                 shutil.rmtree(path, ignore_errors=True)
-        for name in filter(HALF_BLOB.fullmatch, os.listdir(self.blobs)):
+        for name in filter(PARTIAL_BLOB.fullmatch, os.listdir(self.blobs)):
             os.unlink(f"{self.blobs}/{name}")
 
     def prune(self, keep: int) -> list[str]:

@@ -20,11 +20,11 @@ from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.work_manager import WorkManager
 
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 log = logging.getLogger(__name__)
 
 
-class Chores:
+class MaintenanceTasks:
     """Background tasks. Each runs in its own thread as a repair, and is retried with backoff until it succeeds."""
 
     def __init__(
@@ -44,35 +44,35 @@ class Chores:
         self._ended = threading.Event()
 
     def start(self) -> None:
-        for name, chore, wake in (
+        for name, task, wake in (
             ("work", self._restore_work, self._head_changed),
             ("health checks", self._drain_sick, self._ended),
             ("heads", self._stop_heads, self._ended),
         ):
-            threading.Thread(target=self._repeat, args=(name, chore, wake), name=f"chore-{name}", daemon=True).start()
+            threading.Thread(target=self._repeat, args=(name, task, wake), name=f"task-{name}", daemon=True).start()
 
     def stop(self) -> None:
         self._ended.set()
         self._head_changed.set()
 
-    def head_is(self, node_id: str) -> None:
+    def set_head_id(self, node_id: str) -> None:
         """Record the head's Ray node id. It is empty while the head is down or a repair is under way."""
         if node_id != self._head:
             self._head = node_id
             self._head_changed.set()
 
-    def _repeat(self, name: str, chore: Callable[[], None], wake: threading.Event) -> None:
-        pause, reported = LOOK_SECONDS, ""
+    def _repeat(self, name: str, task: Callable[[], None], wake: threading.Event) -> None:
+        pause, reported = POLL_SECONDS, ""
         while not self._ended.is_set():
             interruptions = self._repairer.interruptions
             try:
                 if self._may_repair():
-                    chore()
-                pause, reported = LOOK_SECONDS, ""
+                    task()
+                pause, reported = POLL_SECONDS, ""
             except ClusterBusyError:
-                pause = 2 * LOOK_SECONDS  # an operator who waits gets a turn
+                pause = 2 * POLL_SECONDS  # an operator who waits gets a turn
             except Exception as error:
-                pause = min(2 * pause, 60 * LOOK_SECONDS)
+                pause = min(2 * pause, 60 * POLL_SECONDS)
                 was_interrupted = self._ended.is_set() or self._repairer.interruptions != interruptions
                 if str(error) != reported and not was_interrupted:
                     reported = str(error)
