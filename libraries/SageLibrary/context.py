@@ -52,7 +52,7 @@ class Context:
         self.fault_observers: list[Callable[[Sequence[str]], None]] = []
         """Callbacks that get the targets of a fault just before it is injected."""
         self.application_logs = LogOffsets()
-        """Where the logs ended when the current application started."""
+        """The log offsets at the start of the current application."""
         self.applications: list[Searchable] = []
         """The jobs and services of the current test and suite, oldest first."""
         self.dependencies: dict[str, DependencyServer] = {}
@@ -233,7 +233,7 @@ class Context:
 
     @staticmethod
     def results() -> Path:
-        """Where this run writes its files."""
+        """The output directory of this run."""
         try:
             return Path(BuiltIn().get_variable_value("${OUTPUT DIR}"))
         except RobotNotRunningError:

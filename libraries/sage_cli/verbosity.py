@@ -1,4 +1,4 @@
-"""How much a command prints: `--quiet`, `--verbose`, and `--debug` for a log file."""
+"""The verbosity options: `--quiet`, `--verbose`, and `--debug` for a log file."""
 
 from __future__ import annotations
 

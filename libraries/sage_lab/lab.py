@@ -244,7 +244,7 @@ class Lab(compat.FormerLab):
         return work() if self._is_entered() else namespaces.in_thread(self.enter, work)
 
     def unsupported_reason(self, capability: Capability) -> str:
-        """Why the machines of this lab lack the capability; empty when they have it."""
+        """Explain why this lab's machines lack the capability; empty if they have it."""
         return self._provider.unsupported_reason(capability)
 
     @property
@@ -383,7 +383,7 @@ class Lab(compat.FormerLab):
         return problems
 
     def _difference(self) -> str:
-        """How the lab that is up differs from the wanted one."""
+        """Describe how the running lab differs from the wanted one."""
         existing, wanted = read_description(self.directory) or {}, self._description()
         if existing == wanted:
             return "one of its nodes is down or has a fault"

@@ -75,7 +75,7 @@ class Job:
         )
 
     def problem_of(self, ended: Ended, conditions: Conditions = Conditions.SLOW_FAILOVER) -> str:
-        """Why a run did not end as it should; empty when it did."""
+        """Describe a run's unexpected result; empty if it was as expected."""
         if problem := problem_of(ended, "", self.status, conditions):
             return problem
         if missing := [pattern for pattern, files in ended.results.items() if not files]:
@@ -87,7 +87,7 @@ class Job:
 
 
 def problem_of(ended: Ended, expected: str, status: int = 0, conditions: Conditions = Conditions.SLOW_FAILOVER) -> str:
-    """Why a job did not end with this status and output, and what would help it; empty when it did."""
+    """Describe a job's unexpected status or output, with advice; empty if both were as expected."""
     if ended.status is None:
         output = ended.output + ended.errors
         return with_advice(

@@ -1,4 +1,4 @@
-"""What a row asks of a job under a fault, and the comparison with its run without faults."""
+"""The promises of a job under a fault, and the comparison with its run without faults."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def own_output(ended: Ended, usual: Collection[str] | None = None) -> list[str]:
 
 
 def output_difference(baseline: Ended, ended: Ended, *, ignores_order: bool = False) -> str:
-    """How the driver's output differs from that without faults; empty when it does not."""
+    """Describe how the driver's output differs from the run without faults; empty if it does not."""
     usual = own_output(baseline)
     before, after = (Content(lines, "lines", not ignores_order) for lines in (usual, own_output(ended, set(usual))))
     difference = before.difference(after)

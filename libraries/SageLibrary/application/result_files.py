@@ -48,7 +48,7 @@ class Content:
         return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern))
 
     def difference(self, other: Content, *, ignores_order: bool = False) -> str:
-        """How the other content differs from this one; empty if it does not."""
+        """Describe how the other content differs from this one; empty if it does not."""
         before, after = Counter(self.items), Counter(other.items)
         found = [
             f"{items.total()} {what} {self.unit}, such as '{next(iter(items))[:SHOWN]}'"

@@ -48,7 +48,7 @@ class ServeStatus:
 
     @property
     def messages(self) -> str:
-        """Why applications and deployments are not running, as far as Serve says so."""
+        """Serve's messages about applications and deployments that are not running."""
         parts = [*self.applications.values(), *(deployment for _, deployment in self.deployments)]
         return "\n".join(dict.fromkeys(part["message"].strip() for part in parts if part["message"]))
 

@@ -1,4 +1,4 @@
-"""What jobs and services have in common: their files, requirements and environment, read from a suite's cells."""
+"""The files, requirements and environment of a job or service, read from a suite's cells."""
 
 from __future__ import annotations
 

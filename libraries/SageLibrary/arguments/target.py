@@ -27,15 +27,15 @@ __all__ = [
 
 AND = " + "
 ACTOR = "the node of actor"
-"""What follows is the name of the actor's class."""
+"""The prefix of a target that names an actor class."""
 REPLICA_OF = "a node with a replica of"
-"""What follows is the name of a Ray Serve deployment."""
+"""The prefix of a target that names a Ray Serve deployment."""
 EACH_COMPONENT = "each component"
 """Repeats a row of a job or service until it has hit every deployment, actor class and placement group."""
 DEPENDENCY = "dependency"
 """The prefix of a name from `Start Dependency`."""
 LABEL = "a node with label"
-"""What follows is ``name=value``, or a name alone."""
+"""The prefix of a target that names a label, as ``name=value`` or ``name``."""
 
 
 class NoSuchNodeError(AssertionError):

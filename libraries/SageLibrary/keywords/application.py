@@ -158,6 +158,6 @@ class ApplicationKeywords(Component):
         logger.info(f"{metric} is {wait_until(f'the metric {metric}', value, is_right, within, str(comparison))}")
 
     def _nodes(self, target: Target) -> list[Machine]:
-        """Those of the target's nodes that are in the cluster, and neither off nor frozen."""
+        """The target's nodes that are in the cluster, and neither off nor frozen."""
         names = target.nodes(self.context.lab.nodes)
         return [node for node in members(self.context) if node.name in names and node.health().state == "running"]

@@ -26,5 +26,5 @@ def driver_environ(context: Context) -> dict[str, str]:
 
 
 def gcs_address(context: Context) -> str:
-    """Where the head's GCS listens."""
+    """The address of the head's GCS."""
     return f"{context.lab.node('head').cluster_address}:{context.cluster.config.get('head.head_port')}"

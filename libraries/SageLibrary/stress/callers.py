@@ -32,7 +32,7 @@ CALLS = {
 
 @dataclass(frozen=True)
 class CallResult:
-    """How a caller ended: its name, process, operation, whether it succeeded, and its output if it failed."""
+    """A caller's result: its name, process, operation and success, and its output if it failed."""
 
     caller: str
     pid: int

@@ -19,7 +19,7 @@ SETTLE_SECONDS = 10.0
 
 @dataclass(frozen=True)
 class Outcome:
-    """How an operation ended, with its error if it failed."""
+    """An operation's result, with its error if it failed."""
 
     success: bool
     error: str = ""

@@ -1,6 +1,6 @@
-"""Whether a history is right: what no cluster may do, whatever breaks.
+"""Invariants that every workload's history must satisfy, under any fault.
 
-Each check reads what requests say of themselves, so it judges any workload that says it.
+The checks read only the requests' own fields, so they apply to any workload that fills those in.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from itertools import pairwise
 from SageLibrary.work.history import End, Execution, History, Request
 
 LISTED = 8
-"""So many requests a message shows."""
+"""Maximum number of requests in a message."""
 
 
 @dataclass(frozen=True)
 class Broken:
-    """A promise that was broken: what happened, and the requests that show it. ``is_late``: only a time was missed."""
+    """A broken promise, with the requests that show it. ``is_late`` means that only a time limit was missed."""
 
     message: str
     requests: tuple[Request, ...] = ()
@@ -30,14 +30,14 @@ Check = Callable[[History], Iterator[Broken]]
 
 
 def cut_short(history: History) -> Iterator[Broken]:
-    """Work ends at its order."""
+    """Check that no workload ended before it was told to stop."""
     for work in history.begun:
         if work not in history.over:
             yield Broken(f"{work} ended before its order: {history.output.strip() or 'its driver wrote nothing'}")
 
 
 def wrong_answers(history: History) -> Iterator[Broken]:
-    """An answer is the right one. During an upgrade, the answers of both versions are."""
+    """Check every answer. During an upgrade, the answers of both versions are correct."""
     for one in history.requests:
         accepted, when = [(one.expects, one.answer)], ""
         if one.upgraded and one.ended >= history.upgrade_began:
@@ -50,12 +50,12 @@ def wrong_answers(history: History) -> Iterator[Broken]:
 
 
 def failed_checks(history: History) -> Iterator[Broken]:
-    """The checks beside the requests pass."""
+    """Report the additional checks that failed, such as a user's command."""
     return map(Broken, history.failed_checks)
 
 
 def executed_twice(history: History) -> Iterator[Broken]:
-    """What may be executed once is not executed again."""
+    """Check that requests without retries ran at most once."""
     for one in history.requests:
         if not one.again and len(one.executions) > 1:
             yield Broken(f"{one.id} was executed {len(one.executions)} times, should be once at most", (one,))
@@ -69,7 +69,7 @@ def is_count(request: Request) -> bool:
 
 
 def counts_lost(history: History) -> Iterator[Broken]:
-    """A counter never says the same number twice in one life: an addition that was acknowledged would be lost."""
+    """Check that no counter process returned a value twice, which would mean a lost increment."""
     seen: dict[tuple[str, int], Request] = {}
     for one in history.requests:
         if is_count(one):
@@ -83,7 +83,7 @@ def counts_lost(history: History) -> Iterator[Broken]:
 
 
 def two_at_once(history: History) -> Iterator[Broken]:
-    """Of what there is one, there are never two at a time."""
+    """Check that no actor ran in two processes at the same time."""
     by_key = defaultdict(list)
     for life in history.lives:
         by_key[life.key].append(life)
@@ -97,7 +97,7 @@ def two_at_once(history: History) -> Iterator[Broken]:
 
 
 def over_committed(history: History) -> Iterator[Broken]:
-    """What runs on a node at a time needs no more CPUs than the node has."""
+    """Check that the concurrent tasks on a node never needed more CPUs than it has."""
     on_node: dict[str, list[tuple[Execution, Request]]] = defaultdict(list)
     for one in history.requests:
         for execution in one.executions:
@@ -116,7 +116,7 @@ def over_committed(history: History) -> Iterator[Broken]:
 
 
 def replicas_missing(history: History) -> Iterator[Broken]:
-    """A service gets all of its replicas back."""
+    """Check that a service got all of its replicas back."""
     if history.replicas_returned == math.inf:
         yield Broken(f"the replicas did not return in time: {history.output}", is_late=True)
 
@@ -134,7 +134,7 @@ CHECKS: tuple[Check, ...] = (
 
 
 def evidence(broken: Broken, history: History) -> str:
-    """The requests that show it, in order, with the faults of their time beside them."""
+    """List the requests that show a violation, in order, with the faults that were active."""
     if not broken.requests:
         return broken.message
     begin = min(one.asked for one in broken.requests)

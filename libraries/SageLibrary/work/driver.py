@@ -1,4 +1,4 @@
-"""A program on a node of a lab, from its begin to its output."""
+"""Starts a program on a lab node, watches it, and collects its output."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ WATCH_SECONDS = 5.0
 
 @dataclass(frozen=True)
 class Ended:
-    """How a program ended: its exit ``status``, None when its time was up; what it wrote to its two outputs.
+    """A program's result: its exit ``status`` (None after a timeout), standard output and standard error.
 
-    ``seconds`` is its own run time, ``results`` has for each pattern the matching files by path.
+    ``seconds`` is its run time. ``results`` maps each pattern to the matching files by path.
     """
 
     status: int | None
@@ -49,7 +49,7 @@ class Progress:
 
 
 class Driver:
-    """It runs as the cluster's user, in a directory of its own that goes with it."""
+    """A program that runs as the cluster's user, in a temporary directory."""
 
     def __init__(
         self,
@@ -63,11 +63,10 @@ class Driver:
         *,
         node: str = "head",
     ) -> None:
-        """Begin: ``python`` with these ``argv``, the first of which names one of the ``files``.
+        """Start ``python`` with ``argv``, whose first item names one of the ``files``.
 
-        The ``wheels`` are laid out beside them, in ``packages``.
-
-        Returns when so many ``works`` have begun. ApplicationError with its output when it ended instead.
+        The ``wheels`` are unpacked beside the files, in ``packages``. Returns once ``works`` workloads have started.
+        Raises ApplicationError with the program's output if it exits first.
         """
         self._lab = lab
         self._node = node
@@ -84,11 +83,11 @@ class Driver:
             raise ApplicationError(f"the workload did not start: {problem}")
 
     def watch(self, seconds: float = 0.0, seen: int | None = None) -> Progress:
-        """Wait until it ends, has written more than ``seen`` characters of output, or the time is up."""
+        """Wait until the program exits, its output exceeds ``seen`` characters, or the time is up."""
         return Progress(**self._order({"watch": seconds, "seen": seen}, seconds + MARGIN_SECONDS))
 
     def read(self, name: str) -> str:
-        """Its ``output`` so far, or its ``status`` once it has ended. This is much cheaper than `watch`."""
+        """Read the program's ``output`` so far, or its exit ``status``. This is much cheaper than `watch`."""
         return self._lab.run(self._node, ["cat", f"{self._directory}/{name}"], user="sage").stdout
 
     def send(self, name: str, text: str) -> None:
@@ -105,9 +104,9 @@ class Driver:
         return matches(progress)
 
     def wait(self, seconds: float, results: Sequence[str] = ()) -> Ended:
-        """Tell it that it is enough, if it asks for that, and wait for its end; kill it when the time is up.
+        """Ask the program to stop, and wait for it to exit; kill it when the time is up.
 
-        ``results`` are glob patterns of files to bring back.
+        ``results`` are glob patterns of files to fetch.
         """
         ended = self._order({"seconds": seconds, "results": list(results)}, seconds + MARGIN_SECONDS)
         ended["results"] = {

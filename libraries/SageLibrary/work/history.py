@@ -1,4 +1,4 @@
-"""What became of every request of a workload: of its asker's and its nodes' diaries one story, on one clock."""
+"""The history of a workload's requests, merged from the logs of its driver and its nodes onto one clock."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ UPGRADE_BEGAN, UPGRADE_ENDED = "upgrade began", "upgrade ended"
 
 
 class End(StrEnum):
-    """What became of a request."""
+    """The outcome of a request."""
 
     ANSWERED = "answered"
     FAILED = "failed"
     UNANSWERED = "unanswered"
-    """Nobody knows whether it was executed."""
+    """The request may or may not have been executed."""
 
 
 @dataclass(frozen=True)
@@ -42,11 +42,10 @@ class Execution:
 
 @dataclass(frozen=True)
 class Request:
-    """One thing that was asked of the cluster. Moments in seconds on the monotonic clock.
+    """One request to the cluster. Times are in seconds on the monotonic clock.
 
-    ``key`` is what it was about; ``expects`` its right answer where that is known before; ``again`` whether Ray may
-    execute it more than once, and so has to bring it to an end. ``error`` is the type of what came instead of an
-    answer, and ``by_ray`` whether Ray has it for such ends.
+    ``key`` names its subject, and ``expects`` its correct answer, if known. ``again`` means that Ray may retry it,
+    and therefore has to complete it. ``error`` is the type of its exception, and ``by_ray`` means that Ray raised it.
     """
 
     id: str
@@ -82,7 +81,7 @@ class Write:
 
 @dataclass(frozen=True)
 class Life:
-    """A process that was the one that ``key`` names, from its first heartbeat to its last."""
+    """One process of the actor ``key``, from its first heartbeat to its last."""
 
     key: str
     incarnation: str
@@ -93,7 +92,7 @@ class Life:
 
 @dataclass(frozen=True)
 class History:
-    """All of it; ``begun`` and ``over`` say when each workload began to ask and when it had its last end."""
+    """All requests and faults of a run. ``begun`` and ``over`` hold each workload's start and end times."""
 
     requests: tuple[Request, ...]
     lives: tuple[Life, ...] = ()
@@ -101,13 +100,13 @@ class History:
     begun: dict[str, float] = field(default_factory=dict)
     over: dict[str, float] = field(default_factory=dict)
     cpus: dict[str, float] = field(default_factory=dict)
-    """How many each node has, as Ray was told."""
+    """The number of CPUs that each node offers to Ray."""
     should: tuple[str, ...] = ()
-    """What was asked of it, as a suite says it."""
+    """The promises to check, as the suite wrote them."""
     output: str = ""
-    """What the driver wrote besides, such as why it ended."""
+    """The driver's other output, such as the reason for its exit."""
     again: str = ""
-    """The row that has the same again: its fault has a node's name and a time, whatever the row had."""
+    """A row that replays this run, with the fault's node and time fixed."""
     ran: tuple[tuple[str, float], ...] = ()
     """Each node on which Ray's processes were seen to have executed work, and when."""
     services: frozenset[str] = frozenset()
@@ -134,22 +133,22 @@ class History:
 
 
 def as_event(fault: Fault) -> Event:
-    """A fault that was injected meanwhile, as an event of a history."""
+    """Convert an injected fault to a history event."""
     return Event(fault.injected, "fault", "", {"kind": fault.kind, "targets": fault.targets, "healed": fault.healed})
 
 
 def asked_for(at: float, promises: Iterable[object]) -> Event:
-    """What is asked of a history, as an event of it."""
+    """Build the event that records the promises to check."""
     return Event(at, "should", "", {"promises": [str(promise) for promise in promises]})
 
 
 def same_again(at: float, row: Iterable[object]) -> Event:
-    """The row that has the same again, as an event of a history."""
+    """Build the event that records the row for a replay."""
     return Event(at, "row", "", {"cells": [str(cell) for cell in row]})
 
 
 def write(path: Path, events: Iterable[Event]) -> None:
-    """Keep a history: a JSON object a line, oldest first, as `read` reads it."""
+    """Write a history as JSON Lines, oldest event first."""
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w", encoding="utf-8") as file:
         for number, event in enumerate(sorted(events, key=lambda event: event.at)):
@@ -158,7 +157,7 @@ def write(path: Path, events: Iterable[Event]) -> None:
 
 
 def read(path: Path) -> History:
-    """The history that a file has. ValueError when it has none, or a newer release wrote it."""
+    """Read a history file. Raises ValueError if it has no history, or a newer release wrote it."""
     events = read_events(path).events
     if problem := next(filter(None, (newer_format(event.details) for event in events)), ""):
         raise ValueError(f"{path}: {problem}; {UPGRADE}")
@@ -169,7 +168,7 @@ def read(path: Path) -> History:
 
 
 def history_of(events: Sequence[Event]) -> History:
-    """The story that these events make, oldest first."""
+    """Build a history from events, which must be sorted by time."""
     ends = {event.details["request"]: event for event in events if event.name in set(End)}
     executions = _executions(events)
     last = events[-1].at if events else 0.0
@@ -211,7 +210,7 @@ def history_of(events: Sequence[Event]) -> History:
 
 
 def _request(asked: Event, end: Event | None, executions: dict[str, list[Execution]], last: float) -> Request:
-    """A call that ended before it reached ``request.ask`` counts too; ``asked`` is then its end."""
+    """Build a request from its events. If it ended before ``request.ask``, ``asked`` is its end time."""
     begun, became = asked.details, end.details if end else {}
     return Request(
         begun["request"],

@@ -13,7 +13,7 @@ from SageLibrary.work.history import End, History
 from SageLibrary.work.promise import Promise
 
 AFTERMATH_SECONDS = 1.0
-"""So long a fault that is over at once is felt at least."""
+"""The minimum time for which an instant fault is assumed to affect work."""
 SHOWN = 3
 END_EVERYTHING = {"power cut", "reboot", "reset", "kernel panic"}
 """Faults that no process of a node survives."""
@@ -21,7 +21,7 @@ END_EVERYTHING = {"power cut", "reboot", "reset", "kernel panic"}
 
 @dataclass(frozen=True)
 class Judgement:
-    """What was found in a history; ``untested`` says why it proves nothing, where it does not."""
+    """The findings on a history. If it proves nothing, ``untested`` gives the reason."""
 
     history: History
     figures: list[WorkFigures]
@@ -29,7 +29,7 @@ class Judgement:
     untested: str
 
     def prove(self, *advice: str) -> None:
-        """AssertionError with the evidence when a promise was broken, InconclusiveError when nothing was tested.
+        """Raise AssertionError if a promise was broken, or InconclusiveError if nothing was tested.
 
         ``advice`` ends the message of a failure.
         """
@@ -42,7 +42,7 @@ class Judgement:
             raise InconclusiveError(self.untested)
 
     def summary(self) -> str:
-        """The verdict in a line, with what each workload got through."""
+        """The verdict in one line, with each workload's counts."""
         verdict = f"{len(self.broken)} promises broken" if self.broken else self.untested or "as it should"
         works = (
             f"{one.name} {one.answered} of {one.asked} answered, longest wait {one.stall:.1f} s" for one in self.figures
@@ -50,7 +50,7 @@ class Judgement:
         return "; ".join([verdict, *works])
 
     def report(self) -> str:
-        """How the promises were broken, the first few with their evidence."""
+        """Describe the first few violations with their evidence."""
         shown = [evidence(broken, self.history) for broken in self.broken[:SHOWN]]
         more = len(self.broken) - SHOWN
         again = self.history.again if self.broken else ""
@@ -64,7 +64,7 @@ class Judgement:
 
 
 def judge(history: History) -> Judgement:
-    """Judge a history by what is never right, and by what was asked of it."""
+    """Check a history against the invariants and the suite's promises."""
     figures = [measure(history, work) for work in history.begun]
     for fault in history.faults:
         if fault.kind in END_EVERYTHING and "head" in fault.targets:
@@ -79,7 +79,7 @@ def judge(history: History) -> Judgement:
 
 
 def _unanswered(history: History) -> str:
-    """Why a workload proves nothing: none of its requests was answered."""
+    """Describe a workload that proves nothing because no request was answered; empty if there is none."""
     for work in history.begun:
         requests = history.of(work)
         if not any(one.end is End.ANSWERED for one in requests):
@@ -89,7 +89,7 @@ def _unanswered(history: History) -> str:
 
 
 def _untested(history: History) -> str:
-    """Why the faults tested nothing: the work did not run then, or not on their targets."""
+    """Describe a fault that met no running work on its targets; empty if there is none."""
     for fault in history.faults:
         until = max(fault.healed or fault.injected, fault.injected + AFTERMATH_SECONDS)
         if not any(one.asked <= until and one.ended >= fault.injected for one in history.requests):
@@ -102,7 +102,7 @@ def _untested(history: History) -> str:
 
 
 def _nodes(history: History, until: float) -> set[str]:
-    """Where the work had run until then: its driver is on the head."""
+    """The nodes that had run work by then, including the head with its driver."""
     return {
         "head",
         *(e.node for one in history.requests for e in one.executions if e.began <= until),

@@ -1,4 +1,4 @@
-"""What a suite asks of work that runs while things break, in its own words."""
+"""The promises that a suite can require of work under faults."""
 
 from __future__ import annotations
 
@@ -27,19 +27,19 @@ Judge = Callable[[History], Iterable[Broken]]
 
 
 def nothing_more(_: History) -> Iterable[Broken]:
-    """Nothing more than is looked for always: right answers, and nothing twice that must not be."""
+    """Add no check to the invariants, which always apply."""
     return ()
 
 
 def lost(history: History) -> Iterable[Broken]:
-    """What Ray may execute again gets its answer."""
+    """Check that every request that Ray may retry got an answer."""
     for one in history.requests:
         if one.again and one.end is not End.ANSWERED:
             yield Broken(f"{one.id} was lost: {one.error or 'no answer'} {one.message}".strip(), (one,))
 
 
 def undocumented(history: History) -> Iterable[Broken]:
-    """What fails does so by an error of Ray's, and nothing is left without an end."""
+    """Check that every request ended, and that each failure was one of Ray's own errors."""
     for one in history.requests:
         if one.end is End.UNANSWERED:
             yield Broken(f"{one.id} had no answer after {one.ended - one.asked:.0f} s, and no error", (one,))
@@ -72,7 +72,7 @@ class Promise:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """The promise that these words are; ValueError for any other."""
+        """Parse a promise. Raises ValueError for unknown text."""
         words = plain(text)
         if words in WORDS:
             return cls(words)
@@ -91,14 +91,14 @@ class Promise:
 
     @classmethod
     def to_stall(cls, most: timedelta) -> Self:
-        """To stall no longer than this."""
+        """Build a promise that limits the longest stall."""
         return cls(f"{STALL} {most.total_seconds():g} s", most)
 
     def __str__(self) -> str:
         return self.phrase
 
     def broken(self, history: History, figures: Sequence[WorkFigures]) -> list[Broken]:
-        """How it was broken, if it was."""
+        """Find the violations of this promise."""
         if self.latency is not None:
             return list(_too_slow(history, self.percent, scaled(self.latency)))
         if self.replicas is not None:
@@ -110,7 +110,7 @@ class Promise:
         return list(WORDS[self.phrase](history))
 
     def unobserved(self, history: History) -> str:
-        """Why the history has nothing that this promise could be judged by; empty when it has."""
+        """Explain why the history lacks the data for this promise; empty if it has them."""
         requests = history.requests
         if self.phrase in writes.WRITE_PROMISES and (reason := writes.why_unverified(history)):
             return f"'{self}' {reason}"
@@ -149,7 +149,7 @@ def _stalls(history: History, figures: Sequence[WorkFigures], limit: float) -> I
 
 
 def _too_slow(history: History, percent: float, limit: float) -> Iterator[Broken]:
-    """By the nearest rank; a request without an answer is slower than any other."""
+    """Check a latency percentile by nearest rank. A request without an answer counts as the slowest."""
     for work in history.begun:
         after_warm_up = [one for one in history.of(work) if one.asked >= (history.warm or 0.0)] or history.of(work)
         latencies = sorted(one.ended - one.asked if one.end is End.ANSWERED else math.inf for one in after_warm_up)
@@ -161,7 +161,7 @@ def _too_slow(history: History, percent: float, limit: float) -> Iterator[Broken
 
 
 def _replicas_late(history: History, limit: float) -> Iterator[Broken]:
-    """Counted from the end of the last fault. Replicas that never return are always a failure: see `CHECKS`."""
+    """Check the replicas' return time, from the end of the last fault. `CHECKS` covers those that never return."""
     returned = history.replicas_returned
     healed = max((fault.healed or fault.injected for fault in history.faults), default=None)
     if returned is not None and healed is not None and limit < returned - healed < math.inf:

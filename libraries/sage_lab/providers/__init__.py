@@ -227,7 +227,7 @@ class Provider(ABC):
         return work()
 
     def unsupported_reason(self, capability: Capability) -> str:
-        """Why the machines lack the capability; empty when they have it."""
+        """Explain why the machines lack the capability; empty if they have it."""
         return self.reasons.get(capability, "")
 
     def unsupported(self, capability: Capability, where: str) -> UnsupportedError:

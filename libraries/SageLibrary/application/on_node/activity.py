@@ -16,7 +16,7 @@ from pathlib import Path
 
 SAMPLE_SECONDS = 0.05
 MAX_SECONDS = 6 * 3600
-"""It ends by itself when its controller is gone."""
+"""The sampler's maximum lifetime, so that it exits even if its controller is gone."""
 BOOT = Path("/proc/sys/kernel/random/boot_id")
 
 

@@ -81,7 +81,7 @@ class Gcs:
         }
 
     def tally(self) -> dict[str, Any]:
-        """How the application's own tasks and actors have ended, by name."""
+        """Count the outcomes of the application's own tasks and actors, by name."""
         actors = [
             one
             for one in self._actors(None)

@@ -17,7 +17,7 @@ from sage_test.running.cli.options import finished_run, outputdir, selection, va
 from sage_test.running.cli.try_application import try_job
 
 OWN_SUITES = shipped("resources")
-"""Where the suites of commands are, apart from those that prove a cluster."""
+"""The directory of the suites that commands run internally."""
 
 
 @click.command("run")
