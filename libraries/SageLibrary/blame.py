@@ -37,7 +37,7 @@ def is_missed_deadline(error: Exception) -> bool:
     return not has_another_cause and bool(MISSED_DEADLINE.search(str(error)))
 
 
-def excused(error: Exception, lost: float, seconds: float) -> Exception:
+def blame_cpu_shortage(error: Exception, lost: float, seconds: float) -> Exception:
     """Convert a timeout to InfraError if the lab lacked CPU for much of ``seconds``; otherwise return the error."""
     if not is_missed_deadline(error) or lost < max(MIN_LOST_SECONDS, MIN_LOST_SHARE * seconds):
         return error

@@ -25,7 +25,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import plain, reader_of
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import excused, judged
+from SageLibrary.blame import blame_cpu_shortage, judged
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
 from SageLibrary.keyword_aliases import add_aliases
@@ -184,7 +184,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         now = time.monotonic()
         judges_operation = self.context.last_result is not None and now - began < INSTANT_SECONDS
         since = self._operation_began if judges_operation else began
-        return excused(error, self.context.pulse.lost_since(since), now - since)
+        return blame_cpu_shortage(error, self.context.pulse.lost_since(since), now - since)
 
 
 def _in_the_suites_language(error: Exception) -> Exception:

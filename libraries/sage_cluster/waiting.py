@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 
 from sage_cli.waiting import Deadline, Value, poll
 
-__all__ = ["SIGNAL_POLL_SECONDS", "POLL_SECONDS", "Deadline", "await_ends", "wait_until"]
+__all__ = ["POLL_SECONDS", "SIGNAL_POLL_SECONDS", "Deadline", "await_ends", "wait_until"]
 
 POLL_SECONDS = 0.05
 SIGNAL_POLL_SECONDS = 0.5

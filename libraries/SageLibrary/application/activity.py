@@ -14,7 +14,7 @@ from sage_results.recording.events import Event
 from SageLibrary.ray_processes import NOT_WORK
 from SageLibrary.waiting import scaled
 from SageLibrary.work.driver import Driver
-from SageLibrary.work.running import by_this_clock
+from SageLibrary.work.running import events_on_local_clock
 
 PROGRAM = Path(__file__).parent / "on_node/activity.py"
 END_SECONDS = 5.0
@@ -67,7 +67,7 @@ class ActivityWatch:
         """Stop sampling, and return the events by node. Every node has to be running again."""
 
         def events(node: str) -> list[Event]:
-            return by_this_clock(self._lab, node, self._samplers[node].wait(scaled(END_SECONDS)).output)
+            return events_on_local_clock(self._lab, node, self._samplers[node].wait(scaled(END_SECONDS)).output)
 
         with ThreadPoolExecutor() as pool:
             return dict(zip(self._samplers, pool.map(events, self._samplers), strict=True))

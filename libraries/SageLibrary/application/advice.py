@@ -11,7 +11,7 @@ _RESTARTS = "set max_failures in the FailureConfig of its RunConfig, and remove 
 LOST_TRIAL = f"a trial of Ray Tune was not run again: {_RESTARTS}"
 LOST_TASK = "a task died and was not run again: give it max_retries"
 LOST_ACTOR = "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
-OF_SETUP = {
+SETUP_ADVICE = {
     "ModuleNotFoundError": "a module is missing: name its directory in working_dir=, or its package in requirements=",
     "When connecting to an existing cluster": (
         "on any cluster, ray.init() refuses resources such as num_cpus: remove them from that call"
@@ -26,12 +26,12 @@ OF_SETUP = {
 }
 """These explain any other error that comes with them."""
 LOST_STORAGE = "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
-OF_LIBRARIES = {
+LIBRARY_ADVICE = {
     "Trials did not complete|TuneError": LOST_TRIAL,
     "TrainingFailedError|WorkerGroupError|ControllerError": f"Ray Train did not restart its workers: {_RESTARTS}",
 }
 """These explain errors of Ray Core that come with them."""
-OF_RAY_CORE = {
+RAY_CORE_ADVICE = {
     "WorkerCrashedError|NodeDiedError|LocalRayletDiedError": LOST_TASK,
     "ActorDiedError|ActorUnavailableError": LOST_ACTOR,
     "TaskUnschedulableError|ActorUnschedulableError": (
@@ -42,7 +42,7 @@ OF_RAY_CORE = {
         "an object was lost: return it from a task, which Ray can run again, instead of putting it with ray.put"
     ),
 }
-OF_FILES = {
+FILE_ADVICE = {
     "FileNotFoundError": (
         "a file is missing: upload its directory with working_dir=, and if git ignores it, add !NAME to .rayignore; "
         "files that one node writes for another belong in $SHARED_DIR"
@@ -55,7 +55,7 @@ AFTER_POWER_CUT = (
 HANG = (
     "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
 )
-RETRIES = {*OF_LIBRARIES.values(), LOST_TASK, LOST_ACTOR}
+RETRIES = {*LIBRARY_ADVICE.values(), LOST_TASK, LOST_ACTOR}
 
 
 class Conditions(Enum):
@@ -79,7 +79,7 @@ def advice_for(output: str, conditions: Conditions = Conditions.FAULT) -> list[s
     if conditions is Conditions.STORAGE_FAULT:  # Ray Train reports this as a wrong storage_path
         return [LOST_STORAGE]
     useless = RETRIES if conditions is Conditions.NO_FAULT else set()
-    for table in (OF_SETUP, OF_LIBRARIES, OF_RAY_CORE, OF_FILES):
+    for table in (SETUP_ADVICE, LIBRARY_ADVICE, RAY_CORE_ADVICE, FILE_ADVICE):
         if found := [text for errors, text in table.items() if text not in useless and re.search(errors, output)]:
             return found
     return []

@@ -15,7 +15,7 @@ from SageLibrary.waiting import scaled
 
 CHECK_SECONDS = 60.0
 CANNOT_RUN = (126, 127)
-SHOWN = 1000
+MAX_OUTPUT_CHARACTERS = 1000
 DURING, AFTER = "during the fault", "after the recovery"
 
 
@@ -37,7 +37,7 @@ def run_check(command: str, variables: Mapping[str, str], when: str) -> str:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
         file.seek(0)
-        output = redact(file.read().decode(errors="replace")).strip()[-SHOWN:] or "no output"
+        output = redact(file.read().decode(errors="replace")).strip()[-MAX_OUTPUT_CHARACTERS:] or "no output"
     if status in CANNOT_RUN:
         raise InconclusiveError(f"the check '{redact(command)}' cannot run on this machine: {output}; check its path")
     outcome = f"did not end within {seconds:g} s" if status is None else f"ended with status {status}"

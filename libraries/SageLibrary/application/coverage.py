@@ -87,10 +87,10 @@ class Coverage:
     def summary(self) -> str:
         """Lines to append to a row's message."""
         notable = {one for one in self._copies if one.kind != TASK or one in self._lasting}
-        lines = {HIT: listed(self.hit), NOT_HIT: listed(f"{one}{self._excuse(one)}" for one in notable - self.hit)}
+        lines = {HIT: listed(self.hit), NOT_HIT: listed(f"{one}{self._why_not_hit(one)}" for one in notable - self.hit)}
         return "".join(f"\n{label}{text}" for label, text in lines.items() if text)
 
-    def _excuse(self, component: Component) -> str:
+    def _why_not_hit(self, component: Component) -> str:
         if component not in self.seconds:
             return " (on the head)"
         return " (too short-lived)" if self.seconds[component] < MIN_SECONDS else ""

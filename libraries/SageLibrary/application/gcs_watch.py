@@ -11,7 +11,7 @@ from sage_results.recording.verdict import InfraError
 from SageLibrary.ray_processes import NOT_WORK
 from SageLibrary.waiting import scaled
 from SageLibrary.work.driver import Driver
-from SageLibrary.work.running import by_this_clock
+from SageLibrary.work.running import events_on_local_clock
 
 PROGRAM = Path(__file__).parent / "on_node/gcs_observer.py"
 ANSWER_SECONDS = 20.0
@@ -37,4 +37,4 @@ class GcsWatch:
 
     def end(self) -> list[Event]:
         """Stop observing, and return all events on this machine's clock."""
-        return by_this_clock(self._lab, "head", self._driver.wait(scaled(ANSWER_SECONDS)).output)
+        return events_on_local_clock(self._lab, "head", self._driver.wait(scaled(ANSWER_SECONDS)).output)

@@ -15,7 +15,7 @@ from SageLibrary.application.components import listed, unqualified
 INCOMPLETE = "Ray's record of failed tasks and actors could not be read"
 _TRIALS = re.compile(r"Trials did not complete\W+\[(.*)\]")
 _BLOCKS = re.compile(r"Ignoring this exception with remaining max_errored_blocks")
-_OF_TUNE = re.compile(r"Trial task failed for trial")
+_TUNE_FAILURE = re.compile(r"Trial task failed for trial")
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class Tally:
     @classmethod
     def of(cls, output: str, gcs: Sequence[Event]) -> Self:
         # A Trainable class is the user's own actor, but Tune replaces it and has the last word.
-        counts = {} if _OF_TUNE.search(output) else next((one.details for one in gcs if one.name == "tally"), {})
+        counts = {} if _TUNE_FAILURE.search(output) else next((one.details for one in gcs if one.name == "tally"), {})
         trials = {name for names in _TRIALS.findall(output) for name in names.split(", ")}
         by_name = (
             Counter({unqualified(name): count for name, count in counts.get(key, {}).items()})
@@ -46,12 +46,12 @@ class Tally:
         """Each kind of lost work, with advice. A failed task that the application has submitted again is not lost."""
         found = {}
         if (trials := self.trials - baseline.trials) > 0:
-            found[_counted(trials, "Tune trial")] = LOST_TRIAL
+            found[_pluralize(trials, "Tune trial")] = LOST_TRIAL
         if (blocks := self.blocks - baseline.blocks) > 0:
-            found[_counted(blocks, "Ray Data block")] = "Ray Data skipped failed blocks: set max_errored_blocks to 0"
+            found[_pluralize(blocks, "Ray Data block")] = "Ray Data skipped failed blocks: set max_errored_blocks to 0"
         for name, count in ((self.failed - baseline.failed) & (baseline.finished - self.finished)).items():
             is_method = name.rpartition(".")[0] in {*self.dead, *self.restarted}
-            found[f"{_counted(count, 'call')} of {name}"] = LOST_ACTOR if is_method else LOST_TASK
+            found[f"{_pluralize(count, 'call')} of {name}"] = LOST_ACTOR if is_method else LOST_TASK
         return found
 
     def unnoticed_deaths(self, baseline: Tally) -> set[str]:
@@ -69,5 +69,5 @@ class Tally:
         return losses if self.is_complete else f"{losses}; {INCOMPLETE}"
 
 
-def _counted(count: int, noun: str) -> str:
+def _pluralize(count: int, noun: str) -> str:
     return f"{count} {noun}{'s' * (count != 1)}"

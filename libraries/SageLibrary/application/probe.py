@@ -16,7 +16,7 @@ from SageLibrary.waiting import scaled
 
 REQUEST_SECONDS = 45.0
 """Longer than Ray takes to declare a node dead, after which Serve sends its requests elsewhere."""
-SHOWN = 300
+MAX_EXCERPT = 300
 Endpoint = tuple[str, int]
 
 
@@ -34,11 +34,11 @@ class Response:
 
     @property
     def head(self) -> str:
-        return redact(self.text)[:SHOWN]
+        return redact(self.text)[:MAX_EXCERPT]
 
     @property
     def tail(self) -> str:
-        return redact(self.text).strip()[-SHOWN:]
+        return redact(self.text).strip()[-MAX_EXCERPT:]
 
     def field(self, path: str) -> object:
         """Return a JSON field such as ``items.0.id``. Raises LookupError."""

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Self
 
-SHOWN = 80
+MAX_EXCERPT = 80
 OPAQUE = "files (compared byte by byte)"
 _NUMBER = re.compile(r"[-+]?[\d.]+(e[-+]?\d+)?")
 _DIGEST = re.compile(rb"sha256 [0-9a-f]{64}")
@@ -51,7 +51,7 @@ class Content:
         """Describe how the other content differs from this one; empty if it does not."""
         before, after = Counter(self.items), Counter(other.items)
         found = [
-            f"{items.total()} {what} {self.unit}, such as '{next(iter(items))[:SHOWN]}'"
+            f"{items.total()} {what} {self.unit}, such as '{next(iter(items))[:MAX_EXCERPT]}'"
             for what, items in {"missing": before - after, "extra": after - before}.items()
             if items
         ]

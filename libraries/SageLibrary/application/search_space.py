@@ -16,9 +16,9 @@ from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import DEPENDENCY, Target
 
-OF_DEPENDENCIES = tuple(kind.name for kind in dependency.KINDS)
-OF_STORAGE = tuple(kind.name for kind in shared_directory.KINDS)
-OF_NODES = ("worker process killed", "raylet killed", "power cut", "frozen", "isolated", "one way out")
+DEPENDENCY_FAULTS = tuple(kind.name for kind in dependency.KINDS)
+STORAGE_FAULTS = tuple(kind.name for kind in shared_directory.KINDS)
+NODE_FAULTS = ("worker process killed", "raylet killed", "power cut", "frozen", "isolated", "one way out")
 MIN_SECONDS, MAX_SECONDS = 3, 10
 Combination = tuple[str, str]
 """A fault and its target."""
@@ -35,12 +35,12 @@ class SearchSpace:
 
     def combinations(self, faults: Sequence[str] = ()) -> list[Combination]:
         """Pair these faults, or the default ones, with each target that they apply to."""
-        faults = faults or (*OF_NODES, *OF_DEPENDENCIES, *(OF_STORAGE if self.uses_storage else ()))
+        faults = faults or (*NODE_FAULTS, *DEPENDENCY_FAULTS, *(STORAGE_FAULTS if self.uses_storage else ()))
         return [(fault, target) for fault in faults for target in self._targets_of(fault)]
 
     def _targets_of(self, fault: str) -> Sequence[str]:
         servers = [f"{DEPENDENCY} {name}" for name in self.dependencies]
-        if fault in OF_DEPENDENCIES:
+        if fault in DEPENDENCY_FAULTS:
             return servers
         if target := fixed_target(fault):
             return [target]
@@ -59,12 +59,14 @@ def fixed_target(fault: str) -> str:
     """Return the target of a fault that has only one sensible target; else an empty string."""
     if fault in NOT_INJECTED:
         return "all workers" if fault == ROLLING_RESTART else "every node"
-    return "the head" if fault.startswith(("gcs", "dashboard")) or fault in OF_STORAGE else ""
+    return "the head" if fault.startswith(("gcs", "dashboard")) or fault in STORAGE_FAULTS else ""
 
 
 def is_instant(fault: str) -> bool:
     """Whether a duration makes no difference to a fault. A killed dependency stays down until it is healed."""
-    return fault not in OF_DEPENDENCIES and fault.endswith(("killed", "terminated", "reboot", "reset", ROLLING_RESTART))
+    return fault not in DEPENDENCY_FAULTS and fault.endswith(
+        ("killed", "terminated", "reboot", "reset", ROLLING_RESTART)
+    )
 
 
 def random_rows(rng: random.Random, combinations: Sequence[Combination], seconds: float, base: Row) -> Iterator[Row]:

@@ -82,7 +82,7 @@ def _blocked(demand: Mapping[str, Any]) -> str:
     for shape in demand["requests"]:
         copies = _sum(demand["actors"])
         nodes = math.ceil(max((copies.get(name, 0) for name in shape if name.startswith(PER_NODE)), default=0))
-        if nodes > sum(_fits(_plain(shape), [node]) for node in demand["total"]):
+        if nodes > sum(_fits(_without_group_resources(shape), [node]) for node in demand["total"]):
             return with_advice(
                 "max_replicas_per_node leaves no node for a replica", f"use more workers: workers={nodes}"
             )
@@ -91,7 +91,7 @@ def _blocked(demand: Mapping[str, Any]) -> str:
 
 def _is_starting(shape: Shape, demand: Mapping[str, Any]) -> bool:
     """Whether a request is an actor's that has room. Ray lists it as waiting until its process has started."""
-    if shape not in map(_plain, demand["starting"]) or _per_worker(demand, demand["actors"]):
+    if shape not in map(_without_group_resources, demand["starting"]) or _per_worker(demand, demand["actors"]):
         return False
     total, free, actors = (_sum(demand[key]) for key in ("total", "free", "actors"))
     return all(
@@ -102,10 +102,10 @@ def _is_starting(shape: Shape, demand: Mapping[str, Any]) -> bool:
 def _shapes(demand: Mapping[str, Any]) -> list[Shape]:
     """The waiting requests and bundles. A request within a placement group is covered by that group."""
     shapes = [*demand["requests"], *(bundle for bundles in demand["groups"] for bundle in bundles)]
-    return [_plain(shape) for shape in shapes]
+    return [_without_group_resources(shape) for shape in shapes]
 
 
-def _plain(shape: Shape) -> Shape:
+def _without_group_resources(shape: Shape) -> Shape:
     return {name: amount for name, amount in shape.items() if "_group_" not in name and not name.startswith(PER_NODE)}
 
 

@@ -16,7 +16,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.vocabulary import nearest
 
-USUAL = re.compile(r"head|worker-[1-9]\d*|new-worker(-[1-9]\d*)?")
+DEFAULT_NAME_PATTERN = re.compile(r"head|worker-[1-9]\d*|new-worker(-[1-9]\d*)?")
 EXAMPLES = ["head", *(f"worker-{number}" for number in range(1, 11)), SPARE]
 MISSPELT = 0.75  # minimum similarity, from 0 to 1, for a host to count as a misspelt node name
 
@@ -38,7 +38,7 @@ class NodeName(str):
             return cls(name)
         raise ValueError(
             f"unknown node '{text}'{nearest(text, names(), joined=True)} "
-            f"Nodes are: head, worker-1, worker-2 and so on, {', '.join(_others())}"
+            f"Nodes are: head, worker-1, worker-2 and so on, {', '.join(_custom_names())}"
         )
 
 
@@ -69,16 +69,16 @@ def require_nodes(nodes: Sequence[str]) -> None:
 
 def is_node(name: str) -> bool:
     """Whether a lab can have a node of this name."""
-    return bool(USUAL.fullmatch(name)) or name in _others()
+    return bool(DEFAULT_NAME_PATTERN.fullmatch(name)) or name in _custom_names()
 
 
 def names() -> list[str]:
     """Node names for suggestions. Workers beyond the tenth are valid but not listed."""
-    return list(dict.fromkeys([*EXAMPLES, *_others()]))
+    return list(dict.fromkeys([*EXAMPLES, *_custom_names()]))
 
 
 @cache
-def _others() -> tuple[str, ...]:
+def _custom_names() -> tuple[str, ...]:
     found = [SPARE]
     for path in listing("resources/topologies", ".yaml").values():
         found += Topology.load(path).spares

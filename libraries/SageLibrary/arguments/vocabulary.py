@@ -11,7 +11,7 @@ from typing import TypeVar
 from sage_cli.characters import half_width
 
 Word = TypeVar("Word", bound=Enum)
-LISTED = 12  # the most words that an error lists
+MAX_LISTED = 12  # the most words that an error lists
 
 
 def plain(text: str) -> str:
@@ -41,7 +41,7 @@ def reader_of(words: type[Word], what: str) -> Callable[[str], Word]:
             if plain(text) in {word_of(word), plain(name)}:
                 return word
         known = [word_of(word) for word in words]
-        others = f"Known: {', '.join(known)}" if len(known) <= LISTED else "'sage-lab vocabulary' lists all"
+        others = f"Known: {', '.join(known)}" if len(known) <= MAX_LISTED else "'sage-lab vocabulary' lists all"
         raise ValueError(f"unknown {what} '{text}'{nearest(text, known)} {others}")
 
     read.__doc__ = f"A {what}: {', '.join(word_of(word) for word in words)}."

@@ -18,7 +18,7 @@ from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG, Moment
 from SageLibrary.arguments.node_name import Host, NodeName, names
 from SageLibrary.arguments.target import AND, Target
-from SageLibrary.arguments.vocabulary import LISTED, plain, word_of
+from SageLibrary.arguments.vocabulary import MAX_LISTED, plain, word_of
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese.words import words
 from SageLibrary.work.promise import ANSWER, LATENCY, REPLICAS, STALL, WORDS, Promise
@@ -181,5 +181,7 @@ def _unknown_value_error(text: str, what: str, known: Iterable[str], besides: st
     known = list(known)
     suggestions = difflib.get_close_matches(text.strip(), known, n=1, cutoff=MIN_SIMILARITY)
     hint = f"，是不是“{suggestions[0]}”？" if suggestions else "。"
-    others = f"可写：{'、'.join(known)}{besides}" if len(known) <= LISTED else "“sage-lab vocabulary --chinese”列出全部"
+    others = (
+        f"可写：{'、'.join(known)}{besides}" if len(known) <= MAX_LISTED else "“sage-lab vocabulary --chinese”列出全部"
+    )
     return ValueError(f"“{text}”不是{what}{hint}{others}")

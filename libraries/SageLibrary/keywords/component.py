@@ -18,7 +18,7 @@ from SageLibrary.steps.operations import keep_result
 
 MAX_EVENTS = 2000
 """The number of recent journal events to search."""
-SHORT = 2000
+MAX_LOGGED_CHARACTERS = 2000
 """The maximum number of characters of a command's output in the log itself."""
 SHELL_SECONDS = 60.0
 
@@ -90,7 +90,7 @@ class Component:
 
     def log_output(self, node: str, status: int | None, text: str) -> None:
         """Log a command's output, or a link to a file if the output is long."""
-        if len(text) <= SHORT:
+        if len(text) <= MAX_LOGGED_CHARACTERS:
             logger.info(f"{node}: status {status}\n{text}")
             return
         directory = self.context.results() / "commands"

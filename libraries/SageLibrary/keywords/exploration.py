@@ -53,8 +53,8 @@ class ExplorationKeywords(Component):
             number += 1
             if number <= done:
                 continue
-            harm = self._harm_of(schedule, should)
-            baseline_harm = harm and self._harm_without_faults(schedule, should)
+            harm = self._violations_of(schedule, should)
+            baseline_harm = harm and self._violations_without_faults(schedule, should)
             line = {"seed": seed_value, "number": number, "harm": harm, "alone": baseline_harm, **asdict(schedule)}
             with history_file.open("a", encoding="utf-8") as file:
                 file.write(json.dumps(line) + "\n")
@@ -71,30 +71,30 @@ class ExplorationKeywords(Component):
         evidence = {schedule: harm}
 
         def does_harm(candidate: Schedule) -> bool:
-            evidence[candidate] = next(filter(None, (self._harm_of(candidate, should) for _ in range(TRIES))), "")
+            evidence[candidate] = next(filter(None, (self._violations_of(candidate, should) for _ in range(TRIES))), "")
             return bool(evidence[candidate])
 
         smallest = shrink(schedule, does_harm)
-        failures = sum(bool(self._harm_of(smallest, should)) for _ in range(TRIES))
+        failures = sum(bool(self._violations_of(smallest, should)) for _ in range(TRIES))
         raise AssertionError(
             f"{evidence[smallest]}\n{failures} of {TRIES} times again by:\n{smallest.as_steps(list(map(str, should)))}"
         )
 
-    def _harm_of(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
+    def _violations_of(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
         """Run a schedule and describe the broken promises. Empty if none broke or a fault is unsupported."""
         if any(kind_of(FaultKind(fault.kind)).supported(self.context.lab) for fault in schedule.faults):
             return ""
         work = Workload.parse(", ".join(schedule.work))
-        judgement = Work(self.context).live_through(work, should, lambda: self._disturb(schedule.faults))
+        judgement = Work(self.context).run_under_faults(work, should, lambda: self._disturb(schedule.faults))
         return judgement.report()
 
-    def _harm_without_faults(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
+    def _violations_without_faults(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
         """Describe the promises broken without faults. A restart first clears the effects of earlier faults."""
         restarted = self.context.cluster.restart_cluster()
         if not restarted.success:
             steps = schedule.as_steps(list(map(str, should)))
             raise AssertionError(f"the cluster could not be restarted:\n{restarted.message}\nafter:\n{steps}")
-        return self._harm_of(replace(schedule, faults=()), should)
+        return self._violations_of(replace(schedule, faults=()), should)
 
     def _disturb(self, faults: tuple[Planned, ...]) -> None:
         """Inject each fault at its planned time, and heal all when the last one ends."""

@@ -10,7 +10,7 @@ from robot.api.deco import keyword
 from sage_cli.data import find
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
-from SageLibrary.keywords.component import SHORT, Component
+from SageLibrary.keywords.component import MAX_LOGGED_CHARACTERS, Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.waiting import as_text, scaled
 from SageLibrary.work.driver import Driver, Ended, Progress
@@ -96,7 +96,7 @@ class JobKeywords(Component):
         self._drivers[-1].await_output(lambda seen: _last_answer(seen).startswith("answer "), scaled(timeout))
         seen = self._drivers[-1].watch()
         if _last_answer(seen) != f"answer {answer}":
-            output = seen.output[-SHORT:] + seen.errors[-SHORT:]
+            output = seen.output[-MAX_LOGGED_CHARACTERS:] + seen.errors[-MAX_LOGGED_CHARACTERS:]
             raise AssertionError(
                 f"the job answered '{_last_answer(seen)}', should be 'answer {answer}'; its output:\n{output}"
             )
@@ -125,7 +125,9 @@ class JobKeywords(Component):
         if ended.status is None:
             address = gcs_address(self.context)
             return AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s")
-        return AssertionError(f"{script} ended with status {ended.status}: {(ended.errors or ended.output)[-SHORT:]}")
+        return AssertionError(
+            f"{script} ended with status {ended.status}: {(ended.errors or ended.output)[-MAX_LOGGED_CHARACTERS:]}"
+        )
 
 
 def _last_answer(seen: Progress) -> str:

@@ -20,7 +20,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build
 
 REPRODUCTIONS = shipped("resources/track-record")
-SHOWS = 42
+BUG_FOUND_STATUS = 42
 """The exit status of a reproduction that found its bug."""
 SECONDS = 180.0
 
@@ -81,6 +81,6 @@ def _reproduce(lab: Lab, issue: int) -> str:
     )
     logger.info(done.stdout)
     last = done.stdout.strip().rpartition("\n")[2]
-    if done.returncode not in {0, SHOWS}:
+    if done.returncode not in {0, BUG_FOUND_STATUS}:
         raise InconclusiveError(f"issue {issue} could not be tried; the last output of its reproduction: {last}")
-    return last if done.returncode == SHOWS else ""
+    return last if done.returncode == BUG_FOUND_STATUS else ""

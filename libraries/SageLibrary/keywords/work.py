@@ -59,7 +59,7 @@ class WorkKeywords(Component):
         """
         row = Row(Faults.parse(kind), target, lasting, during, when, options)
         need_faults(self.context, row.faults)
-        self._work.live_through(workload, should, lambda: self._work.disturb(row, workload, *should)).prove()
+        self._work.run_under_faults(workload, should, lambda: self._work.disturb(row, workload, *should)).prove()
 
     @keyword
     def start_workload(self, workload: Workload) -> None:

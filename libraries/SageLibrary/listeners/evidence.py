@@ -18,9 +18,9 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import SageError
 from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION, SETUP_FAILED
-from sage_results.recording.rows import called
+from sage_results.recording.rows import row_label
 from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
-from sage_results.recording.verdict import LEFT_OUT
+from sage_results.recording.verdict import NOT_RUN_MESSAGE
 from sage_results.report import baseline
 from sage_results.report.failures import LOG, evidence_name, write_evidence
 from sage_results.report.lanes import draw
@@ -74,7 +74,7 @@ class EvidenceListener:
             logger.info(picture, html=True)
         if result.message.startswith(SETUP_FAILED) and APPLICATION in data.parent.metadata and self._context.failures:
             return  # the first test has the evidence
-        if result.failed and not LEFT_OUT.match(result.message):  # or Ctrl-C would wait for each remaining test
+        if result.failed and not NOT_RUN_MESSAGE.match(result.message):  # or Ctrl-C would wait for each remaining test
             self._context.failures.append(result.message)
             self._write_bundle(lab, self._results / evidence_name(result.full_name), test, result)
         elif result.passed:
@@ -131,7 +131,7 @@ class EvidenceListener:
         except SageError as error:
             status.write_text(json.dumps({"problem": str(error)}))
         copy_configuration_and_log(lab, directory)
-        messages = baseline.compared(results, result.full_name, _messages(lab, directory, begin))
+        messages = baseline.mark_new_messages(results, result.full_name, _messages(lab, directory, begin))
         run_page = baseline.whole_run(results) / RUN_PAGE
         write_evidence(directory, result.full_name, messages, failed=test, began=_time_of_day(begin), run_page=run_page)
         result.message += f"{EVIDENCE_HEADING} {directory}"
@@ -147,7 +147,7 @@ def _failed_step(data: running.TestCase, result: result.TestCase) -> str:
     """The first step of the test itself that failed, with its place."""
     for step, outcome in zip(data.body, result.body, strict=False):
         if outcome.failed and isinstance(step, running.Keyword) and step.source:
-            return called(os.path.relpath(step.source), step.lineno, (step.name, *map(str, step.args)))
+            return row_label(os.path.relpath(step.source), step.lineno, (step.name, *map(str, step.args)))
     return ""
 
 

@@ -77,6 +77,6 @@ class Recorder:
         """Write run.html and its data into ``directory``. Returns its path, or None if no test was recorded."""
         if self.run is None or not self.run.tests:
             return None
-        self.run.put_in_rays_times(self._timeline.ray)
+        self.run.add_ray_detection_times(self._timeline.ray)
         self.run.measures = self._timeline.measures
         return write(self.run, directory)

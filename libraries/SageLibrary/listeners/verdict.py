@@ -13,9 +13,9 @@ from robot.utils import ErrorDetails
 
 from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
-from sage_results.recording.rows import called, named
+from sage_results.recording.rows import row_label, with_row_labels
 from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, outcome_of
-from SageLibrary.blame import excused
+from SageLibrary.blame import blame_cpu_shortage
 from SageLibrary.listeners.operations import OperationCheck
 from SageLibrary.tags import BREAKS, OPERATION
 
@@ -89,7 +89,9 @@ class VerdictListener:
         """Check whether CPU starvation explains a Robot timeout, which bypasses `SageLibrary.run_keyword`."""
         if result.failed and ROBOT_TIMEOUT.fullmatch(result.message):
             error = AssertionError(result.message)
-            verdict = excused(error, self._context.pulse.lost_since(self._began), time.monotonic() - self._began)
+            verdict = blame_cpu_shortage(
+                error, self._context.pulse.lost_since(self._began), time.monotonic() - self._began
+            )
             result.message = _as_raised(verdict)
 
     def _check_residue(self, lab: Lab, result: result.TestCase) -> None:
@@ -113,8 +115,8 @@ def _name_rows(data: running.TestCase, result: result.TestCase) -> None:
     for row, outcome in zip(data.body, result.body, strict=False):
         if outcome.failed and row.source and row.source.suffix == ".robot":
             cells = row.args or (row.name,) if isinstance(row, running.Keyword) else ()
-            rows.append((called(os.path.relpath(row.source), row.lineno, cells), outcome.message))
-    result.message = named(result.message, rows)
+            rows.append((row_label(os.path.relpath(row.source), row.lineno, cells), outcome.message))
+    result.message = with_row_labels(result.message, rows)
 
 
 def _add_failure(result: result.TestCase, problem: AssertionError) -> None:

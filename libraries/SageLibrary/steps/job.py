@@ -22,7 +22,7 @@ from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobJudge, JobRun
 from SageLibrary.application.losses import INCOMPLETE
-from SageLibrary.application.search_space import OF_STORAGE, SearchSpace
+from SageLibrary.application.search_space import STORAGE_FAULTS, SearchSpace
 from SageLibrary.application.shortage import lasting_shortage, shortage_in
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
@@ -198,7 +198,7 @@ class SubmittedJob:
         return run
 
     def _conditions(self, row: Row) -> Conditions:
-        if any(name in OF_STORAGE for name in row.faults.names):
+        if any(name in STORAGE_FAULTS for name in row.faults.names):
             return Conditions.STORAGE_FAULT
         is_slow = self._keepalive == DEFAULT_KEEPALIVE and "power cut" in row.faults.names
         return Conditions.SLOW_FAILOVER if is_slow else Conditions.FAULT

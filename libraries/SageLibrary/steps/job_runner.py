@@ -99,7 +99,7 @@ class JobRunner:
         patterns = {pattern: self.stage.expanded(pattern) for pattern in self._job.results}
         ended = driver.wait(0, list(patterns.values()))
         ended = replace(ended, results={name: ended.results[expanded] for name, expanded in patterns.items()})
-        self._keep(ended)
+        self._save_results(ended)
         return ended
 
     def _read_parquet(self, files: Sequence[bytes]) -> list[list[str] | None]:
@@ -108,7 +108,7 @@ class JobRunner:
         done = self._context.lab.run("head", argv, user="sage", timeout=scaled(READ_SECONDS), stdin=content)
         return [None for _ in files] if done.returncode else list(json.loads(done.stdout))
 
-    def _keep(self, ended: Ended) -> None:
+    def _save_results(self, ended: Ended) -> None:
         """Save the output and the result files of a run, and link them in the log."""
         output = ended.output + ended.errors
         self._context.application_logs.job_output = output

@@ -21,7 +21,7 @@ from SageLibrary.application.search_space import Combination, Searchable, random
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import NoSuchNodeError
-from SageLibrary.blame import excused, judged
+from SageLibrary.blame import blame_cpu_shortage, judged
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import need_faults
 
@@ -76,7 +76,7 @@ class FaultSearch:
             attempt = Attempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
             lost = self._context.pulse.lost_since(began)
-            attempt = Attempt(row, excused(judged(error), lost, time.monotonic() - began))
+            attempt = Attempt(row, blame_cpu_shortage(judged(error), lost, time.monotonic() - began))
         heal_all(self._context.lab)
         logger.info(str(attempt), also_console=True)
         return attempt

@@ -52,7 +52,7 @@ from SageLibrary.work import history
 from SageLibrary.work.driver import Driver, Progress
 from SageLibrary.work.judge import Judgement, judge
 from SageLibrary.work.promise import Promise
-from SageLibrary.work.running import by_this_clock
+from SageLibrary.work.running import events_on_local_clock
 
 SERVE_DRIVER = ON_NODE / "sage_serve_driver.py"
 REPLICAS_SECONDS = 120.0
@@ -128,7 +128,9 @@ class ServedApplication:
         coverage, judgements = Coverage(), list[Judgement]()
         with coverage.row():
             while not judgements or coverage.remaining:
-                if self._is_upgraded or self._crowded():  # else this fault would be judged for the last one's effect
+                if (
+                    self._is_upgraded or self._colocated_deployments()
+                ):  # else this fault would be judged for the last one's effect
                     self._deploy()
                 placement = self._placement()
                 copies = Counter({component: nodes.total() for component, nodes in placement.items()})
@@ -143,7 +145,8 @@ class ServedApplication:
         if not judgements:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
-            f"all replicas of {name} share one node afterwards: set max_replicas_per_node" for name in self._crowded()
+            f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
+            for name in self._colocated_deployments()
         ]
         return with_advice(describe(self._mix, judgements) + coverage.summary, *advice)
 
@@ -162,7 +165,7 @@ class ServedApplication:
                 found[name][node.name] += 1
         return found
 
-    def _crowded(self) -> list[str]:
+    def _colocated_deployments(self) -> list[str]:
         """The deployments whose replicas a fault has driven onto one node. Serve does not spread them again."""
         found = self._nodes_of_replicas()
         return sorted(name for name in self._spread if len(found[name]) == 1 < found[name].total())
@@ -257,7 +260,7 @@ class ServedApplication:
 
         self._has_failed = True
         try:
-            judgement = work.live_through(
+            judgement = work.run_under_faults(
                 lambda: Traffic(self._mix, endpoint, self._read_back),
                 should,
                 disturb,
@@ -335,7 +338,7 @@ class ServedApplication:
     def _replicas_event(self, seconds: float) -> Event:
         if not self._await_replicas(seconds):
             return Event(time.monotonic(), history.REPLICAS_MISSING, "", {})
-        changed = by_this_clock(self._context.lab, "head", self._progress.output)[-1].at
+        changed = events_on_local_clock(self._context.lab, "head", self._progress.output)[-1].at
         return Event(changed, history.REPLICAS_RETURNED, "", {})
 
     @property

@@ -13,7 +13,7 @@ from SageLibrary.redaction import redact
 from SageLibrary.steps.staging import Stage
 from SageLibrary.work import history
 from SageLibrary.work.driver import Driver
-from SageLibrary.work.running import by_this_clock
+from SageLibrary.work.running import events_on_local_clock
 
 MESSAGE_LINES = 12
 
@@ -36,7 +36,7 @@ class Upgrade:
     def await_end(self, driver: Driver, seconds: float) -> Event:
         """Return the event of the rollout's end, or of its failure. Raises AssertionError if it takes too long."""
         driver.await_output(lambda progress: any(map(_is_final, of_text(progress.output).events)), seconds)
-        events = by_this_clock(self._context.lab, "head", driver.watch().output)
+        events = events_on_local_clock(self._context.lab, "head", driver.watch().output)
         last = next(filter(_is_final, events), events[-1])
         status = ServeStatus(last.details["status"])
         if not _is_final(last):

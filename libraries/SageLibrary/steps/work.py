@@ -111,7 +111,7 @@ class Work:
         self._context.fault_observers.remove(self._await_work_on)
         return running.end()
 
-    def live_through(
+    def run_under_faults(
         self,
         workload: Workload | Callable[[], Running],
         should: Sequence[Promise],
@@ -148,7 +148,7 @@ class Work:
         with self._moments.during(row.during, row.when) as elapsed:
             target = row.target.resolved(self._context.lab.nodes)
             when = Moment.after(elapsed) if row.during or row.when != Moment() else row.when
-            self.record(history.same_again(time.monotonic(), replace(row, target=target, when=when).cells(*cells)))
+            self.record(history.replay_event(time.monotonic(), replace(row, target=target, when=when).cells(*cells)))
             if row.faults != NO_FAULT:
                 self._await_use_of_dependencies(row)
             records = disturb(self._context, row.faults, target, row.lasting, row.options, meanwhile)
@@ -186,7 +186,7 @@ class Work:
         events += [history.as_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.results() / "work"
         path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(path, [*events, *self._extra_events, history.asked_for(self._began, should)])
+        history.write(path, [*events, *self._extra_events, history.promises_event(self._began, should)])
         judgement = judge(history.read(path))
         for figures in judgement.figures:
             self._context.timeline.record_work(figures)

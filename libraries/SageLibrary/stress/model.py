@@ -25,7 +25,7 @@ class Action(StrEnum):
     CONFIGURE = "set monitor.refresh_interval to"
 
 
-ON_A_WORKER = (Action.START, Action.STOP, Action.RESTART, Action.KILL, Action.ADD, Action.REMOVE, Action.WRITE)
+WORKER_ACTIONS = (Action.START, Action.STOP, Action.RESTART, Action.KILL, Action.ADD, Action.REMOVE, Action.WRITE)
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,10 @@ class ClusterModel:
         rare = [Operation(Action.STOP_ALL), Operation(Action.RESTART_ALL)]
         settings = [Operation(Action.CONFIGURE, value=value) for value in INTERVALS]
         return (
-            frequent + rare + settings + [Operation(action, worker) for action in ON_A_WORKER for worker in self.pool]
+            frequent
+            + rare
+            + settings
+            + [Operation(action, worker) for action in WORKER_ACTIONS for worker in self.pool]
         )
 
     def apply(self, operation: Operation, now: float) -> bool:

@@ -77,7 +77,7 @@ def sample(lab: Lab, processes: Mapping[str, psutil.Process], log_dir: str) -> d
     metrics: dict[str, float] = {}
     for name, process in processes.items():
         try:
-            values = _of_process(process)
+            values = _sample_process(process)
         except psutil.NoSuchProcess as error:
             raise AssertionError(f"the {name}, process {process.pid}, was gone, should run on") from error
         metrics |= {f"{metric} of the {name}": float(value) for metric, value in zip(CONTROLLER, values, strict=True)}
@@ -87,7 +87,7 @@ def sample(lab: Lab, processes: Mapping[str, psutil.Process], log_dir: str) -> d
     return metrics | dict(zip(NODES, map(sum, zip(*per_node, strict=True)), strict=True))
 
 
-def _of_process(process: psutil.Process) -> tuple[float, ...]:
+def _sample_process(process: psutil.Process) -> tuple[float, ...]:
     with process.oneshot():
         connections, memory = len(process.net_connections()), process.memory_info().rss / MIB
         return process.num_threads(), process.num_fds(), connections, memory

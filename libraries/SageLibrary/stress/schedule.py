@@ -16,7 +16,7 @@ def _survivable_faults(role: str) -> dict[FaultKind, tuple[float, float]]:
     return {kind: use.seconds for kind, use in random_use.items() if use and use.role == role}
 
 
-ON_A_WORKER, ON_THE_HEAD = _survivable_faults("worker"), _survivable_faults("head")
+WORKER_FAULTS, HEAD_FAULTS = _survivable_faults("worker"), _survivable_faults("head")
 WORK = ("tasks", "actors", "named actor", "placement groups", "objects")
 MAX_WORKLOADS, MAX_FAULTS = 2, 2
 MAX_DELAY_SECONDS = 5.0
@@ -40,10 +40,10 @@ class RandomFault:
 def next_fault(rng: random.Random, workers: Sequence[str], spare: str) -> RandomFault:
     """Draw a random fault. One in ten hits the head; the rest hit one worker, or sometimes two."""
     targets = ["head"]
-    faults = ON_THE_HEAD
+    faults = HEAD_FAULTS
     if rng.random() > 0.1:  # noqa: PLR2004 - as the docstring says
         targets = rng.sample(list(workers), k=rng.choice((1, 1, 1, 2)))
-        faults = ON_A_WORKER
+        faults = WORKER_FAULTS
     kind = rng.choice(list(faults))
     after = rng.choice(
         (
@@ -89,9 +89,9 @@ def draw(rng: random.Random, workers: Sequence[str]) -> Schedule:
     work = rng.sample(WORK, k=rng.randint(1, MAX_WORKLOADS))
     faults = []
     for number in range(rng.randint(1, MAX_FAULTS)):
-        kind = rng.choice(list(ON_A_WORKER))
+        kind = rng.choice(list(WORKER_FAULTS))
         after = round(rng.uniform(0, MAX_DELAY_SECONDS), 1) if number else 0.0
-        faults.append(Planned(kind.value, rng.choice(list(workers)), after, round(rng.uniform(*ON_A_WORKER[kind]))))
+        faults.append(Planned(kind.value, rng.choice(list(workers)), after, round(rng.uniform(*WORKER_FAULTS[kind]))))
     return Schedule(tuple(work), tuple(faults))
 
 

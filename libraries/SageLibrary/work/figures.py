@@ -10,7 +10,7 @@ from statistics import median
 from sage_results.recording.work import WorkFigures
 from SageLibrary.work.history import End, History, Request
 
-BACK = 0.9
+RECOVERED_FRACTION = 0.9
 """The fraction of its earlier rate at which a workload counts as recovered."""
 
 
@@ -25,12 +25,12 @@ def measure(history: History, work: str) -> WorkFigures:
     injected = min((fault.injected for fault in history.faults), default=None)
     healed = max((fault.healed or end for fault in history.faults), default=None)
     ends = Counter(one.end for one in requests)
-    stalled, stall = _stall(requests, _warm(history, work), end, is_service=work in history.services)
+    stalled, stall = _stall(requests, _warm_up_end(history, work), end, is_service=work in history.services)
     before = during = after = back = None
     if injected is not None and healed is not None:
         hit = max(0, int(injected - begin))
         before = _median(rates[:hit])
-        back = _back(rates, hit, before, injected - begin)
+        back = _recovery_seconds(rates, hit, before, injected - begin)
         well = max(int(healed - begin), hit + int(back or 0)) + 1
         during, after = _median(rates[hit:well]), _median(rates[well:])
     return WorkFigures(
@@ -53,7 +53,7 @@ def measure(history: History, work: str) -> WorkFigures:
     )
 
 
-def _warm(history: History, work: str) -> float:
+def _warm_up_end(history: History, work: str) -> float:
     """The end of the warm-up: the later of the first answer and the declared end, but not after the first fault."""
     first = min((one.ended for one in history.of(work) if one.end is End.ANSWERED), default=None)
     if first is None:
@@ -82,11 +82,11 @@ def _stall(requests: Sequence[Request], warm: float, end: float, *, is_service: 
     return longest
 
 
-def _back(rates: Sequence[int], hit: int, before: float | None, injected: float) -> float | None:
+def _recovery_seconds(rates: Sequence[int], hit: int, before: float | None, injected: float) -> float | None:
     """Seconds from the fault until the rate had recovered for good; None if it never did, or without a baseline."""
     if before is None:
         return None
-    low = [second for second in range(hit, len(rates)) if rates[second] < BACK * before]
+    low = [second for second in range(hit, len(rates)) if rates[second] < RECOVERED_FRACTION * before]
     if not low:
         return 0.0
     return low[-1] + 1 - injected if low[-1] + 1 < len(rates) else None

@@ -80,7 +80,7 @@ class Write:
 
 
 @dataclass(frozen=True)
-class Life:
+class ActorLifetime:
     """One process of the actor ``key``, from its first heartbeat to its last."""
 
     key: str
@@ -95,7 +95,7 @@ class History:
     """All requests and faults of a run. ``begun`` and ``over`` hold each workload's start and end times."""
 
     requests: tuple[Request, ...]
-    lives: tuple[Life, ...] = ()
+    lives: tuple[ActorLifetime, ...] = ()
     faults: tuple[Fault, ...] = ()
     begun: dict[str, float] = field(default_factory=dict)
     over: dict[str, float] = field(default_factory=dict)
@@ -137,12 +137,12 @@ def as_event(fault: Fault) -> Event:
     return Event(fault.injected, "fault", "", {"kind": fault.kind, "targets": fault.targets, "healed": fault.healed})
 
 
-def asked_for(at: float, promises: Iterable[object]) -> Event:
+def promises_event(at: float, promises: Iterable[object]) -> Event:
     """Build the event that records the promises to check."""
     return Event(at, "should", "", {"promises": [str(promise) for promise in promises]})
 
 
-def same_again(at: float, row: Iterable[object]) -> Event:
+def replay_event(at: float, row: Iterable[object]) -> Event:
     """Build the event that records the row for a replay."""
     return Event(at, "row", "", {"cells": [str(cell) for cell in row]})
 
@@ -240,11 +240,11 @@ def _executions(events: Iterable[Event]) -> dict[str, list[Execution]]:
     return found
 
 
-def _lives(events: Iterable[Event]) -> tuple[Life, ...]:
-    found: dict[str, Life] = {}
+def _lives(events: Iterable[Event]) -> tuple[ActorLifetime, ...]:
+    found: dict[str, ActorLifetime] = {}
     for event in events:
         if event.name == "alive":
             name = event.details["incarnation"]
             first = found[name].first if name in found else event.at
-            found[name] = Life(event.details["key"], name, event.node, first, event.at)
+            found[name] = ActorLifetime(event.details["key"], name, event.node, first, event.at)
     return tuple(found.values())

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from sage_results.recording.findings import with_advice
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkFigures
-from SageLibrary.work.checks import CHECKS, Broken, evidence
+from SageLibrary.work.checks import CHECKS, Violation, evidence
 from SageLibrary.work.figures import measure
 from SageLibrary.work.history import End, History
 from SageLibrary.work.promise import Promise
 
 AFTERMATH_SECONDS = 1.0
 """The minimum time for which an instant fault is assumed to affect work."""
-SHOWN = 3
-END_EVERYTHING = {"power cut", "reboot", "reset", "kernel panic"}
+MAX_REPORTED = 3
+NODE_KILLING_FAULTS = {"power cut", "reboot", "reset", "kernel panic"}
 """Faults that no process of a node survives."""
 
 
@@ -25,7 +25,7 @@ class Judgement:
 
     history: History
     figures: list[WorkFigures]
-    broken: list[Broken]
+    broken: list[Violation]
     untested: str
 
     def prove(self, *advice: str) -> None:
@@ -51,8 +51,8 @@ class Judgement:
 
     def report(self) -> str:
         """Describe the first few violations with their evidence."""
-        shown = [evidence(broken, self.history) for broken in self.broken[:SHOWN]]
-        more = len(self.broken) - SHOWN
+        shown = [evidence(broken, self.history) for broken in self.broken[:MAX_REPORTED]]
+        more = len(self.broken) - MAX_REPORTED
         again = self.history.again if self.broken else ""
         return "\n".join(
             [
@@ -67,7 +67,7 @@ def judge(history: History) -> Judgement:
     """Check a history against the invariants and the suite's promises."""
     figures = [measure(history, work) for work in history.begun]
     for fault in history.faults:
-        if fault.kind in END_EVERYTHING and "head" in fault.targets:
+        if fault.kind in NODE_KILLING_FAULTS and "head" in fault.targets:
             why = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"
             return Judgement(history, figures, [], why)
     broken = [found for check in CHECKS for found in check(history)]

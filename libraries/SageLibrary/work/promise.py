@@ -15,7 +15,7 @@ from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import nearest, plain
 from SageLibrary.waiting import scaled
 from SageLibrary.work import writes
-from SageLibrary.work.checks import Broken, is_count
+from SageLibrary.work.checks import Violation, is_count
 from SageLibrary.work.history import End, History
 
 STALL = "stall at most"
@@ -23,32 +23,32 @@ ANSWER = "answer at least"
 LATENCY = "p99 at most"
 REPLICAS = "replicas return within"
 PERCENT = r"(100|\d\d?(?:\.\d+)?)"
-Judge = Callable[[History], Iterable[Broken]]
+Judge = Callable[[History], Iterable[Violation]]
 
 
-def nothing_more(_: History) -> Iterable[Broken]:
+def no_extra_check(_: History) -> Iterable[Violation]:
     """Add no check to the invariants, which always apply."""
     return ()
 
 
-def lost(history: History) -> Iterable[Broken]:
+def lost(history: History) -> Iterable[Violation]:
     """Check that every request that Ray may retry got an answer."""
     for one in history.requests:
         if one.again and one.end is not End.ANSWERED:
-            yield Broken(f"{one.id} was lost: {one.error or 'no answer'} {one.message}".strip(), (one,))
+            yield Violation(f"{one.id} was lost: {one.error or 'no answer'} {one.message}".strip(), (one,))
 
 
-def undocumented(history: History) -> Iterable[Broken]:
+def undocumented(history: History) -> Iterable[Violation]:
     """Check that every request ended, and that each failure was one of Ray's own errors."""
     for one in history.requests:
         if one.end is End.UNANSWERED:
-            yield Broken(f"{one.id} had no answer after {one.ended - one.asked:.0f} s, and no error", (one,))
+            yield Violation(f"{one.id} had no answer after {one.ended - one.asked:.0f} s, and no error", (one,))
         elif one.end is End.FAILED and not one.by_ray:
-            yield Broken(f"{one.id} failed by {one.error}, which is no error of Ray's: {one.message}", (one,))
+            yield Violation(f"{one.id} failed by {one.error}, which is no error of Ray's: {one.message}", (one,))
 
 
 WORDS: dict[str, Judge] = {
-    "be right": nothing_more,
+    "be right": no_extra_check,
     "lose nothing": lost,
     "fail as documented": undocumented,
     writes.LOSE_NO_WRITE: writes.lost_writes,
@@ -77,7 +77,7 @@ class Promise:
         if words in WORDS:
             return cls(words)
         if found := re.fullmatch(rf"{STALL} (.+)", words):
-            return cls.to_stall(read_time(found[1]))
+            return cls.stall_at_most(read_time(found[1]))
         if (found := re.fullmatch(rf"{ANSWER} {PERCENT} ?%", words)) and float(found[1]):
             return cls(f"{ANSWER} {float(found[1]):g} %", percent=float(found[1]))
         if (found := re.fullmatch(rf"p{PERCENT} at most (.+)", words)) and float(found[1]):
@@ -90,14 +90,14 @@ class Promise:
         raise ValueError(f"unknown promise '{text}'{nearest(text, known)} Promises are: {', '.join(known)}")
 
     @classmethod
-    def to_stall(cls, most: timedelta) -> Self:
+    def stall_at_most(cls, most: timedelta) -> Self:
         """Build a promise that limits the longest stall."""
         return cls(f"{STALL} {most.total_seconds():g} s", most)
 
     def __str__(self) -> str:
         return self.phrase
 
-    def broken(self, history: History, figures: Sequence[WorkFigures]) -> list[Broken]:
+    def broken(self, history: History, figures: Sequence[WorkFigures]) -> list[Violation]:
         """Find the violations of this promise."""
         if self.latency is not None:
             return list(_too_slow(history, self.percent, scaled(self.latency)))
@@ -123,24 +123,24 @@ class Promise:
         return ""
 
 
-def _too_few(history: History, figures: Sequence[WorkFigures], percent: float) -> Iterator[Broken]:
+def _too_few(history: History, figures: Sequence[WorkFigures], percent: float) -> Iterator[Violation]:
     for one in figures:
         if one.answered < one.asked * percent / 100:
             missed = [request for request in history.of(one.name) if request.end is not End.ANSWERED]
             causes = Counter(f"{request.error or 'no answer'} {request.message}".strip() for request in missed)
             cause, times = causes.most_common(1)[0]
-            yield Broken(
+            yield Violation(
                 f"{one.name} answered {one.answered} of {one.asked} requests, should be {percent:g} % at least; "
                 f"{times} ended with: {cause}"
             )
 
 
-def _stalls(history: History, figures: Sequence[WorkFigures], limit: float) -> Iterator[Broken]:
+def _stalls(history: History, figures: Sequence[WorkFigures], limit: float) -> Iterator[Violation]:
     for one in figures:
         if one.stall > limit:
             waiting = [request for request in history.of(one.name) if request.asked <= one.stalled]
             began_it = [request for request in waiting if request.asked == one.stalled] or waiting
-            yield Broken(
+            yield Violation(
                 f"{one.name} stalled for {one.stall:.1f} s, from {one.stalled - history.zero:.1f} s on, "
                 f"should be {limit:g} s at most",
                 (max(began_it, key=lambda request: request.ended),),
@@ -148,7 +148,7 @@ def _stalls(history: History, figures: Sequence[WorkFigures], limit: float) -> I
             )
 
 
-def _too_slow(history: History, percent: float, limit: float) -> Iterator[Broken]:
+def _too_slow(history: History, percent: float, limit: float) -> Iterator[Violation]:
     """Check a latency percentile by nearest rank. A request without an answer counts as the slowest."""
     for work in history.begun:
         after_warm_up = [one for one in history.of(work) if one.asked >= (history.warm or 0.0)] or history.of(work)
@@ -157,13 +157,13 @@ def _too_slow(history: History, percent: float, limit: float) -> Iterator[Broken
         if latency > limit:
             seen = f"{latency:.3f} s" if math.isfinite(latency) else "a request without an answer"
             message = f"p{percent:g} of {len(latencies)} requests to {work} was {seen}, should be {limit:g} s at most"
-            yield Broken(message, is_late=math.isfinite(latency))
+            yield Violation(message, is_late=math.isfinite(latency))
 
 
-def _replicas_late(history: History, limit: float) -> Iterator[Broken]:
+def _replicas_late(history: History, limit: float) -> Iterator[Violation]:
     """Check the replicas' return time, from the end of the last fault. `CHECKS` covers those that never return."""
     returned = history.replicas_returned
     healed = max((fault.healed or fault.injected for fault in history.faults), default=None)
     if returned is not None and healed is not None and limit < returned - healed < math.inf:
         message = f"the replicas returned {returned - healed:.1f} s after the fault, should be within {limit:g} s"
-        yield Broken(message, is_late=True)
+        yield Violation(message, is_late=True)

@@ -19,9 +19,11 @@ from SageLibrary.work.on_node.executions import BOOT
 ON_NODE = Path(__file__).parent / "on_node"
 END_SECONDS = 90.0
 """Time to wait for the workloads to stop. It exceeds the timeout of any request."""
-SAID = 2000
+MAX_OUTPUT_CHARACTERS = 2000
 """Maximum number of characters kept of the driver's other output."""
-DIARY = 'for place in /var/tmp /dev/shm; do if [ -e "$place/$0" ]; then cat "$place/$0"; rm "$place/$0"; fi; done'
+READ_LOG_SCRIPT = (
+    'for place in /var/tmp /dev/shm; do if [ -e "$place/$0" ]; then cat "$place/$0"; rm "$place/$0"; fi; done'
+)
 
 
 class RunningWork:
@@ -50,21 +52,25 @@ class RunningWork:
     def end(self) -> list[Event]:
         """Stop sending requests, wait for the answers, and collect the events of the driver and all nodes."""
         ended = self._driver.wait(scaled(END_SECONDS))
-        asked = by_this_clock(self._lab, "head", ended.output)
+        asked = events_on_local_clock(self._lab, "head", ended.output)
         with ThreadPoolExecutor(max_workers=len(self._lab.nodes)) as pool:
-            diaries = pool.map(self._diary, (node.name for node in self._lab.nodes))
+            diaries = pool.map(self._execution_log, (node.name for node in self._lab.nodes))
             executed = [event for diary in diaries for event in diary]
-        return [*asked, *executed, Event(time.monotonic(), "driver ended", "head", {"said": ended.errors[-SAID:]})]
+        return [
+            *asked,
+            *executed,
+            Event(time.monotonic(), "driver ended", "head", {"said": ended.errors[-MAX_OUTPUT_CHARACTERS:]}),
+        ]
 
-    def _diary(self, node: str) -> list[Event]:
+    def _execution_log(self, node: str) -> list[Event]:
         """A node's execution log, converted to this machine's clock and the lab's name for the node."""
-        done = self._lab.run(node, ["sh", "-c", DIARY, f"sage-work-{self._run}"])
+        done = self._lab.run(node, ["sh", "-c", READ_LOG_SCRIPT, f"sage-work-{self._run}"])
         if done.returncode:
             raise InfraError(f"the diary of {node} cannot be read: {done.stderr.strip()}")
-        return [replace(event, node=node) for event in by_this_clock(self._lab, node, done.stdout)]
+        return [replace(event, node=node) for event in events_on_local_clock(self._lab, node, done.stdout)]
 
 
-def by_this_clock(lab: Lab, node: str, text: str) -> list[Event]:
+def events_on_local_clock(lab: Lab, node: str, text: str) -> list[Event]:
     """Parse a node's events, and convert their times to this machine's clock.
 
     A node on this machine's kernel shares its clock. Events from before the node's last boot are placed by wall time,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from sage_results.recording.findings import with_advice
-from SageLibrary.work.checks import LISTED, Broken
+from SageLibrary.work.checks import MAX_LISTED, Violation
 from SageLibrary.work.history import History, Write
 
 LOSE_NO_WRITE, DUPLICATE_NO_WRITE = "lose no write", "duplicate no write"
@@ -14,22 +14,22 @@ COMMIT_FIRST = "acknowledge a write only after it is committed to durable storag
 IDEMPOTENT = "make the write idempotent, for example with a unique key: an attempt that timed out may have succeeded"
 
 
-def lost_writes(history: History) -> Iterator[Broken]:
+def lost_writes(history: History) -> Iterator[Violation]:
     """Every acknowledged write can be read. One that failed or timed out may be stored or not."""
     acknowledged = [write for write in history.writes if write.is_acknowledged]
     if lost := [write for write in acknowledged if write.copies == 0]:
         heading = f"lost {len(lost)} of {len(acknowledged)} acknowledged writes"
-        yield Broken(with_advice(_listing(heading, lost, history), COMMIT_FIRST))
+        yield Violation(with_advice(_listing(heading, lost, history), COMMIT_FIRST))
     if unread := [write for write in acknowledged if write.copies is None]:
         heading = f"could not read {len(unread)} of {len(acknowledged)} acknowledged writes ({unread[0].error})"
-        yield Broken(_listing(heading, unread, history))
+        yield Violation(_listing(heading, unread, history))
 
 
-def duplicated_writes(history: History) -> Iterator[Broken]:
+def duplicated_writes(history: History) -> Iterator[Violation]:
     """No write is stored twice, whether it was acknowledged or not."""
     if duplicated := [write for write in history.writes if (write.copies or 0) > 1]:
         heading = f"duplicated {len(duplicated)} of {len(history.writes)} writes"
-        yield Broken(with_advice(_listing(heading, duplicated, history), IDEMPOTENT))
+        yield Violation(with_advice(_listing(heading, duplicated, history), IDEMPOTENT))
 
 
 def why_unverified(history: History) -> str:
@@ -50,8 +50,10 @@ def summary(writes: Sequence[Write]) -> str:
 def _listing(heading: str, writes: Sequence[Write], history: History) -> str:
     """List the first and the last writes, which bound the time of the damage."""
     lines = [_describe(write, history) for write in writes]
-    if len(lines) > LISTED:
-        lines[LISTED // 2 : -LISTED // 2] = [f"{len(lines) - LISTED} more, listed under 'every request' in the log"]
+    if len(lines) > MAX_LISTED:
+        lines[MAX_LISTED // 2 : -MAX_LISTED // 2] = [
+            f"{len(lines) - MAX_LISTED} more, listed under 'every request' in the log"
+        ]
     faults = " and ".join(f"'{fault.kind}' on {', '.join(fault.targets)}" for fault in history.faults)
     return "\n  ".join([f"{heading} under {faults}:" if faults else f"{heading}:", *lines])
 

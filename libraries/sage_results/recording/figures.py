@@ -22,7 +22,7 @@ from sage_results.recording.recording import (
 RUNNING = "running"
 
 
-class Kept(StrEnum):
+class BudgetVerdict(StrEnum):
     YES = "within"
     NO = "over budget"
     OPEN = "open"  # the recording ended before the budget did
@@ -81,18 +81,18 @@ class Figures:
         return min((t.quarantined for t in self.nodes.values() if t.quarantined is not None), default=None)
 
     @property
-    def noticed_kept(self) -> Kept:
-        return self._kept(self.noticed, self.noticed_limit, self.watched)
+    def noticed_kept(self) -> BudgetVerdict:
+        return self._budget_verdict(self.noticed, self.noticed_limit, self.watched)
 
     @property
-    def repaired_kept(self) -> Kept:
+    def repaired_kept(self) -> BudgetVerdict:
         """Whether all targets recovered within the row's limit, counted from the fault's end."""
-        return self._kept(self.repaired_after, self.repaired_limit, self.watched - self._lasted)
+        return self._budget_verdict(self.repaired_after, self.repaired_limit, self.watched - self._fault_seconds)
 
     @property
     def repaired_after(self) -> float | None:
         """The repair time counted from the fault's end, like a row's limit; 0 if all had recovered by then."""
-        return None if self.repaired is None else max(self.repaired - self._lasted, 0.0)
+        return None if self.repaired is None else max(self.repaired - self._fault_seconds, 0.0)
 
     @property
     def noticed_limit(self) -> float | None:
@@ -109,7 +109,7 @@ class Figures:
         return self.fault.limits is not None and self.fault.limits.failed
 
     def to_dict(self) -> dict[str, Any]:
-        """Convert to plain values. The ``*_kept`` keys are "within", "over budget", "open" or "no budget".
+        """Convert to plain values. The ``*_budget_verdict`` keys are "within", "over budget", "open" or "no budget".
 
         ``injected_at``, ``effective`` and ``healed`` are in seconds after injecting began.
         """
@@ -137,17 +137,17 @@ class Figures:
         }
 
     @property
-    def _lasted(self) -> float:
+    def _fault_seconds(self) -> float:
         return 0.0 if self.fault.healed is None else self.fault.healed - self.fault.injected
 
-    def _kept(self, seconds: float | None, limit: float | None, watched: float) -> Kept:
+    def _budget_verdict(self, seconds: float | None, limit: float | None, watched: float) -> BudgetVerdict:
         if limit is None:
-            return Kept.NO_BUDGET
+            return BudgetVerdict.NO_BUDGET
         if not self.row_failed:
-            return Kept.YES  # a row that passed has measured it
+            return BudgetVerdict.YES  # a row that passed has measured it
         if seconds is None:
-            return Kept.NO if watched > limit else Kept.OPEN
-        return Kept.YES if seconds <= limit else Kept.NO
+            return BudgetVerdict.NO if watched > limit else BudgetVerdict.OPEN
+        return BudgetVerdict.YES if seconds <= limit else BudgetVerdict.NO
 
 
 def measure(recording: Recording) -> list[Figures]:
@@ -158,17 +158,17 @@ def measure(recording: Recording) -> list[Figures]:
         later = (f.injected for f in faults[number:] if set(f.targets) & set(fault.targets))
         until = min(later, default=recording.end)
         if fault.is_unsupervised:
-            nodes = {node: _seen_again(node, fault, recording.observations, until) for node in fault.targets}
+            nodes = {node: _unsupervised_times(node, fault, recording.observations, until) for node in fault.targets}
         else:
             nodes = {
-                node: _times(node, _before(node, fault, recording), fault, recording.journal, until)
+                node: _times(node, _state_before(node, fault, recording), fault, recording.journal, until)
                 for node in fault.targets
             }
         found.append(Figures(number, fault, until - fault.injected, nodes))
     return found
 
 
-def _before(node: str, fault: Fault, recording: Recording) -> str:
+def _state_before(node: str, fault: Fault, recording: Recording) -> str:
     injected = fault.injected_on(node)
     views = [view.state for view in recording.supervisor_view if view.node == node and view.at <= injected]
     return views[-1] if views else UNSUPERVISED
@@ -196,7 +196,7 @@ def _times(node: str, before: str, fault: Fault, journal: Iterable[Event], until
     return Times(before, noticed, decided, repaired, quarantined)
 
 
-def _seen_again(node: str, fault: Fault, observations: Iterable[Observation], until: float) -> Times:
+def _unsupervised_times(node: str, fault: Fault, observations: Iterable[Observation], until: float) -> Times:
     """Timings without a supervisor: when the test, polling from the fault's end, saw the node stay running."""
     began = fault.injected if fault.healed is None else fault.healed
     seen = [one for one in observations if one.node == node and one.at < until]

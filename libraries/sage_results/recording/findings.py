@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Self
 
-from sage_results.recording.rows import PLACE, failures
+from sage_results.recording.rows import ROW_PREFIX, failures
 from sage_results.recording.run import EVIDENCE_HEADING
 from sage_results.recording.text import plain_lines
-from sage_results.recording.verdict import INTERRUPTED, LEFT_OUT, Outcome
+from sage_results.recording.verdict import INTERRUPTED, NOT_RUN_MESSAGE, Outcome
 
 APPLICATION = "Application"
 """The name of the suite metadata that marks a trial of one application."""
@@ -23,7 +23,7 @@ IN_A_SUITE = " with 'Declare Worker'"
 WITHOUT_FAULTS = "Without Faults"
 SETUP_FAILED = "Parent suite setup failed:"
 MAX_LINES = 16
-_PREFIX = re.compile(rf"(?:{SETUP_FAILED}\s*)?(?:{PLACE})?(?:(?:Application|Inconclusive|Infra)Error: )?")
+_PREFIX = re.compile(rf"(?:{SETUP_FAILED}\s*)?(?:{ROW_PREFIX})?(?:(?:Application|Inconclusive|Infra)Error: )?")
 _OPTIONS = {
     **{name: f"--{name}" for name in ("cpus", "expect", "gpus", "memory", "rate", "requirements", "results")},
     **{name: f"--{name}" for name in ("ask", "body", "data", "requests", "timeout", "workers")},
@@ -58,7 +58,7 @@ class Finding:
     def of(cls, number: int, name: str, outcome: Outcome, message: str) -> Self:
         is_setup = message.startswith(SETUP_FAILED)
         name = WITHOUT_FAULTS if is_setup else name
-        if INTERRUPTED in message or LEFT_OUT.match(message):
+        if INTERRUPTED in message or NOT_RUN_MESSAGE.match(message):
             return cls(number, name, outcome, "The run was interrupted.")
         text = _PREFIX.sub("", failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1)
         effect, *lines = plain_lines(text) if text else ["no message"]

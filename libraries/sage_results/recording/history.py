@@ -11,7 +11,7 @@ from typing import Any
 from sage_cli.formats import UPGRADE, newer_format
 
 FILE = "history.jsonl"
-MOST_RUNS = 100
+MAX_RUNS = 100
 KEYS = {"time", "suite", "tests", "passed", "skipped"}
 log = logging.getLogger(__name__)
 
@@ -33,7 +33,7 @@ def append(path: Path, summary: dict[str, Any]) -> None:
 
 def past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
     """The newest runs of the same suite, oldest first, at most 100; invalid lines are skipped."""
-    return [run for run in _lines(path) if _is_run(run) and run["suite"] == suite][-MOST_RUNS:]
+    return [run for run in _lines(path) if _is_run(run) and run["suite"] == suite][-MAX_RUNS:]
 
 
 def pass_rate(run: dict[str, Any]) -> float | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from sage_results.recording.figures import Figures, Kept, Times
+from sage_results.recording.figures import BudgetVerdict, Figures, Times
 from sage_results.recording.recording import Fault, Limits, Observation, Operation, Recording
 
 Plain = dict[str, Any]
@@ -23,7 +23,8 @@ def recording_of(test: Plain, begin: float) -> tuple[Recording, list[Figures]]:
         observations("states"),
         observations("supervisor"),
         operations=tuple(
-            Operation(one["operation"], begin + one["begin"], _later(begin, one["end"])) for one in test["operations"]
+            Operation(one["operation"], begin + one["begin"], _add_offset(begin, one["end"]))
+            for one in test["operations"]
         ),
         faults=tuple(one.fault for one in figures),
         unreadable=test["unreadable_lines"],
@@ -33,15 +34,15 @@ def recording_of(test: Plain, begin: float) -> tuple[Recording, list[Figures]]:
 
 def _figures(number: int, plain: Plain, begin: float) -> Figures:
     injected = begin + plain["injected"]
-    failed = Kept.NO.value in (plain["noticed_kept"], plain["repaired_kept"])
+    failed = BudgetVerdict.NO.value in (plain["noticed_kept"], plain["repaired_kept"])
     has_limits = plain["repaired_budget"] is not None and plain["noticed_budget"] is not None
     fault = Fault(
         plain["fault"],
         plain["kind"],
         tuple(plain["targets"]),
         injected,
-        _later(injected, plain["effective"]),
-        _later(injected, plain["healed"]),
+        _add_offset(injected, plain["effective"]),
+        _add_offset(injected, plain["healed"]),
         not plain["took_effect"],
         {node: injected + after for node, after in plain["struck"].items()},
         Limits(plain["noticed_budget"], plain["repaired_budget"], failed) if has_limits else None,
@@ -51,5 +52,5 @@ def _figures(number: int, plain: Plain, begin: float) -> Figures:
     return Figures(number, fault, plain["watched"], dict.fromkeys(fault.targets, times), plain["ray_noticed"])
 
 
-def _later(moment: float, seconds: float | None) -> float | None:
+def _add_offset(moment: float, seconds: float | None) -> float | None:
     return None if seconds is None else moment + seconds

@@ -157,7 +157,7 @@ def collect(
         end,
         observations=_changes(observations, begin, end),
         supervisor_view=_changes(_supervisor_view(events), begin, end),
-        ray=_changes(_of_ray(ray), begin, end),
+        ray=_changes(_ray_observations(ray), begin, end),
         marks=tuple(mark for mark in marks if begin <= mark.at <= end),
         operations=tuple(o for o in _operations(events) if o.begin <= end and (o.end is None or o.end >= begin)),
         faults=tuple(broken),
@@ -196,7 +196,7 @@ def _supervisor_view(journal: Iterable[Event]) -> list[Observation]:
     return views
 
 
-def _of_ray(observations: Iterable[RayObservation]) -> list[Observation]:
+def _ray_observations(observations: Iterable[RayObservation]) -> list[Observation]:
     """Ray's states for each node's newest raylet only. Ray may declare an old one dead long after its replacement."""
     newest: dict[str, str] = {}
     found: list[Observation] = []

@@ -6,26 +6,26 @@ import re
 from collections.abc import Sequence
 
 ALSO_TEARDOWN = "\n\nAlso teardown failed:"
-SEVERAL = "Several failures occurred:"
-NEXT = re.compile(r"\n\n\d+\) ")
-PLACE = r"(?:(?!: ).)+?\.robot:\d+(?: (?:(?!: ).)*)?: "
+MULTIPLE_FAILURES = "Several failures occurred:"
+FAILURE_SEPARATOR = re.compile(r"\n\n\d+\) ")
+ROW_PREFIX = r"(?:(?!: ).)+?\.robot:\d+(?: (?:(?!: ).)*)?: "
 """The prefix of a row's failure: its place and its arguments, none of which has a colon and a space."""
-CHARACTERS = 120
+MAX_LABEL_CHARACTERS = 120
 
 
 def failures(message: str) -> list[str]:
     """Split Robot's message into its individual failures, without those that a teardown added."""
     own = message.partition(ALSO_TEARDOWN)[0].strip()
-    return [failure for failure in NEXT.split(own) if not failure.endswith(SEVERAL)]
+    return [failure for failure in FAILURE_SEPARATOR.split(own) if not failure.endswith(MULTIPLE_FAILURES)]
 
 
-def called(source: str, line: int, arguments: Sequence[str]) -> str:
+def row_label(source: str, line: int, arguments: Sequence[str]) -> str:
     """A row's label: "robot/failure.robot:37 raylet killed, worker-2, 0 s"."""
     shown = ", ".join(" ".join(argument.replace(": ", ":").split()) for argument in arguments)
-    return f"{source}:{line} {shown[:CHARACTERS]}".strip()
+    return f"{source}:{line} {shown[:MAX_LABEL_CHARACTERS]}".strip()
 
 
-def named(message: str, rows: Sequence[tuple[str, str]]) -> str:
+def with_row_labels(message: str, rows: Sequence[tuple[str, str]]) -> str:
     """Prefix each failure in the message with its row's label. ``rows``: each failed row's label and message.
 
     A message that does not consist of the rows' messages is returned unchanged.
@@ -41,4 +41,6 @@ def _joined(failures: Sequence[str]) -> str:
     """Join failures as Robot does."""
     if len(failures) == 1:
         return failures[0]
-    return "\n\n".join([SEVERAL, *(f"{number}) {failure}" for number, failure in enumerate(failures, start=1))])
+    return "\n\n".join(
+        [MULTIPLE_FAILURES, *(f"{number}) {failure}" for number, failure in enumerate(failures, start=1))]
+    )

@@ -19,7 +19,7 @@ from sage_results.recording.recording import RayObservation, Recording
 from sage_results.recording.verdict import Outcome
 
 FILE = "recordings.json"
-WHOLE = "run.json"
+RUN_FILE = "run.json"
 """The file with all data of the page, so that it can be rebuilt from several attempts or parallel suites."""
 EVIDENCE_HEADING = "\n\nEvidence of every node:"
 
@@ -97,7 +97,7 @@ class Run:
     def figures(self) -> list[tuple[RecordedTest, Figures]]:
         return [(test, figure) for test in self.tests for figure in test.figures]
 
-    def put_in_rays_times(self, observations: Sequence[RayObservation]) -> None:
+    def add_ray_detection_times(self, observations: Sequence[RayObservation]) -> None:
         """Add to each fault when Ray itself noticed it; ``observations`` are of the whole run, oldest first."""
         faults = list({figure.fault.id: figure.fault for _, figure in self.figures}.values())
         self.tests = [
@@ -132,19 +132,19 @@ class Run:
         ValueError if a newer release wrote the existing run.
         """
         _refuse_newer(path, _content_of(path))
-        content = {**self.summary(), "measures": self.measures, "results": [_plain(test) for test in self.tests]}
+        content = {**self.summary(), "measures": self.measures, "results": [_test_as_dict(test) for test in self.tests]}
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
         whole = {**STAMP, **TypeAdapter(Run).dump_python(self, mode="json")}
-        path.with_name(WHOLE).write_text(json.dumps(whole), encoding="utf-8")
+        path.with_name(RUN_FILE).write_text(json.dumps(whole), encoding="utf-8")
 
     @staticmethod
     def read(directory: Path) -> Run:
         """Read the run in a directory; raises ValueError if its files are incomplete or from a newer release."""
-        if not (directory / WHOLE).exists():
+        if not (directory / RUN_FILE).exists():
             return _from_recordings(directory / FILE)
-        text = (directory / WHOLE).read_bytes()
-        _refuse_newer(directory / WHOLE, json.loads(text))
+        text = (directory / RUN_FILE).read_bytes()
+        _refuse_newer(directory / RUN_FILE, json.loads(text))
         return TypeAdapter(Run).validate_json(text)
 
 
@@ -176,7 +176,7 @@ def _refuse_newer(path: Path, content: object) -> None:
         raise ValueError(f"{path}: {problem}\n  -> {UPGRADE}")
 
 
-def _plain(test: RecordedTest) -> dict[str, Any]:
+def _test_as_dict(test: RecordedTest) -> dict[str, Any]:
     recording = test.recording
 
     def since(at: float | None) -> float | None:

@@ -6,13 +6,13 @@ import re
 from collections.abc import Collection, Iterable
 from enum import StrEnum
 
-from sage_results.recording.rows import PLACE, failures
+from sage_results.recording.rows import ROW_PREFIX, failures
 
 NAME = re.compile(
-    rf"(?:{PLACE})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)", re.IGNORECASE
+    rf"(?:{ROW_PREFIX})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)", re.IGNORECASE
 )
 """Matches the error type in Robot's failure message, between the location and the error's text."""
-LEFT_OUT = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
+NOT_RUN_MESSAGE = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
 """Matches the message of a test that never ran because the run was stopped. Robot counts such a test as failed."""
 INTERRUPTED = "Execution terminated by signal"
 """Robot's message for a test interrupted by Ctrl-C."""
@@ -45,10 +45,10 @@ class WrongResultError(AssertionError):
     ROBOT_SUPPRESS_NAME = True
 
 
-OF_ERROR = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
-BAD = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
+OUTCOME_BY_ERROR = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
+UNSUCCESSFUL = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
 """The unsuccessful outcomes, most severe first."""
-MOST_SEVERE_FIRST = (*BAD, Outcome.FLAKY, Outcome.PASSED)
+MOST_SEVERE_FIRST = (*UNSUCCESSFUL, Outcome.FLAKY, Outcome.PASSED)
 FLAKY = "flaky"
 """The tag of a test that failed and passed at a later attempt."""
 
@@ -97,13 +97,13 @@ def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome
         return Outcome.FLAKY if FLAKY in tags else Outcome.PASSED
     if status != "FAIL":
         return Outcome.SKIPPED
-    if LEFT_OUT.match(message):
+    if NOT_RUN_MESSAGE.match(message):
         return Outcome.INCONCLUSIVE
-    return verdict_of(map(_meant_by, failures(message)))
+    return verdict_of(map(_outcome_of_message, failures(message)))
 
 
-def _meant_by(failure: str) -> Outcome:
+def _outcome_of_message(failure: str) -> Outcome:
     if INTERRUPTED in failure:
         return Outcome.INCONCLUSIVE
     named = NAME.match(failure)
-    return OF_ERROR.get(named[1], Outcome.FAILED) if named else Outcome.FAILED
+    return OUTCOME_BY_ERROR.get(named[1], Outcome.FAILED) if named else Outcome.FAILED

@@ -23,24 +23,24 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     Exit status: 0 passed, 1 failed, 2 usage error, 3 infra (the lab broke), 4 inconclusive (a fault did not take
     effect, or no test ran), 5 flaky (all tests passed, some only on a rerun).
     """
-    from sage_results.recording.verdict import BAD, STATUS, verdict_of
+    from sage_results.recording.verdict import STATUS, UNSUCCESSFUL, verdict_of
     from sage_results.report.summary import (
         EndedTest,
         as_annotations,
         as_json,
         as_markdown,
-        counted,
         ended_run,
         meaning_for,
+        outcome_counts,
     )
 
     result = ended_run(output)
     tests = [EndedTest.of(test) for test in result.suite.all_tests]
     verdict = verdict_of(test.outcome for test in tests)
     meaning = meaning_for(tests) if tests else "no test was run"
-    click.echo(f"verdict: {verdict.value.upper()}: {meaning} ({counted(tests)})")
+    click.echo(f"verdict: {verdict.value.upper()}: {meaning} ({outcome_counts(tests)})")
     for test in tests:
-        if test.outcome in BAD:
+        if test.outcome in UNSUCCESSFUL:
             _print_test(test.outcome.value, test.name, test.reason)
         elif test.flaky:
             _print_test("flaky", test.name, test.reason if test.message else "it passed at a later attempt")

@@ -7,16 +7,16 @@ import zlib
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from sage_results.report.failures import NO_WORD
+from sage_results.report.failures import NON_WORD
 from sage_results.report.moments import Moment
 
 DIRECTORY = "baselines"
-PART = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
+PART_SUFFIX = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
 """The path suffix of an attempt or a parallel suite, which shares the baselines of the whole run."""
 DIRECTORIES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """Names of Ray's directories in random configurations, with characters that shells and patterns misread.
 Stored baselines depend on them."""
-VARYING = re.compile("|".join([*map(re.escape, DIRECTORIES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"]))
+VARYING_TEXT = re.compile("|".join([*map(re.escape, DIRECTORIES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"]))
 """Text that varies between runs: configured directories, identifiers and numbers."""
 
 
@@ -27,7 +27,7 @@ def keep(results: Path, test: str, messages: Iterable[Moment]) -> None:
     path.write_text("\n".join(sorted({_checksum(one) for one in messages})), encoding="utf-8")
 
 
-def compared(results: Path, test: str, messages: Sequence[Moment]) -> list[Moment]:
+def mark_new_messages(results: Path, test: str, messages: Sequence[Moment]) -> list[Moment]:
     """Mark the messages that are not in the test's baseline as ``new``. Without a baseline, none is marked."""
     path = _path(results, test)
     if not path.exists():
@@ -38,12 +38,12 @@ def compared(results: Path, test: str, messages: Sequence[Moment]) -> list[Momen
 
 def whole_run(results: Path) -> Path:
     """The directory of the whole run, given that of an attempt, of one of its parallel suites, or its own."""
-    return Path(PART.sub("", str(results)))
+    return Path(PART_SUFFIX.sub("", str(results)))
 
 
 def _path(results: Path, test: str) -> Path:
-    return whole_run(results) / DIRECTORY / f"{NO_WORD.sub('_', test)}.txt"
+    return whole_run(results) / DIRECTORY / f"{NON_WORD.sub('_', test)}.txt"
 
 
 def _checksum(one: Moment) -> str:
-    return f"{zlib.crc32(VARYING.sub('0', f'{one.source} {one.text}').encode()):08x}"
+    return f"{zlib.crc32(VARYING_TEXT.sub('0', f'{one.source} {one.text}').encode()):08x}"

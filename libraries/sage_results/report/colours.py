@@ -13,7 +13,7 @@ KINDS = {
 }
 """The categories' colours. They also differ in lightness, for colour-blind readers; text is black or white."""
 
-OF_STATE = {
+KIND_BY_STATE = {
     "running": "good",
     "starting": "busy",
     "starting again": "busy",
@@ -41,7 +41,7 @@ def kind_of(state: str) -> str:
     """A state's category; ``unknown`` if the state is not in the table."""
     if state.endswith(" failed"):
         return "bad"
-    return OF_STATE.get(state.replace("_", " "), "unknown")
+    return KIND_BY_STATE.get(state.replace("_", " "), "unknown")
 
 
 def colour_of(state: str) -> str:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from sage_results.recording.verdict import BAD, Outcome
+from sage_results.recording.verdict import UNSUCCESSFUL, Outcome
 from sage_results.report.markdown import escaped
-from sage_results.report.summary import CHARACTERS, EndedTest
+from sage_results.report.summary import MAX_CHARACTERS, EndedTest
 
 TITLE = "test"
 Z95 = 1.959964
@@ -23,10 +23,10 @@ def side_by_side(runs: Mapping[str, Sequence[EndedTest]]) -> str:
     lines = [_row(TITLE, *map(escaped, runs)), _row("---", *["---"] * len(runs))]
     lines += [_row(escaped(name), *(_cell(tests.get(name)) for tests in ended.values())) for name in names]
     reasons = [
-        f"- {escaped(run)}, {escaped(name)}: {escaped(test.reason[:CHARACTERS])}"
+        f"- {escaped(run)}, {escaped(name)}: {escaped(test.reason[:MAX_CHARACTERS])}"
         for name in names
         for run, tests in ended.items()
-        if (test := tests.get(name)) and test.outcome in BAD
+        if (test := tests.get(name)) and test.outcome in UNSUCCESSFUL
     ]
     return "\n".join([*lines, "", *reasons])
 
@@ -55,7 +55,7 @@ def _cell(test: EndedTest | None) -> str:
         return ""
     if test.outcome is Outcome.PASSED:
         return f"{test.seconds:.0f} s"
-    return f"**{test.outcome.value}**" if test.outcome in BAD else test.outcome.value
+    return f"**{test.outcome.value}**" if test.outcome in UNSUCCESSFUL else test.outcome.value
 
 
 def _row(*cells: str) -> str:

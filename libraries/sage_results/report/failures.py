@@ -24,7 +24,7 @@ from sage_results.report.tracebacks import HEADER, exception_lines
 if TYPE_CHECKING:
     from sage_results.report.moments import Moment
 
-NO_WORD = re.compile(r"\W+")
+NON_WORD = re.compile(r"\W+")
 EVIDENCE = "evidence"
 EVIDENCE_PAGE = "index.html"
 LOG = "ray_logs.txt"
@@ -33,8 +33,8 @@ HEADING = "=== "
 BEGIN = "the test began"
 STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:[,.](\d{3}))?")
 STATE_DUMP = "[state-dump]"
-CHARACTERS = 300
-MADE = re.compile(r": | #\d+$")
+MAX_CHARACTERS = 300
+GENERATED_TEST_NAME = re.compile(r": | #\d+$")
 """Matches the name of a single row or a repeated test. Only `sage-test run` generates these, not plain robot."""
 SETTINGS = (
     "SAGE_LAB_PROVIDER",
@@ -50,15 +50,15 @@ SETTINGS = (
 
 def evidence_name(full_name: str) -> str:
     """The directory of a failed test's evidence, below the results."""
-    return f"{EVIDENCE}/{NO_WORD.sub('_', full_name)}"
+    return f"{EVIDENCE}/{NON_WORD.sub('_', full_name)}"
 
 
 def first_errors(directory: Path) -> dict[str, str]:
     """Each node's first logged error since the test began, with the log's name, from an evidence directory."""
     found = {}
     for file in sorted(directory.glob(f"*/{LOG}")):
-        if error := _first_error(of_test(file)):
-            found[file.parent.name] = error[:CHARACTERS]
+        if error := _first_error(logs_since_test_start(file)):
+            found[file.parent.name] = error[:MAX_CHARACTERS]
     return found
 
 
@@ -72,11 +72,11 @@ def _first_error(logged: Iterator[tuple[str, str]]) -> str:
     exceptions = exception_lines(lines)
     if not exceptions:
         return f"{log}: {lines[0].strip()}"
-    start = lines[0].replace(HEADER, "")[: CHARACTERS // 2].strip()
+    start = lines[0].replace(HEADER, "")[: MAX_CHARACTERS // 2].strip()
     return " ".join(filter(None, (f"{log}:", start, lines[exceptions[0]].strip())))
 
 
-def of_test(ray_logs: Path) -> Iterator[tuple[str, str]]:
+def logs_since_test_start(ray_logs: Path) -> Iterator[tuple[str, str]]:
     """A node's Ray logs since the test began, without Ray's dumps of its state: each line with its log's name.
 
     Times are on the node's clock. A line without a time inherits the previous line's, or else its log's mtime.
@@ -136,7 +136,7 @@ def _files(directory: Path) -> dict[str, dict[str, list[tuple[str, Level]]]]:
     for file in sorted(files, key=lambda file: (file.parent != directory, file)):
         if file.name == LOG:
             lines: dict[str, list[str]] = {}
-            for log, line in of_test(file):
+            for log, line in logs_since_test_start(file):
                 lines.setdefault(log or "Ray's logs", []).append(line)
             texts = {log: "\n".join(content) for log, content in lines.items()}
         else:
@@ -151,7 +151,7 @@ def _files(directory: Path) -> dict[str, dict[str, list[tuple[str, Level]]]]:
 def replay_command(test: RecordedTest) -> str:
     """The command that runs this test alone, on the same kind of lab, with the variables that this run was given."""
     environ = [f"{name}={shlex.quote(os.environ[name])}" for name in SETTINGS if os.environ.get(name)]
-    program = ["sage-test", "run"] if MADE.search(test.name) else ["robot"]
+    program = ["sage-test", "run"] if GENERATED_TEST_NAME.search(test.name) else ["robot"]
     given = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
     variables = [word for value in given for word in ("--variable", SECRET.sub(r"\1...", value))]
     return " ".join([*environ, shlex.join([*program, *variables, "--test", test.name, test.source])])

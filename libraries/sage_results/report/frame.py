@@ -6,7 +6,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from sage_results.recording.verdict import MEANING, MOST_SEVERE_FIRST, Outcome
 from sage_results.report import excerpts, wording
-from sage_results.report.colours import KINDS, OF_STATE
+from sage_results.report.colours import KIND_BY_STATE, KINDS
 
 BAD_FIRST = (*MOST_SEVERE_FIRST, Outcome.SKIPPED)
 
@@ -17,7 +17,9 @@ _templates = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_templates.globals.update(BAD_FIRST=BAD_FIRST, MEANING=MEANING, KINDS=KINDS, OF_STATE=OF_STATE, PASSED=Outcome.PASSED)
+_templates.globals.update(
+    BAD_FIRST=BAD_FIRST, MEANING=MEANING, KINDS=KINDS, KIND_BY_STATE=KIND_BY_STATE, PASSED=Outcome.PASSED
+)
 _templates.filters.update(px="{:.1f}".format, seconds=wording.seconds, moment=wording.moment, clock=wording.clock)
 _templates.filters.update(detected=wording.detected, repaired=wording.repaired, verdict=wording.verdict)
 _templates.filters.update(since=wording.since, message_excerpts=excerpts.of_message, output_excerpts=excerpts.of_output)

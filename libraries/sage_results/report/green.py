@@ -11,13 +11,13 @@ from typing import Any
 from sage_cli.formats import STAMP, UPGRADE, newer_format
 from sage_results.recording.history import is_number
 from sage_results.recording.run import RecordedTest, Run
-from sage_results.recording.verdict import BAD, Outcome, verdict_of
+from sage_results.recording.verdict import UNSUCCESSFUL, Outcome, verdict_of
 
 FILE = "last-green.json"
-SLOWER = 1.5
+SLOWER_FACTOR = 1.5
 SLOWER_SECONDS = 5.0
 """A test counts as slower when it took this many times as long and this many seconds longer."""
-MOST_NAMES = 8
+MAX_NAMES = 8
 log = logging.getLogger(__name__)
 
 Green = dict[str, Any]
@@ -57,26 +57,26 @@ def differences(run: Run, green: Green) -> list[str]:
     changes = [
         f"{_name(key)}: passed then, {test.outcome.value} now"
         for key, test in now.items()
-        if key in before and test.outcome in BAD
+        if key in before and test.outcome in UNSUCCESSFUL
     ]
     changes += _names("new", [key for key in now if key not in before])
     changes += _names("not run now", [key for key in before if key not in now])
     for key, test in now.items():
         took = before.get(key, 0.0)
-        if took and test.seconds > SLOWER * took and test.seconds - took > SLOWER_SECONDS:
+        if took and test.seconds > SLOWER_FACTOR * took and test.seconds - took > SLOWER_SECONDS:
             changes.append(f"{_name(key)}: took {test.seconds:.0f} s, {took:.0f} s then")
     return changes
 
 
-def gained(run: Run, green: Green) -> float:
+def seconds_saved(run: Run, green: Green) -> float:
     """Seconds saved compared with the last green run; 0 if that ran different tests."""
     now = {_key(test): test.seconds for test in run.tests}
     return sum(green["seconds"].values()) - sum(now.values()) if now.keys() == green["seconds"].keys() else 0.0
 
 
 def _names(what: str, keys: list[str]) -> list[str]:
-    more = f" and {len(keys) - MOST_NAMES} more" if len(keys) > MOST_NAMES else ""
-    return [f"{what}: {', '.join(map(_name, keys[:MOST_NAMES]))}{more}"] if keys else []
+    more = f" and {len(keys) - MAX_NAMES} more" if len(keys) > MAX_NAMES else ""
+    return [f"{what}: {', '.join(map(_name, keys[:MAX_NAMES]))}{more}"] if keys else []
 
 
 def _key(test: RecordedTest) -> str:

@@ -17,7 +17,7 @@ from sage_results.report.colours import kind_of
 from sage_results.report.frame import render
 
 STEPS = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
-MOST_TICKS = 6
+MAX_TICKS = 6
 REMOVED = ("removed", "drained")
 
 
@@ -40,7 +40,7 @@ class Axis:
     def ticks(self) -> list[tuple[float, str]]:
         """The axis ticks at round times, each as (position, label)."""
         span = self.last - self.first
-        step = next((step for step in STEPS if span / step <= MOST_TICKS), span / MOST_TICKS)
+        step = next((step for step in STEPS if span / step <= MAX_TICKS), span / MAX_TICKS)
         times = [number * step for number in range(int(span / step + 1e-9) + 1)]
         return [(self.at(self.first + time), f"{time:g} s") for time in times]
 
@@ -125,7 +125,7 @@ def picture(recording: Recording, title: str, figures: Sequence[Figures] | None 
 
 def _lane(node: str, recording: Recording, figures: Sequence[Figures], axis: Axis) -> Lane:
     own = [figure for figure in figures if node in figure.nodes]
-    known = _known(node, recording)
+    known = _node_observations(node, recording)
     ends = [*(seen.at for seen, _ in known), recording.end][1:]
     states = [
         _bar(axis, seen.at, end, wording.plain(seen.state) or "not observed", f"{node}: {labelled}", _kind(seen.state))
@@ -188,7 +188,7 @@ def _area(work: WorkFigures, most: int, axis: Axis) -> list[tuple[float, float]]
     return [*corners, (corners[-1][0], 100.0)]
 
 
-def _known(node: str, recording: Recording) -> list[tuple[Observation, str]]:
+def _node_observations(node: str, recording: Recording) -> list[tuple[Observation, str]]:
     """The observations of a node by all observers, each with its text.
 
     The tests poll occasionally; the supervisor and Ray report every change.

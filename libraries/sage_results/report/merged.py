@@ -12,14 +12,14 @@ from robot.api import ExecutionResult
 
 from sage_results.recording.about import about
 from sage_results.recording.recording import Recording
-from sage_results.recording.run import FILE, WHOLE, RecordedTest, Run
+from sage_results.recording.run import FILE, RUN_FILE, RecordedTest, Run
 from sage_results.report.page import rewrite, write
 from sage_results.report.summary import EndedTest
 
 LOG = "log.html"
 
 
-def write_side_by_side(output: Path, parts: Iterable[Path]) -> None:
+def write_parallel_runs(output: Path, parts: Iterable[Path]) -> None:
     """Write the page for parallel suites next to ``output``, their merged output.xml.
 
     ``parts`` are the directories in which they left their own files.
@@ -59,11 +59,11 @@ def _merged(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
         min((run.time for run in parts if run.time), default=""),
         tests,
         about={**about(), **({"Lab": "; ".join(labs)} if labs else {})},
-        lasted=_lasted(parts),
+        lasted=_wall_seconds(parts),
     )
 
 
-def _lasted(parts: Iterable[Run]) -> float | None:
+def _wall_seconds(parts: Iterable[Run]) -> float | None:
     """Wall-clock seconds from the first part's start to the last part's end; None if no part has a time."""
     times = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in parts if run.time]
     return max(begin + seconds for begin, seconds in times) - min(times)[0] if times else None
@@ -71,7 +71,7 @@ def _lasted(parts: Iterable[Run]) -> float | None:
 
 def _read(directory: Path, results: Path) -> Run:
     """Read the run in a directory, if any; the paths of its tests are relative to ``results``."""
-    if not any((directory / name).exists() for name in (WHOLE, FILE)):
+    if not any((directory / name).exists() for name in (RUN_FILE, FILE)):
         return Run("", "")
     run = Run.read(directory)
     home = Path(os.path.relpath(directory, results))

@@ -9,9 +9,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from sage_results.report.failures import BEGIN, HEADING, LOG, STAMP, of_test
+from sage_results.report.failures import BEGIN, HEADING, LOG, STAMP, logs_since_test_start
 
-SAME = timedelta(seconds=1.5)
+CLOCK_TOLERANCE = timedelta(seconds=1.5)
 """Clock offsets below this are ignored, because a test's start is logged in whole seconds."""
 STATISTICS = "Event stats:"
 """The ending of a Ray log line that introduces a long statistics dump."""
@@ -58,9 +58,9 @@ def _as_text(event: Mapping[str, Any]) -> str:
 
 def _logged(logs: Path, began: datetime) -> Iterator[Moment]:
     """A node's timestamped log messages. A line without a timestamp continues the previous message."""
-    ahead = _ahead(logs, began)
+    ahead = _clock_offset(logs, began)
     last: Moment | None = None
-    for log, line in of_test(logs):
+    for log, line in logs_since_test_start(logs):
         if dated := STAMP.match(line):
             if last:
                 yield last
@@ -75,8 +75,8 @@ def _logged(logs: Path, began: datetime) -> Iterator[Moment]:
         yield last
 
 
-def _ahead(logs: Path, began: datetime) -> timedelta:
+def _clock_offset(logs: Path, began: datetime) -> timedelta:
     """The offset of the node's clock, in its own time zone, from the controller's."""
     first = re.search(rf"^{HEADING}(.+) {BEGIN}$", logs.read_text(encoding="utf-8", errors="replace"), re.MULTILINE)
     ahead = datetime.fromisoformat(first[1]).replace(tzinfo=UTC) - began if first else timedelta()
-    return ahead if abs(ahead) > SAME else timedelta()
+    return ahead if abs(ahead) > CLOCK_TOLERANCE else timedelta()

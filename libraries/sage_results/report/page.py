@@ -9,18 +9,18 @@ from statistics import median
 from typing import Any
 
 from sage_results.recording import history
-from sage_results.recording.figures import Kept
+from sage_results.recording.figures import BudgetVerdict
 from sage_results.recording.findings import APPLICATION, WITHOUT_FAULTS, findings_of
 from sage_results.recording.run import FILE as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
-from sage_results.recording.verdict import BAD, MOST_SEVERE_FIRST, Outcome, meaning_of, verdict_of
+from sage_results.recording.verdict import MOST_SEVERE_FIRST, UNSUCCESSFUL, Outcome, meaning_of, verdict_of
 from sage_results.report import green, trend, wording
 from sage_results.report.failures import evidence_name, first_errors, replay_command
 from sage_results.report.frame import render
 from sage_results.report.lanes import Picture, picture
 
 FILE = "run.html"
-OF_SUITE = "Parent suite "
+SUITE_FAILURE_PREFIX = "Parent suite "
 """The prefix of Robot's message when the suite failed rather than the test itself."""
 
 
@@ -104,7 +104,7 @@ def page(run: Run, past: list[dict[str, Any]], results: Path, last_green: green.
         never_started=never_started,
         entries=entries,
         anchors=_anchors(entries),
-        wrong=_wrong(entries),
+        wrong=_problem_tests(entries),
         suites=_grouped(ran, lambda entry: entry.test.suite),
         skipped=_grouped(skipped, lambda entry: entry.attempts[-1].reason or "no reason was given"),
         tags=sorted({tag for test in run.tests for tag in test.tags}),
@@ -124,7 +124,7 @@ def headline(run: Run, last_green: green.Green | None = None) -> str:
     if set(ran) <= {Outcome.SKIPPED}:
         return "no test was run"
     counts = ", ".join(f"{run.count(outcome)} {outcome.value}" for outcome in ran)
-    gained = green.gained(run, last_green) if last_green else 0.0
+    gained = green.seconds_saved(run, last_green) if last_green else 0.0
     compared = f", {wording.clock(abs(gained))} {'faster' if gained > 0 else 'slower'} than the last green run"
     return f"{counts} in {wording.clock(run.seconds)}{compared * (abs(gained) >= 1)}"
 
@@ -137,12 +137,12 @@ def speeds(run: Run) -> list[Speed]:
     return [*_speed("Detected", detected), *_speed("Repaired", repaired)]
 
 
-def _speed(what: str, times: Sequence[tuple[float | None, float | None, Kept]]) -> list[Speed]:
+def _speed(what: str, times: Sequence[tuple[float | None, float | None, BudgetVerdict]]) -> list[Speed]:
     took = [seconds for seconds, _, _ in times if seconds is not None]
     limits = [limit for _, limit, _ in times if limit is not None]
     if not took:
         return []
-    late = sum(kept is Kept.NO for _, _, kept in times)
+    late = sum(kept is BudgetVerdict.NO for _, _, kept in times)
     return [Speed(what, median(took), max(took), (min(limits), max(limits)), late)]
 
 
@@ -153,14 +153,14 @@ def _anchors(entries: Sequence[Entry]) -> dict[int, str]:
     return {number: name for name, number in numbers.items()}
 
 
-def _wrong(entries: Sequence[Entry]) -> list[list[Entry]]:
+def _problem_tests(entries: Sequence[Entry]) -> list[list[Entry]]:
     """The unsuccessful and flaky tests, worst first. Tests failed by one suite setup or teardown are grouped."""
 
     def card(entry: Entry) -> str:
         reason = entry.attempts[-1].reason
-        return reason if reason.startswith(OF_SUITE) else str(entry.number)
+        return reason if reason.startswith(SUITE_FAILURE_PREFIX) else str(entry.number)
 
-    wrong = [entry for outcome in (*BAD, Outcome.FLAKY) for entry in entries if entry.test.outcome is outcome]
+    wrong = [entry for outcome in (*UNSUCCESSFUL, Outcome.FLAKY) for entry in entries if entry.test.outcome is outcome]
     return list(_grouped(wrong, card).values())
 
 

@@ -17,13 +17,13 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.formats import STAMP
-from sage_results.recording.rows import PLACE, failures
+from sage_results.recording.rows import ROW_PREFIX, failures
 from sage_results.recording.text import plain_lines
-from sage_results.recording.verdict import BAD, FLAKY, STATUS, Outcome, meaning_of, outcome_of, verdict_of
+from sage_results.recording.verdict import FLAKY, STATUS, UNSUCCESSFUL, Outcome, meaning_of, outcome_of, verdict_of
 from sage_results.report.markdown import escaped
 from sage_results.report.tracebacks import HEADER, last_exception
 
-CHARACTERS = 300
+MAX_LENGTH = 300
 FILE_AND_LINE = re.compile(r"(.+?\.robot):(\d+)")
 
 
@@ -56,7 +56,7 @@ class EndedTest:
         first, *more = failures(self.message)
         summary, *lines = plain_lines(first) if first else ["no message"]
         if exception := last_exception([summary, *lines]):
-            summary = f"{summary.replace(HEADER, '')[: CHARACTERS // 2].strip()} {exception}".strip()
+            summary = f"{summary.replace(HEADER, '')[: MAX_LENGTH // 2].strip()} {exception}".strip()
         elif summary.endswith(":") and lines:
             summary += f" {lines[0].strip()}"
         return f"{summary} (and {len(more)} more)" if more else summary
@@ -70,7 +70,7 @@ def ended_run(output: Path) -> Result:
         raise click.UsageError(f"{output} is not a result of a run: {str(error).splitlines()[0]}") from error
 
 
-def counted(tests: Sequence[EndedTest]) -> str:
+def outcome_counts(tests: Sequence[EndedTest]) -> str:
     """The number of tests by outcome: "12 passed, 1 failed"."""
     counts = Counter(test.outcome for test in tests)
     return ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
@@ -98,13 +98,17 @@ def as_json(tests: Sequence[EndedTest]) -> str:
 def as_markdown(tests: Sequence[EndedTest], title: str) -> str:
     """A heading with the verdict, the counts, and a table of what did not pass and what was flaky."""
     verdict = verdict_of(test.outcome for test in tests)
-    lines = [f"## {escaped(title)}: {verdict.value}", "", f"{meaning_for(tests).capitalize()}. {counted(tests)}."]
-    rows = [test for test in tests if test.outcome in BAD or test.flaky]
+    lines = [
+        f"## {escaped(title)}: {verdict.value}",
+        "",
+        f"{meaning_for(tests).capitalize()}. {outcome_counts(tests)}.",
+    ]
+    rows = [test for test in tests if test.outcome in UNSUCCESSFUL or test.flaky]
     if rows:
         lines += ["", "| test | outcome | seconds | why |", "|---|---|---|---|"]
         lines += [
             f"| {escaped(test.name)} | {'flaky' if test.flaky else test.outcome.value} | {test.seconds:.0f} "
-            f"| {escaped(test.reason[:CHARACTERS]) if test.outcome in BAD else 'passed at a later attempt'} |"
+            f"| {escaped(test.reason[:MAX_LENGTH]) if test.outcome in UNSUCCESSFUL else 'passed at a later attempt'} |"
             for test in rows
         ]
     return "\n".join([*lines, ""])
@@ -116,8 +120,8 @@ def as_annotations(tests: Sequence[EndedTest]) -> Iterator[str]:
     https://docs.github.com/actions/reference/workflow-commands-for-github-actions
     """
     for test in tests:
-        for failure in failures(test.message) if test.outcome in BAD else ():
-            row = re.match(PLACE, failure)
+        for failure in failures(test.message) if test.outcome in UNSUCCESSFUL else ():
+            row = re.match(ROW_PREFIX, failure)
             of_row = FILE_AND_LINE.match(row[0]) if row else None
             file, line = of_row.groups() if of_row else test.place.rpartition(":")[::2]
             properties = {"file": file, "line": line, "title": test.name}

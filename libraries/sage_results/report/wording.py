@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from sage_results.recording.figures import RUNNING, Figures, Kept, Times
+from sage_results.recording.figures import RUNNING, BudgetVerdict, Figures, Times
 from sage_results.recording.recording import UNSUPERVISED
 
 
@@ -61,7 +61,7 @@ def verdict(figures: Figures) -> tuple[str, bool]:
     """Whether the test's limits were met, as a label and a boolean. The label is empty if there are no limits."""
     if figures.fault.ineffective:
         return "no effect", False
-    if Kept.NO in {figures.noticed_kept, figures.repaired_kept}:
+    if BudgetVerdict.NO in {figures.noticed_kept, figures.repaired_kept}:
         return "too late", False
     if figures.row_failed:
         return "failed", False

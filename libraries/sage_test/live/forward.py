@@ -20,7 +20,7 @@ class Forward(socketserver.ThreadingTCPServer):
 
     def __init__(self, port: int, connect: Callable[[], socket.socket]) -> None:
         self.connect = connect
-        super().__init__(("127.0.0.1", port), _Passage)
+        super().__init__(("127.0.0.1", port), _RelayHandler)
 
     @property
     def port(self) -> int:
@@ -30,7 +30,7 @@ class Forward(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, name="forward", daemon=True).start()
 
 
-class _Passage(socketserver.BaseRequestHandler):
+class _RelayHandler(socketserver.BaseRequestHandler):
     server: Forward
 
     def handle(self) -> None:
@@ -40,13 +40,13 @@ class _Passage(socketserver.BaseRequestHandler):
         except OSError:
             return
         with beyond:
-            back = threading.Thread(target=_pass_on, args=(beyond, self.request), daemon=True)
+            back = threading.Thread(target=_relay, args=(beyond, self.request), daemon=True)
             back.start()
-            _pass_on(self.request, beyond)
+            _relay(self.request, beyond)
             back.join()
 
 
-def _pass_on(source: socket.socket, target: socket.socket) -> None:
+def _relay(source: socket.socket, target: socket.socket) -> None:
     """Copy until the source ends or either breaks, then close the target's input."""
     with suppress(OSError):
         while chunk := source.recv(CHUNK):

@@ -36,9 +36,9 @@ FAULT = {
     "heal": "is being healed",
     "ineffective": "has no effect",
 }
-GONE = "The lab was taken down. Its last known state is shown below."
-LOOK_SECONDS = 2.0
-MOST_EVENTS = 40
+LAB_GONE_MESSAGE = "The lab was taken down. Its last known state is shown below."
+POLL_SECONDS = 2.0
+MAX_EVENTS = 40
 
 
 class Watcher:
@@ -52,7 +52,7 @@ class Watcher:
         self._problem = "the nodes have not been polled yet"
         self._last: dict[str, Any] = {}
         self._ended = threading.Event()
-        self._thread = threading.Thread(target=self._keep_looking, name="watch", daemon=True)
+        self._thread = threading.Thread(target=self._poll_loop, name="watch", daemon=True)
 
     def start(self) -> None:
         self._thread.start()
@@ -70,7 +70,7 @@ class Watcher:
         if self._last and not directory.exists():
             return {
                 **self._last,
-                "problem": GONE,
+                "problem": LAB_GONE_MESSAGE,
                 "gone": True,
                 "faults": [],
                 "run": {**self._last["run"], "ended": True},
@@ -112,8 +112,7 @@ class Watcher:
     def _events(self) -> list[dict[str, str]]:
         """The newest events of the managers' journal and of the faults, newest first: time, node, text."""
         found = [
-            {"time": e["time"], "node": e.get("node", ""), "text": _sentence(e)}
-            for e in self._journal.last(MOST_EVENTS)
+            {"time": e["time"], "node": e.get("node", ""), "text": _sentence(e)} for e in self._journal.last(MAX_EVENTS)
         ]
         found += [
             {
@@ -121,17 +120,17 @@ class Watcher:
                 "node": ", ".join(e.details["targets"]),
                 "text": f"{e.details['kind']} {FAULT.get(e.name, e.name)}",
             }
-            for e in read_events(self._lab.directory / fault_events.FILE).events[-MOST_EVENTS:]
+            for e in read_events(self._lab.directory / fault_events.FILE).events[-MAX_EVENTS:]
         ]
-        return sorted(found, key=lambda event: event["time"], reverse=True)[:MOST_EVENTS]
+        return sorted(found, key=lambda event: event["time"], reverse=True)[:MAX_EVENTS]
 
-    def _keep_looking(self) -> None:
+    def _poll_loop(self) -> None:
         while True:
             try:
                 self._nodes, self._problem = [asdict(node) for node in self._lab.status()], ""
             except (LabError, OSError) as error:
                 self._problem = str(error)
-            if self._ended.wait(LOOK_SECONDS):
+            if self._ended.wait(POLL_SECONDS):
                 return
 
 

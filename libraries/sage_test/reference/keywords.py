@@ -17,7 +17,7 @@ from SageLibrary.library import SageLibrary
 
 ROOT = shipped()
 RESOURCES = ROOT / "resources"
-FIRST = (
+BASIC_KEYWORDS = (
     "Bring The Lab Up With A Running Cluster",
     "Bring The Lab Up Without A Supervisor",
     "Leave The Lab With A Timeline",

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from itertools import groupby
 
-from sage_test.reference.keywords import FIRST, SELF_TEST_GROUPS, Keyword, introductions, keywords
+from sage_test.reference.keywords import BASIC_KEYWORDS, SELF_TEST_GROUPS, Keyword, introductions, keywords
 from sage_test.reference.values import Value, values
 
 HEAD = """# Keyword reference
@@ -51,7 +51,7 @@ def page() -> str:
     by_name = {entry.name: entry for entry in keywords()}
     groups = {group: list(entries) for group, entries in groupby(by_name.values(), key=lambda entry: entry.group)}
     kinds = {title: list(entries) for title, entries in groupby(values(), key=_title)}
-    first = [[_link(name, by_name), _text(by_name[name].meaning, by_name)] for name in FIRST]
+    first = [[_link(name, by_name), _text(by_name[name].meaning, by_name)] for name in BASIC_KEYWORDS]
     parts = [HEAD, "## Start with these", _table(["keyword", "what it does"], first), CONVENTIONS, "## Contents"]
     general = [group for group in groups if group not in SELF_TEST_GROUPS]
     for label, titles in (("Keywords", general), ("Values", kinds), ("Testing sage-cluster itself", SELF_TEST_GROUPS)):

@@ -84,8 +84,8 @@ NODES = {
     "worker-1": "The first worker; the others are worker-2 and so on.",
     "new-worker": "The spare: up and reachable, but not in the cluster.",
 }
-_OF_CLUSTER = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
-_OF_MACHINE = {("cpu hog", "processes"): "this machine's CPU count"}
+_CLUSTER_DEFAULTS = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
+_MACHINE_DEFAULTS = {("cpu hog", "processes"): "this machine's CPU count"}
 """Defaults by fault and option that are described instead of shown, so that the page is the same on every machine."""
 
 
@@ -135,5 +135,7 @@ def values() -> list[Value]:
 
 def _option(kind: Kind, option: Option) -> str:
     """A sentence on a fault's option, with the default that applies in a suite."""
-    default = _OF_CLUSTER.get(option.of_cluster) or _OF_MACHINE.get((kind.name, option.name)) or option.default
+    default = (
+        _CLUSTER_DEFAULTS.get(option.of_cluster) or _MACHINE_DEFAULTS.get((kind.name, option.name)) or option.default
+    )
     return f" Option {option.name}: {option.meaning} (default: {default})."

@@ -15,18 +15,18 @@ from robot.api import ExecutionResult, ResultVisitor
 from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
 from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.recording.run import WHOLE
-from sage_results.recording.verdict import FLAKY, LEFT_OUT, Outcome, outcome_of, verdict_of
+from sage_results.recording.run import RUN_FILE
+from sage_results.recording.verdict import FLAKY, NOT_RUN_MESSAGE, Outcome, outcome_of, verdict_of
 from sage_results.report.merged import write_attempts
 from sage_results.report.page import FILE as PAGE
 from sage_test.running.robot_process import CONSOLE, WRONG_USAGE, run_robot
-from sage_test.running.rows import made
+from sage_test.running.rows import generation_options
 
 OUTPUT, LOG, REPORT = "output.xml", "log.html", "report.html"
 PARTS = "pabot_results"
 """The directory for the results of parallel suites."""
 EARLIER = ".earlier"
-OF_A_RUN = (OUTPUT, PAGE, WHOLE, PARTS)
+RUN_FILES = (OUTPUT, PAGE, RUN_FILE, PARTS)
 NUMBERED = re.compile(r"attempt-(\d+)")
 
 
@@ -50,14 +50,14 @@ class Attempt:
 
 
 @contextmanager
-def in_place_of_earlier(directory: Path) -> Iterator[Callable[[], None]]:
+def replacing_earlier_results(directory: Path) -> Iterator[Callable[[], None]]:
     """Move the files of an earlier run aside, which could be mistaken for this one's, and remove them at the end.
 
     Yields a function that puts them back, for when nothing was run.
     """
     aside = directory / EARLIER
     _remove(aside)
-    kept = [path for path in directory.glob("*") if path.name in OF_A_RUN or NUMBERED.fullmatch(path.name)]
+    kept = [path for path in directory.glob("*") if path.name in RUN_FILES or NUMBERED.fullmatch(path.name)]
     for path in kept:
         aside.mkdir(exist_ok=True)
         path.replace(aside / path.name)
@@ -78,7 +78,7 @@ def _remove(path: Path) -> None:
         path.unlink(missing_ok=True)
 
 
-def run_failed_again(directory: Path, options: Sequence[str], suites: Sequence[str], times: int) -> int:
+def rerun_failed(directory: Path, options: Sequence[str], suites: Sequence[str], times: int) -> int:
     """Rerun the tests that failed in ``directory`` until all pass, at most ``times`` times.
 
     Each attempt's files go into a subdirectory, starting with ``attempt-1``, and ``directory`` gets the merged result.
@@ -95,11 +95,13 @@ def run_failed_again(directory: Path, options: Sequence[str], suites: Sequence[s
         again = directory / f"attempt-{number + 1}"
         # Suites that ran in parallel were named by pabot, and tests are chosen by their full names.
         failed = ["--rerunfailed", str(directory / OUTPUT), "--name", earlier.name]
-        status = run_robot(["--outputdir", str(again), *CONSOLE, *options, *made(names), *failed, *suites])
+        status = run_robot(
+            ["--outputdir", str(again), *CONSOLE, *options, *generation_options(names), *failed, *suites]
+        )
         if not 0 <= status < WRONG_USAGE or not (again / OUTPUT).exists():  # negative: killed
             return status
         if number == 1:
-            _put_aside(directory)
+            _archive_attempt(directory)
         outputs = _numbered(directory)
         merge(outputs, directory)
         write_attempts(directory / OUTPUT, outputs)
@@ -121,7 +123,7 @@ def _numbered(directory: Path) -> list[Path]:
     return [path / OUTPUT for _, path in sorted(found.items()) if (path / OUTPUT).exists()]
 
 
-def _put_aside(directory: Path) -> None:
+def _archive_attempt(directory: Path) -> None:
     first = directory / "attempt-1"
     first.mkdir(exist_ok=True)
     for name in (LOG, REPORT, OUTPUT):
@@ -153,7 +155,7 @@ class _Judge(ResultVisitor):  # type: ignore[misc]  # it has no type hints
         *before, last = attempts
         summary = ", ".join(map(str, attempts))
         if last.outcome is Outcome.PASSED:
-            if not all(LEFT_OUT.match(one.message) for one in before):  # a test that never ran has not failed
+            if not all(NOT_RUN_MESSAGE.match(one.message) for one in before):  # a test that never ran has not failed
                 test.tags.add(FLAKY)
             test.message = "\n\n".join([summary, *(one.report for one in before)])
             return

@@ -54,7 +54,7 @@ class Defect:
         """The defect's shard, from 1. It depends only on the name, so adding or removing defects moves no other."""
         return zlib.crc32(self.name.encode()) % shards + 1
 
-    def put_into(self, managers: Path) -> None:
+    def apply_to(self, managers: Path) -> None:
         """Change a copy of the managers. Raises DefectsError unless the text occurs there exactly once."""
         path = managers / self.file
         text = path.read_text(encoding="utf-8")
@@ -83,12 +83,12 @@ def read_defects() -> list[Defect]:
 
 
 @contextmanager
-def defective(defect: Defect) -> Iterator[dict[str, str]]:
+def environment_with_defect(defect: Defect) -> Iterator[dict[str, str]]:
     """Yield environment variables that make a Python process and its children import the defective managers."""
     with tempfile.TemporaryDirectory(prefix="sage-defect-") as directory:
         copy = Path(directory) / MANAGERS.name
         shutil.copytree(MANAGERS, copy, ignore=shutil.ignore_patterns("*.pyc.*"))  # half-written, and soon renamed
-        defect.put_into(copy)
+        defect.apply_to(copy)
         paths = filter(None, [directory, os.environ.get("PYTHONPATH")])
         yield {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
 
@@ -98,7 +98,7 @@ def run(defect: Defect, lab: str, results: Path, *, whole_suite: bool = False) -
     suite, _, test = defect.caught_by.partition(" / ")
     selection = [] if whole_suite else ["--test", test]
     began = time.monotonic()
-    with defective(defect) as environ:
+    with environment_with_defect(defect) as environ:
         environ |= {"SAGE_LAB": lab}
         environ.pop("ROBOT_OPTIONS", None)
         argv = [sys.executable, "-m", "robot", "--outputdir", str(results), "--console", "none", *selection]

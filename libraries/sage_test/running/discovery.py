@@ -88,7 +88,7 @@ def _root_of(script: Path, arguments: Sequence[str]) -> Path:
     """The working directory: the current one if it has the script's inputs, else the project or import root."""
     here = Path.cwd().resolve()
     places = [place for place in script.parents if place.is_relative_to(here)]
-    projects = [place for place in places if any(_is_of_application(place / name) for name in DEPENDENCY_FILES)]
+    projects = [place for place in places if any(_belongs_to_application(place / name) for name in DEPENDENCY_FILES)]
     if places and _names_input(here, script, arguments):
         return here
     imports_from_here = places and len(_scripts(here, [script])) > 1
@@ -131,12 +131,12 @@ def _scripts(root: Path, entries: Sequence[Path]) -> list[Script]:
 def _dependency_file(root: Path, entries: Sequence[Path]) -> list[str]:
     places = [place for entry in entries[:1] for place in entry.parents if place.is_relative_to(root)] or [root]
     for path in (place / name for place in places for name in DEPENDENCY_FILES):
-        if _is_of_application(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
+        if _belongs_to_application(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
             return [os.path.relpath(path)]
     return []
 
 
-def _is_of_application(path: Path) -> bool:
+def _belongs_to_application(path: Path) -> bool:
     """Whether a dependency file exists, and is not this tool's own or that of a project which only holds suites."""
     return path.is_file() and not (
         DISTRIBUTION.encode() in path.read_bytes() and (path.parent / "resources/applications").is_dir()

@@ -18,8 +18,8 @@ from sage_results.recording.run import FILE
 from sage_results.recording.verdict import Outcome
 
 SHIPPED = Path(__file__).with_name("measured-seconds.json")
-BY_TAG = {"quick": 5.0, "slow": 600.0}
-USUAL = 40.0
+SECONDS_BY_TAG = {"quick": 5.0, "slow": 600.0}
+DEFAULT_SECONDS = 40.0
 Durations = dict[tuple[str, str], float]
 """Seconds by the last part of the suite's name, and the test's name."""
 
@@ -56,13 +56,17 @@ def expected(durations: Durations, test: TestCase) -> Expected:
     key = (test.parent.full_name.rpartition(".")[2] if test.parent else "", test.name)
     if key in durations:
         return Expected(durations[key], known=True)
-    if key in (elsewhere := measured_elsewhere()):
+    if key in (elsewhere := shipped_durations()):
         return Expected(elsewhere[key], known=False)
-    return Expected(next((BY_TAG[tag] for tag in BY_TAG if tag in test.tags), USUAL), known=False, measured=False)
+    return Expected(
+        next((SECONDS_BY_TAG[tag] for tag in SECONDS_BY_TAG if tag in test.tags), DEFAULT_SECONDS),
+        known=False,
+        measured=False,
+    )
 
 
 @cache
-def measured_elsewhere() -> Durations:
+def shipped_durations() -> Durations:
     shipped = json.loads(SHIPPED.read_text(encoding="utf-8"))
     return {(suite, test): seconds for suite, tests in shipped.items() for test, seconds in tests.items()}
 
@@ -70,12 +74,12 @@ def measured_elsewhere() -> Durations:
 def ship(durations: Durations) -> None:
     """Merge the durations into the shipped file, keeping those of other tests."""
     suites: dict[str, dict[str, float]] = {}
-    for (suite, test), seconds in sorted({**measured_elsewhere(), **durations}.items()):
+    for (suite, test), seconds in sorted({**shipped_durations(), **durations}.items()):
         suites.setdefault(suite, {})[test] = round(seconds)
     SHIPPED.write_text(json.dumps(suites, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
 
 
-def so_many_tests(count: int) -> str:
+def format_test_count(count: int) -> str:
     return f"{count} test{'s' * (count != 1)}"
 
 

@@ -17,9 +17,9 @@ from sage_results.report.green import Green
 from sage_results.report.summary import EndedTest
 from sage_test.running.robot_process import WRONG_USAGE, run_robot
 from sage_test.running.run import ended_tests
-from sage_test.running.side_by_side import RAY, again_and_again
+from sage_test.running.side_by_side import RAY, repeat_options
 
-AS_IT_IS = "as it is"
+UNCHANGED = "as it is"
 MANAGERS = "libraries/sage_cluster"
 
 
@@ -55,7 +55,7 @@ def investigate(test: EndedTest, green: Green, times: int, root: Path, results: 
 
 def blame(found: Mapping[str, Tries]) -> str:
     """A sentence that names the change that consistently made the test pass, if any."""
-    now = found[AS_IT_IS]
+    now = found[UNCHANGED]
     if now.failed < now.of:
         return f"intermittent, or this machine was busy at the time: it {now}"
     cured = [name for name, tries in found.items() if tries.of and not tries.failed]
@@ -65,7 +65,7 @@ def blame(found: Mapping[str, Tries]) -> str:
 
 
 def _changes(green: Green, root: Path, directory: Path) -> Iterator[Change]:
-    yield Change(AS_IT_IS, root)
+    yield Change(UNCHANGED, root)
     commit = green.get("commit", "").removesuffix("-dirty")
     if commit:
         old = directory / "project"
@@ -86,7 +86,7 @@ def _try(test: EndedTest, change: Change, times: int, results: Path) -> Tries:
     suite, name = change.root / test.place.rpartition(":")[0], test.name.rpartition(".")[2]
     if not suite.exists():
         return Tries(0, 0)
-    argv = ["--outputdir", str(results.absolute()), "--console", "none", *again_and_again(name, times), str(suite)]
+    argv = ["--outputdir", str(results.absolute()), "--console", "none", *repeat_options(name, times), str(suite)]
     if run_robot(argv, {**os.environ, **change.environ}) >= WRONG_USAGE:
         return Tries(0, 0)
     ended = [one for one in ended_tests(results) if one.outcome in {Outcome.PASSED, Outcome.FAILED}]

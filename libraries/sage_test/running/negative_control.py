@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from sage_results.report.summary import EndedTest
-from sage_test.running.defects import Defect, defective
+from sage_test.running.defects import Defect, environment_with_defect
 from sage_test.running.robot_process import CONSOLE, run_robot
 from sage_test.running.run import ended_tests
 from SageLibrary.listeners.idle_at_when import IDLE, IdleAtWhen
@@ -24,6 +24,6 @@ IDLE_OPERATIONS = Defect(
 def run_idle(suites: Sequence[str], directory: Path) -> list[EndedTest]:
     """Run suites while all operations at `When` do nothing; the result is in ``directory``. Returns how tests ended."""
     listener = f"{IdleAtWhen.__module__}.{IdleAtWhen.__name__}"
-    with defective(IDLE_OPERATIONS) as environ:
+    with environment_with_defect(IDLE_OPERATIONS) as environ:
         run_robot([*CONSOLE, "--listener", listener, "--outputdir", str(directory), *suites], environ)
     return ended_tests(directory)

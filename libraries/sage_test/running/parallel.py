@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from sage_lab import default_name, sweep
-from sage_results.report.merged import write_side_by_side
+from sage_results.report.merged import write_parallel_runs
 from sage_test.running.attempts import OUTPUT, PARTS
 from sage_test.running.robot_process import run_robot
 from SageLibrary import keep_lab
@@ -35,7 +35,7 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
     try:
         status = run_robot(argv, {**os.environ, LABS: prefix}, program="pabot.pabot")
         if (directory / OUTPUT).exists():
-            write_side_by_side(directory / OUTPUT, (directory / PARTS).glob("*/"))
+            write_parallel_runs(directory / OUTPUT, (directory / PARTS).glob("*/"))
         return status
     finally:
         NAMES.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change

@@ -14,7 +14,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_lab.faults import FaultKind
-from sage_test.running.durations import Durations, Expected, clock, expected, so_many_tests
+from sage_test.running.durations import Durations, Expected, clock, expected, format_test_count
 from sage_test.running.rows import Rows
 from SageLibrary.arguments.faults import ROLLING_RESTART
 from SageLibrary.arguments.node_name import is_node
@@ -66,7 +66,7 @@ def plan(
     return [_planned(test, listener, durations) for test in done.suite.all_tests]
 
 
-def typing_mistakes(paths: Sequence[str | Path]) -> list[str]:
+def find_typos(paths: Sequence[str | Path]) -> list[str]:
     """A line for each wrong encoding or look-alike character that keeps Robot from reading the suites as meant."""
     return [f"{place(file, line)}: {cause}" for file, line, cause in mistakes_in(map(Path, paths))]
 
@@ -106,12 +106,12 @@ class _TestArguments:
             values += map(str, value) if isinstance(value, list) else [str(value)]
         self.arguments[self._test] += values
         works = [work for word in values for work in map(plain, word.split(",")) if work in workloads()]
-        faults = [fault for cell in values for fault in map(_plain, cell.split(AND)) if fault in FAULTS]
+        faults = [fault for cell in values for fault in map(_normalize, cell.split(AND)) if fault in FAULTS]
         self.met[self._test] += [(fault, work) for fault in faults for work in works]
 
 
 def _planned(test: result.TestCase, listener: _TestArguments, durations: Durations) -> PlannedTest:
-    values = dict.fromkeys(_plain(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND))
+    values = dict.fromkeys(_normalize(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND))
     suite = test.parent.full_name if test.parent else ""
     return PlannedTest(
         suite,
@@ -125,7 +125,7 @@ def _planned(test: result.TestCase, listener: _TestArguments, durations: Duratio
     )
 
 
-def _plain(word: str) -> str:
+def _normalize(word: str) -> str:
     """Normalise case and spaces, but keep hyphens, which fault and target names may contain."""
     return " ".join(word.lower().split())
 
@@ -149,7 +149,9 @@ def as_text(planned: Sequence[PlannedTest]) -> str:
     guessed = sum(1 for test in planned if not test.expected.known)
     more = f"; {guessed} never ran here, their times (~) are a guess" if guessed else ""
     lines += _matrix(planned)
-    return "\n".join([*lines, "", f"{so_many_tests(len(planned))}, {_time(seconds, known=not guessed)} minutes{more}"])
+    return "\n".join(
+        [*lines, "", f"{format_test_count(len(planned))}, {_time(seconds, known=not guessed)} minutes{more}"]
+    )
 
 
 def _matrix(planned: Sequence[PlannedTest]) -> list[str]:

@@ -20,14 +20,14 @@ from robot.output import Message  # type: ignore[import-untyped]  # it has no ty
 from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.report.colours import colour_of
-from sage_test.running.durations import clock, earlier_durations, expected, recordings, so_many_tests
+from sage_test.running.durations import clock, earlier_durations, expected, format_test_count, recordings
 
 if TYPE_CHECKING:
     from SageLibrary.library import SageLibrary
     from SageLibrary.observers.timeline import Timeline
 
 REFRESHES_PER_SECOND = 2
-MOST_LINES = 12
+MAX_LINES = 12
 MANY, SLOWEST = 10, 5
 """A run of more than MANY tests ends with a list of its SLOWEST longest tests."""
 STYLES = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
@@ -57,8 +57,8 @@ class Remaining:
     def announced(self) -> str:
         """The number of tests and their duration, estimated from earlier runs."""
         if not self._measured:
-            return f"{so_many_tests(self._tests)}; no time estimate until they have run here once"
-        return f"{so_many_tests(self._tests)}, about {clock(sum(self._seconds.values()))} minutes{self._doubt}"
+            return f"{format_test_count(self._tests)}; no time estimate until they have run here once"
+        return f"{format_test_count(self._tests)}, about {clock(sum(self._seconds.values()))} minutes{self._doubt}"
 
     @property
     def elapsed(self) -> str:
@@ -111,7 +111,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                 self._print(Text(self._remaining.announced, style="dim"))
             if self._out.is_terminal and not self._out.is_dumb_terminal:
                 self._live = Live(
-                    get_renderable=self._living_lines,
+                    get_renderable=self._live_display,
                     console=self._out,
                     refresh_per_second=REFRESHES_PER_SECOND,
                     transient=True,
@@ -138,8 +138,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         self._print(line)
         if result.status != "PASS":
             lines = result.message.strip().splitlines()
-            more = [f"... {len(lines) - MOST_LINES} lines more in the log"] if len(lines) > MOST_LINES else []
-            self._print(Text("\n".join(f"               {line}" for line in [*lines[:MOST_LINES], *more])))
+            more = [f"... {len(lines) - MAX_LINES} lines more in the log"] if len(lines) > MAX_LINES else []
+            self._print(Text("\n".join(f"               {line}" for line in [*lines[:MAX_LINES], *more])))
 
     def start_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
         """Show the test's top-level steps, with their arguments, in the live lines."""
@@ -182,7 +182,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         if self._out.file:
             self._out.file.flush()
 
-    def _living_lines(self) -> RenderableType:
+    def _live_display(self) -> RenderableType:
         lines = [Text(self._remaining.summary(), no_wrap=True, overflow="ellipsis")]
         if self._row:
             taken = f"{self._test}  {int(time.monotonic() - self._test_began)} s  " if self._test else ""

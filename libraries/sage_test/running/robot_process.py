@@ -33,7 +33,7 @@ def run_robot(
     command = [sys.executable, "-m", program, *arguments]
     with subprocess.Popen(command, env=environ, process_group=0, stdin=subprocess.PIPE if typed else None) as process:
         if process.stdin:
-            threading.Thread(target=_pass_on, args=(process.stdin,), daemon=True).start()
+            threading.Thread(target=_forward_input, args=(process.stdin,), daemon=True).start()
         interrupted = False
 
         def forward(number: int, _: FrameType | None) -> None:
@@ -50,7 +50,7 @@ def run_robot(
                 signal.signal(number, handler)
 
 
-def _pass_on(target: IO[bytes]) -> None:
+def _forward_input(target: IO[bytes]) -> None:
     with suppress(BrokenPipeError, ValueError):  # it has ended
         while typed := os.read(sys.stdin.fileno(), 4096):
             target.write(typed)

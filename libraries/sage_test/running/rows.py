@@ -50,7 +50,7 @@ class Repeated(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
         ]
 
 
-def made(names: Sequence[str], times: int = 1) -> list[str]:
+def generation_options(names: Sequence[str], times: int = 1) -> list[str]:
     """Robot's options for single rows and repeated tests."""
     modifiers = []
     if rows := dict.fromkeys(name.partition(TIME)[0] for name in names if ": " in name):

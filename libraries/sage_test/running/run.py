@@ -12,7 +12,7 @@ import click
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.report.summary import EndedTest, ended_run
-from sage_test.running.attempts import OUTPUT, in_place_of_earlier
+from sage_test.running.attempts import OUTPUT, replacing_earlier_results
 from sage_test.running.parallel import run_parallel
 from sage_test.running.robot_process import CONSOLE, WRONG_USAGE, run_robot
 from SageLibrary.keep_lab import PAUSE
@@ -24,7 +24,7 @@ def run(directory: Path, options: Sequence[str], suites: Sequence[str], processe
     The results of an earlier run in the directory are removed.
     """
     options = [*CONSOLE, *_name(suites), *options]
-    with in_place_of_earlier(directory) as put_back:
+    with replacing_earlier_results(directory) as put_back:
         if processes > 1:
             status = run_parallel(directory, options, suites, processes)
         else:

@@ -11,8 +11,8 @@ import click
 from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.report.merged import write_side_by_side
-from sage_test.running.attempts import OUTPUT, in_place_of_earlier, merge
+from sage_results.report.merged import write_parallel_runs
+from sage_test.running.attempts import OUTPUT, merge, replacing_earlier_results
 from sage_test.running.durations import expected
 from sage_test.running.run import output_of
 
@@ -70,7 +70,7 @@ def merge_shards(parts: Sequence[Path], directory: Path) -> None:
     outputs = [output_of(part) for part in parts]
     if directory.resolve() in {part.resolve() for part in parts}:  # its files would be moved aside, and be lost
         raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
-    with in_place_of_earlier(directory):
+    with replacing_earlier_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
         merge(outputs, directory)
-    write_side_by_side(directory / OUTPUT, parts)
+    write_parallel_runs(directory / OUTPUT, parts)

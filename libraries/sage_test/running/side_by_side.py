@@ -16,7 +16,7 @@ from packaging.version import Version
 from sage_results.recording.verdict import Outcome
 from sage_results.report.summary import EndedTest
 from sage_test.running.robot_process import INTERRUPTED
-from sage_test.running.rows import TIME, made
+from sage_test.running.rows import TIME, generation_options
 from sage_test.running.run import ended_tests, robot_options, run
 
 VARIABLE = "RAY_ENVIRONMENT"
@@ -39,13 +39,13 @@ def run_with_managers(name: str, outputdir: Path, suites: Sequence[str]) -> Path
 
 def run_with_setting(setting: str, test: str, suite: str, times: int, outputdir: Path) -> list[EndedTest]:
     """Run a test repeatedly with a variable in the environment of Ray on all nodes, given as ``NAME=value``."""
-    options = [*again_and_again(test, times), *robot_options(variable=[f"{VARIABLE}:{setting}"])]
+    options = [*repeat_options(test, times), *robot_options(variable=[f"{VARIABLE}:{setting}"])]
     return ended_tests(_run(outputdir / setting, options, [suite]))
 
 
-def again_and_again(test: str, times: int) -> list[str]:
+def repeat_options(test: str, times: int) -> list[str]:
     """Robot's options to repeat one test or table row ``times`` times."""
-    return [*made([test], times), *robot_options(test=[test, f"{test}{TIME}*"])]
+    return [*generation_options([test], times), *robot_options(test=[test, f"{test}{TIME}*"])]
 
 
 def _run(directory: Path, options: Sequence[str], suites: Sequence[str]) -> Path:
@@ -59,7 +59,7 @@ def first_bad(good: str, bad: str, test: str, suite: str, tries: int, outputdir:
 
     Raises click.ClickException unless it passes on ``good`` and fails on ``bad``.
     """
-    options = again_and_again(test, tries)
+    options = repeat_options(test, tries)
 
     def fails(release: str) -> bool:
         ended = ended_tests(run_on_ray(release, outputdir, [suite], options))

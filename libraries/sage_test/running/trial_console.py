@@ -10,7 +10,7 @@ from robot import result, running
 
 from sage_results.recording.findings import ADVICE, SETUP_FAILED, Finding
 from sage_results.recording.progress import STEP
-from sage_results.recording.verdict import LEFT_OUT, outcome_of
+from sage_results.recording.verdict import NOT_RUN_MESSAGE, outcome_of
 from sage_test.running.progress import STYLES, Progress
 
 HEARTBEAT_SECONDS = 10.0
@@ -44,7 +44,7 @@ class TrialProgress(Progress):
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         self._test, self._step = "", "cleaning up"
         self._remaining.end(failed=result.failed)
-        if not result.message.startswith(SETUP_FAILED) and not LEFT_OUT.match(result.message):
+        if not result.message.startswith(SETUP_FAILED) and not NOT_RUN_MESSAGE.match(result.message):
             outcome = outcome_of(result.status, result.message)
             self._print(Text.assemble(f"{data.name}: ", (outcome.value, STYLES.get(result.status, ""))))
 

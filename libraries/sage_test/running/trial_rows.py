@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 from robot import running
 
 from sage_cli.data import shipped
-from SageLibrary.application.search_space import OF_DEPENDENCIES, fixed_target, is_instant
+from SageLibrary.application.search_space import DEPENDENCY_FAULTS, fixed_target, is_instant
 from SageLibrary.arguments.cell import escaped
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.target import DEPENDENCY, EACH_COMPONENT, Target
 
 SERVICE_PROMISES = ("answer at least 95 %", "stall at most 5 s")
-DEPENDENCY_FAULTS = ("dependency killed", "power cut", "frozen", "isolated")
+DEFAULT_DEPENDENCY_FAULTS = ("dependency killed", "power cut", "frozen", "isolated")
 LASTING = "5 s"
 
 
@@ -50,7 +50,7 @@ def rows_for(
     servers = [f"{DEPENDENCY} {name.lower()}" for name in dependencies]
     rows: list[TrialRow] = []
     for fault in dict.fromkeys(map(Faults.parse, faults)):
-        targets = [Target.parse(target)] if target else servers if fault in OF_DEPENDENCIES else [""]
+        targets = [Target.parse(target)] if target else servers if fault in DEPENDENCY_FAULTS else [""]
         if not targets or any(f"{DEPENDENCY} {name}" not in servers for name in Target(targets[0]).dependencies):
             raise ValueError(f"'{fault}' targets a dependency that is not started; name it with --dependency")
         chosen = (defaults[fault] if fault in defaults and not one else _row(fault, one) for one in targets)
@@ -58,7 +58,7 @@ def rows_for(
     if not faults:
         if target:
             raise ValueError("--target applies to the faults of --fault; name at least one")
-        rows = [*defaults.values(), *(_row(fault, server) for server in servers for fault in DEPENDENCY_FAULTS)]
+        rows = [*defaults.values(), *(_row(fault, server) for server in servers for fault in DEFAULT_DEPENDENCY_FAULTS)]
         rows += [TrialRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgrade)] * bool(upgrade)
     return [replace(row, lasting=lasting or row.lasting) for row in rows]
 

@@ -14,7 +14,7 @@ from robot.api import ExecutionResult
 from robot.result import Result
 
 from sage_lab import sweep
-from sage_test.running.defects import Defect, defective
+from sage_test.running.defects import Defect, environment_with_defect
 
 ROOT = Path(__file__).parents[3]
 LAB = "t-acceptance"
@@ -37,7 +37,7 @@ def run_robot(kept_lab: str, tmp_path: Path) -> RunRobot:
     def run(*arguments: str, defect: Defect | None = None) -> Result:
         command = [sys.executable, "-m", "robot", "--outputdir", str(tmp_path), "--console", "none"]
         command += ["--variable", f"CONFIGURATION:{CONFIGURATION}", *arguments]
-        with defective(defect) if defect else nullcontext(dict(os.environ)) as environ:
+        with environment_with_defect(defect) if defect else nullcontext(dict(os.environ)) as environ:
             environ |= {"SAGE_LAB": kept_lab, "KEEP_LAB": "yes"}
             environ.pop("ROBOT_OPTIONS", None)
             subprocess.run(command, cwd=ROOT, env=environ, timeout=RUN_SECONDS, check=False)

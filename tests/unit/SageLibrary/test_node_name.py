@@ -14,9 +14,9 @@ from SageLibrary.arguments.times import read_time
 
 @pytest.fixture
 def fresh() -> Iterator[None]:
-    node_name._others.cache_clear()
+    node_name._custom_names.cache_clear()
     yield
-    node_name._others.cache_clear()
+    node_name._custom_names.cache_clear()
 
 
 @pytest.mark.parametrize("name", ["head", "worker-1", "worker-12", "new-worker", "new-worker-3"])
@@ -55,7 +55,7 @@ def test_machines_of_the_inventory_are_nodes(tmp_path: Path, monkeypatch: pytest
     inventory.write_text("user: sage\nkey: k\nmachines:\n- {name: head, role: head}\n- {name: rack7}\n")
     with pytest.raises(ValueError, match=r"unknown node 'rack7'"):
         NodeName.parse("rack7")
-    node_name._others.cache_clear()
+    node_name._custom_names.cache_clear()
     monkeypatch.setenv("SAGE_LAB_INVENTORY", str(inventory))
     assert NodeName.parse("rack7") == "rack7"
 

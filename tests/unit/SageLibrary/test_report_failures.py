@@ -276,9 +276,9 @@ def test_lines_that_were_not_there_when_the_test_last_passed_are_marked(tmp_path
 
     green_run = told("node 4f3a21bc0d began in /tmp/ray/a b with 2 CPUs", "all is well")
     now = told("node 99ffee1234 began in /tmp/ray/a-b_c.d with 4 CPUs", "no room")
-    assert baseline.compared(tmp_path, "It's Bad", now) == now, "nothing is new where it never passed"
+    assert baseline.mark_new_messages(tmp_path, "It's Bad", now) == now, "nothing is new where it never passed"
     baseline.keep(tmp_path / "attempt-2", "It's Bad", green_run)
-    compared = baseline.compared(tmp_path / "pabot_results" / "0", "It's Bad", now)
+    compared = baseline.mark_new_messages(tmp_path / "pabot_results" / "0", "It's Bad", now)
     assert [one.new for one in compared] == [False, True]
     failures.write_evidence(tmp_path, "It's Bad", compared)
     said = Page((tmp_path / "index.html").read_text()).text

@@ -21,10 +21,10 @@ from sage_lab.errors import NodeNotReadyError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
 from sage_lab.machine import kernel
 from sage_results.recording import history
-from sage_results.recording.rows import called, named
+from sage_results.recording.rows import row_label, with_row_labels
 from sage_results.recording.verdict import (
-    BAD,
     STATUS,
+    UNSUCCESSFUL,
     InconclusiveError,
     InfraError,
     Outcome,
@@ -266,7 +266,7 @@ def test_every_verdict_of_a_run_follows_from_what_its_keywords_raised(
         assert {test.name: outcome_of(test.status, test.message) for test in tests} == OUTCOMES
         tags = {test.name: set(test.tags) for test in tests}
         assert tags == {
-            name: {f"verdict-{outcome}"} if outcome in BAD[1:] else set() for name, outcome in OUTCOMES.items()
+            name: {f"verdict-{outcome}"} if outcome in UNSUCCESSFUL[1:] else set() for name, outcome in OUTCOMES.items()
         }
     recorded = json.loads((tmp_path / "recordings.json").read_text())["results"]
     assert {test["name"]: test["outcome"] for test in recorded} == OUTCOMES
@@ -284,12 +284,12 @@ def test_every_verdict_of_a_run_follows_from_what_its_keywords_raised(
 
 
 def test_a_row_is_called_by_its_place_and_words_in_one_line() -> None:
-    assert called("robot/failure.robot", 37, ("raylet killed", "worker-2", "noticed=1 ms")) == (
+    assert row_label("robot/failure.robot", 37, ("raylet killed", "worker-2", "noticed=1 ms")) == (
         "robot/failure.robot:37 raylet killed, worker-2, noticed=1 ms"
     )
-    assert called("a.robot", 3, ()) == "a.robot:3"
-    assert called("a.robot", 3, ("it said: no", "two\n lines")) == "a.robot:3 it said:no, two lines"
-    assert len(called("a.robot", 3, ("word",) * 99)) < 140
+    assert row_label("a.robot", 3, ()) == "a.robot:3"
+    assert row_label("a.robot", 3, ("it said: no", "two\n lines")) == "a.robot:3 it said:no, two lines"
+    assert len(row_label("a.robot", 3, ("word",) * 99)) < 140
 
 
 @pytest.mark.parametrize(
@@ -302,9 +302,9 @@ def test_a_row_is_called_by_its_place_and_words_in_one_line() -> None:
     ],
 )
 def test_only_what_a_row_said_gets_its_name(message: str, expected: str) -> None:
-    assert named(message, [("row 1", "it was late")]) == expected
+    assert with_row_labels(message, [("row 1", "it was late")]) == expected
 
 
 def test_a_row_with_two_failures_names_itself_before_each() -> None:
     several = "Several failures occurred:\n\n1) one\n\n2) two"
-    assert named(several, [("row", several)]) == "Several failures occurred:\n\n1) row: one\n\n2) row: two"
+    assert with_row_labels(several, [("row", several)]) == "Several failures occurred:\n\n1) row: one\n\n2) row: two"

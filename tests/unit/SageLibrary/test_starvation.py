@@ -8,7 +8,7 @@ import pytest
 
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import ApplicationError, InfraError, Outcome, WrongResultError, meaning_of
-from SageLibrary.blame import excused
+from SageLibrary.blame import blame_cpu_shortage
 from SageLibrary.observers.host_stall import StallMonitor
 
 LATE = [
@@ -28,13 +28,13 @@ WRONG = [
 @pytest.mark.parametrize("message", LATE)
 def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
     error = AssertionError(message)
-    assert isinstance(excused(error, lost=50, seconds=60), InfraError)
-    assert excused(error, lost=2.5, seconds=60) is error
+    assert isinstance(blame_cpu_shortage(error, lost=50, seconds=60), InfraError)
+    assert blame_cpu_shortage(error, lost=2.5, seconds=60) is error
 
 
 @pytest.mark.parametrize("error", WRONG)
 def test_starvation_excuses_no_wrong_result(error):
-    assert excused(error, lost=59, seconds=60) is error
+    assert blame_cpu_shortage(error, lost=59, seconds=60) is error
 
 
 def test_only_starvation_since_the_moment_counts():

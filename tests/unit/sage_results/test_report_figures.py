@@ -12,7 +12,7 @@ from benchmarks.reliability_tables import BUDGETS
 
 from sage_lab.faults import catalogue
 from sage_results.recording.events import read_events
-from sage_results.recording.figures import Figures, Kept, Times, measure
+from sage_results.recording.figures import BudgetVerdict, Figures, Times, measure
 from sage_results.recording.recording import Fault, Limits, Observation, Recording, collect
 from sage_results.report import wording
 
@@ -66,7 +66,7 @@ def test_the_three_times_count_from_the_injection(tmp_path: Path) -> None:
     ]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(0.2, 30)))
     assert (figures.noticed, figures.decided, figures.repaired) == (0.15, 0.25, 4.5)
-    assert (figures.noticed_kept, figures.repaired_kept) == (Kept.YES, Kept.YES)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.YES, BudgetVerdict.YES)
     assert figures.watched == 100
 
 
@@ -100,14 +100,14 @@ def test_a_target_that_stays_lost_is_not_repaired(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(101, "w1", "lost"), observed(101, "w2", "lost"), event(105, "repaired", node="w1")]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1", "w2"), Limits(0.2, 30, failed=True)))
     assert figures.repaired is None
-    assert (figures.noticed_kept, figures.repaired_kept) == (Kept.NO, Kept.NO)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.NO, BudgetVerdict.NO)
 
 
 def test_what_was_seen_before_the_fault_or_on_other_nodes_does_not_count(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(98, "w1", "lost"), observed(99, "w1", "running"), observed(101, "w2", "lost")]
     figures = only(recorded(tmp_path, journal, fault(100, "isolated", "w1"), Limits(5, 30, failed=True)))
     assert figures.noticed is None
-    assert figures.noticed_kept is Kept.NO
+    assert figures.noticed_kept is BudgetVerdict.NO
 
 
 def test_a_node_that_was_lost_already_cannot_be_noticed(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ def test_a_node_that_was_lost_already_cannot_be_noticed(tmp_path: Path) -> None:
 def test_a_fault_whose_row_has_no_limit_is_never_late(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(109, "w1", "lost"), event(199, "repaired", node="w1")]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1")))
-    assert (figures.noticed_kept, figures.repaired_kept) == (Kept.NO_BUDGET, Kept.NO_BUDGET)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.NO_BUDGET, BudgetVerdict.NO_BUDGET)
     assert wording.verdict(figures) == ("", True)
 
 
@@ -128,7 +128,7 @@ def test_the_limits_are_those_of_the_row(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(100.1, "w1", "lost"), event(104, "repaired", node="w1")]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(0.001, 45, failed=True)))
     assert (figures.to_dict()["noticed_budget"], figures.to_dict()["repaired_budget"]) == (0.001, 45)
-    assert (figures.noticed_kept, figures.repaired_kept) == (Kept.NO, Kept.YES)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.NO, BudgetVerdict.YES)
     assert wording.verdict(figures) == ("too late", False)
 
 
@@ -139,7 +139,7 @@ def test_repaired_counts_from_the_end_of_the_fault(tmp_path: Path) -> None:
     kept = [
         only(recorded(tmp_path, journal, faults, Limits(5, limit, failed=True))).repaired_kept for limit in (19.9, 20)
     ]
-    assert kept == [Kept.NO, Kept.YES]
+    assert kept == [BudgetVerdict.NO, BudgetVerdict.YES]
 
 
 def test_a_row_that_failed_though_it_kept_its_times_has_failed(tmp_path: Path) -> None:
@@ -150,7 +150,7 @@ def test_a_row_that_failed_though_it_kept_its_times_has_failed(tmp_path: Path) -
 
 def test_a_supervisor_that_died_silently_is_late(tmp_path: Path) -> None:
     figures = only(recorded(tmp_path, RUNNING, fault(100, "raylet killed", "w1"), Limits(0.2, 30, failed=True)))
-    assert figures.noticed_kept is Kept.NO
+    assert figures.noticed_kept is BudgetVerdict.NO
 
 
 def test_the_next_fault_on_the_target_ends_what_belongs_to_the_first(tmp_path: Path) -> None:
@@ -184,23 +184,25 @@ def test_a_fault_without_effect_has_no_verdict(tmp_path: Path) -> None:
     faults = [fault(100, "isolated", "w1")[0], event(102, "ineffective", fault="f")]
     figures = only(recorded(tmp_path, RUNNING, faults))
     assert figures.fault.ineffective
-    assert (figures.noticed_kept, figures.to_dict()["took_effect"]) == (Kept.NO_BUDGET, False)
+    assert (figures.noticed_kept, figures.to_dict()["took_effect"]) == (BudgetVerdict.NO_BUDGET, False)
 
 
 @pytest.mark.parametrize(
     ("seconds", "budget", "watched", "kept"),
     [
-        (0.2, 0.2, 10, Kept.YES),
-        (0.21, 0.2, 10, Kept.NO),
-        (None, 5.0, 10, Kept.NO),
-        (None, 5.0, 4, Kept.OPEN),
+        (0.2, 0.2, 10, BudgetVerdict.YES),
+        (0.21, 0.2, 10, BudgetVerdict.NO),
+        (None, 5.0, 10, BudgetVerdict.NO),
+        (None, 5.0, 4, BudgetVerdict.OPEN),
     ],
 )
-def test_budgets_of_a_row_that_failed(seconds: float | None, budget: float, watched: float, kept: Kept) -> None:
+def test_budgets_of_a_row_that_failed(
+    seconds: float | None, budget: float, watched: float, kept: BudgetVerdict
+) -> None:
     fault = Fault("f", "frozen", ("w1",), 0.0, limits=Limits(budget, budget, failed=True))
     assert Figures(1, fault, watched, {"w1": Times(noticed=seconds)}).noticed_kept is kept
     unasked = replace(fault, limits=None)
-    assert Figures(1, unasked, watched, {"w1": Times(noticed=seconds)}).noticed_kept is Kept.NO_BUDGET
+    assert Figures(1, unasked, watched, {"w1": Times(noticed=seconds)}).noticed_kept is BudgetVerdict.NO_BUDGET
 
 
 def test_every_budget_is_for_a_fault_that_exists() -> None:

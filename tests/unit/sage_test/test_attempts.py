@@ -11,7 +11,7 @@ from robot.api import ExecutionResult
 from robot.result import TestCase as Test
 
 from sage_results.recording.verdict import Outcome, outcome_of
-from sage_test.running.attempts import merge, run_failed_again
+from sage_test.running.attempts import merge, rerun_failed
 
 
 def attempts(tmp_path: Path, steps: Sequence[str]) -> list[Path]:
@@ -66,5 +66,5 @@ def test_the_gravest_of_all_attempts_counts(tmp_path: Path, steps: list[str], ou
 
 def test_nothing_is_run_again_when_all_passed(tmp_path: Path) -> None:
     output = attempts(tmp_path, ["No Operation"])[0]
-    assert run_failed_again(output.parent, [], ["no-such-suite"], 3) == 0
+    assert rerun_failed(output.parent, [], ["no-such-suite"], 3) == 0
     assert not list(output.parent.glob("attempt-*"))

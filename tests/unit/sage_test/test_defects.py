@@ -15,7 +15,15 @@ from robot.api import TestSuite as Suite
 
 from sage_test.running import defects
 from sage_test.running.cli import main
-from sage_test.running.defects import MANAGERS, ROOT, Defect, DefectsError, defective, read_defects, try_all
+from sage_test.running.defects import (
+    MANAGERS,
+    ROOT,
+    Defect,
+    DefectsError,
+    environment_with_defect,
+    read_defects,
+    try_all,
+)
 from sage_test.running.negative_control import IDLE_OPERATIONS
 from tests.support.robot_runs import run_module
 
@@ -41,7 +49,7 @@ def test_each_changes_the_managers_and_leaves_python(tmp_path: Path) -> None:
         file.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(MANAGERS / defect.file, file)
         try:
-            defect.put_into(tmp_path)
+            defect.apply_to(tmp_path)
             compile(file.read_text(encoding="utf-8"), defect.file, "exec")
         except (DefectsError, SyntaxError) as error:
             problems.append(f"{defect.name}: {error}")
@@ -62,7 +70,7 @@ def test_a_process_has_the_managers_with_the_defect_and_this_one_has_not(monkeyp
     monkeypatch.setenv("PYTHONPATH", "/own")
     (defect,) = (one for one in DEFECTS if one.name == "port 0 is a port")
     program = "import sage_cluster.config.workers as w, sys; print(w.make_worker('a', 0), sys.path[2])"
-    with defective(defect) as environ:
+    with environment_with_defect(defect) as environ:
         done = subprocess.run([sys.executable, "-c", program], env=environ, capture_output=True, text=True, check=True)
     assert done.stdout == "a:0 /own\n"
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, check=False).returncode
@@ -72,7 +80,7 @@ def test_a_defect_whose_text_is_gone_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "model.py").write_text("one\none\n")
     for text in ("one", "two"):
         with pytest.raises(DefectsError, match=r"'a defect': model\.py has this text"):
-            Defect("a defect", "model.py", text, "", "", "").put_into(tmp_path)
+            Defect("a defect", "model.py", text, "", "", "").apply_to(tmp_path)
 
 
 def test_a_defect_of_the_configuration_is_caught_within_seconds(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_test.running.investigation import AS_IT_IS, Tries, blame
+from sage_test.running.investigation import UNCHANGED, Tries, blame
 
 SUITE = """*** Settings ***
 Library    SageLibrary
@@ -22,11 +22,11 @@ ALL, NONE = Tries(3, 3), Tries(0, 3)
 @pytest.mark.parametrize(
     ("found", "expected"),
     [
-        ({AS_IT_IS: Tries(1, 3), "Ray 1": NONE}, "intermittent"),
-        ({AS_IT_IS: NONE, "Ray 1": NONE}, "intermittent"),
-        ({AS_IT_IS: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
+        ({UNCHANGED: Tries(1, 3), "Ray 1": NONE}, "intermittent"),
+        ({UNCHANGED: NONE, "Ray 1": NONE}, "intermittent"),
+        ({UNCHANGED: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
         (
-            {AS_IT_IS: ALL, "the managers of a": Tries(0, 0), "Ray 1": Tries(1, 3)},
+            {UNCHANGED: ALL, "the managers of a": Tries(0, 0), "Ray 1": Tries(1, 3)},
             "the suites, managers and Ray of the last green run do not",
         ),
     ],

@@ -15,7 +15,7 @@ from sage_lab.cli.main import main
 from sage_lab.faults import FaultKind
 from sage_test.reference.arguments import ARGUMENTS
 from sage_test.reference.cli import search
-from sage_test.reference.keywords import FIRST, SELF_TEST_GROUPS, Keyword, introductions, keywords, write_page
+from sage_test.reference.keywords import BASIC_KEYWORDS, SELF_TEST_GROUPS, Keyword, introductions, keywords, write_page
 from sage_test.reference.markdown import page
 from sage_test.reference.values import Value, values
 from SageLibrary.arguments.target import WORDS as TARGETS
@@ -52,8 +52,8 @@ def test_every_keyword_is_on_the_page_and_documented(keyword: Keyword) -> None:
 
 def test_the_page_begins_with_twenty_keywords() -> None:
     first_section = PAGE.split("\n## ")[1]
-    assert re.findall(r"^\| \[(.+?)\]", first_section, re.MULTILINE) == list(FIRST)
-    assert len(set(FIRST) & {one.name for one in keywords()}) == len(FIRST) == 20
+    assert re.findall(r"^\| \[(.+?)\]", first_section, re.MULTILINE) == list(BASIC_KEYWORDS)
+    assert len(set(BASIC_KEYWORDS) & {one.name for one in keywords()}) == len(BASIC_KEYWORDS) == 20
 
 
 def test_the_page_ends_with_the_keywords_that_test_only_sage_cluster() -> None:
@@ -69,7 +69,7 @@ def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
     template = (ROOT / "libraries/sage_test/project/templates/faults.robot").read_text(encoding="utf-8")
     used = {one.name for one in keywords() if f"  {one.name}\n" in template}
     assert used
-    assert used <= set(FIRST)
+    assert used <= set(BASIC_KEYWORDS)
 
 
 def test_every_keyword_that_a_text_refers_to_exists() -> None:

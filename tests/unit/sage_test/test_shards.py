@@ -17,7 +17,7 @@ from robot.api import ExecutionResult
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import FILE, RecordedTest, Run
 from sage_results.recording.verdict import Outcome
-from sage_results.report.merged import write_side_by_side
+from sage_results.report.merged import write_parallel_runs
 from sage_results.report.summary import EndedTest, as_annotations
 from sage_test.running import shards
 from sage_test.running.cli import main
@@ -92,7 +92,7 @@ def test_parts_of_several_machines_took_as_long_as_the_longest(fails_once: Path,
     for part, name, begin, end in (("1", "Good", 3600, 3700), ("2", "Late", 2_600_000, 2_600_060)):
         test = RecordedTest.of(name, "Once", Outcome.PASSED, "", Recording(begin, end))
         Run("Once", "2026-01-01T00:00:00+00:00", [test]).write(tmp_path / part / FILE)
-    write_side_by_side(tmp_path / "all/output.xml", [tmp_path / part for part in "123"])
+    write_parallel_runs(tmp_path / "all/output.xml", [tmp_path / part for part in "123"])
     assert Run.read(tmp_path / "all").seconds == pytest.approx(100)
 
 

@@ -21,9 +21,9 @@ from typing import Any
 SLOW_SECONDS = 1.0
 """An answer that takes longer is late, unless its workload has another ``SLOW_SECONDS``."""
 CALM_SECONDS = 2.0
-PATIENCE_SECONDS = 60.0
-"""After the stop request, work continues until nothing was late for CALM_SECONDS, for at most PATIENCE_SECONDS."""
-SAID = 500
+MAX_DRAIN_SECONDS = 60.0
+"""After the stop request, work continues until nothing was late for CALM_SECONDS, for at most MAX_DRAIN_SECONDS."""
+MAX_ERROR_CHARACTERS = 500
 """Maximum number of characters kept of an error."""
 HERE = Path(__file__).parent
 
@@ -58,7 +58,11 @@ class Request:
             self._write("unanswered", seconds=time.monotonic() - self._asked)
         except Exception as error:  # noqa: BLE001 - whatever it is, the history has it, and the checks judge it
             self._work.failing.setdefault(self._key, self._asked)
-            cause = {"error": type(error).__name__, "by_ray": is_rays(error), "said": str(error)[-SAID:]}
+            cause = {
+                "error": type(error).__name__,
+                "by_ray": is_ray_error(error),
+                "said": str(error)[-MAX_ERROR_CHARACTERS:],
+            }
             self._write("failed", seconds=time.monotonic() - self._asked, **cause)
         else:
             self._work.failing.pop(self._key, None)
@@ -90,7 +94,7 @@ class Work:
         began = calm = time.monotonic()
         every = self.program.EVERY_SECONDS * self._slowdown
         slow = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
-        calmly, patience = CALM_SECONDS * self._slowdown, PATIENCE_SECONDS * self._slowdown
+        calmly, patience = CALM_SECONDS * self._slowdown, MAX_DRAIN_SECONDS * self._slowdown
         enough = 0.0
         requests: list[asyncio.Future[None]] = []
         while not enough or (time.monotonic() < min(calm + calmly, enough + patience)):
@@ -119,7 +123,7 @@ def write(event: str, **details: object) -> None:
     print(json.dumps({"monotonic": time.monotonic(), "event": event, **details}, default=repr), flush=True)  # noqa: T201
 
 
-def is_rays(error: Exception) -> bool:
+def is_ray_error(error: Exception) -> bool:
     """Whether the error is a failure of Ray itself, rather than an exception from the request's own code."""
     exceptions: Any = importlib.import_module("ray.exceptions")
     error = getattr(error, "cause", None) or error  # a task's error may wrap a failure of Ray

@@ -12,9 +12,9 @@ import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
-PLACES = ("/var/tmp", "/dev/shm")
+LOG_DIRECTORIES = ("/var/tmp", "/dev/shm")
 """Log locations: the disk, which survives a power cut, then memory in case the disk is full."""
-TO_THE_DISK = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_DSYNC
+SYNC_WRITE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_DSYNC
 """Flags for synchronous writes, because a full machine loses unflushed data in a power cut."""
 BOOT = Path("/proc/sys/kernel/random/boot_id")
 HEARTBEAT_SECONDS = 0.1
@@ -26,16 +26,16 @@ def write(run: str, event: str, **details: object) -> None:
     times = {"monotonic": time.monotonic(), "wall": time.time(), "boot": BOOT.read_text(encoding="utf-8").strip()}
     record = {**times, "event": event, "node": socket.gethostname(), **details}
     line = json.dumps(record).encode() + b"\n"
-    for place in PLACES:
+    for place in LOG_DIRECTORIES:
         try:
-            file = os.open(f"{place}/sage-work-{run}", TO_THE_DISK, 0o644)
+            file = os.open(f"{place}/sage-work-{run}", SYNC_WRITE_FLAGS, 0o644)
             try:
                 if os.write(file, line) == len(line):
                     return
             finally:
                 os.close(file)
         except OSError:
-            if place == PLACES[-1]:
+            if place == LOG_DIRECTORIES[-1]:
                 raise
 
 

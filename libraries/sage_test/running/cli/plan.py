@@ -35,7 +35,7 @@ def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
       sage-test check --variable WORKER_COUNT:10 robot/scaling.robot
       sage-test check results/work/001.jsonl
     """
-    from sage_test.running.durations import so_many_tests
+    from sage_test.running.durations import format_test_count
 
     histories = [Path(suite) for suite in suites if suite.endswith(HISTORY)]
     if histories:
@@ -47,7 +47,7 @@ def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
     for problem in dict.fromkeys(line for test in wrong for line in test.problem.splitlines()):
         click.echo(problem)
     found = f"{len(wrong)} of them cannot run" if wrong else "nothing is misspelt"
-    click.echo(f"{so_many_tests(len(planned))}, {found}")
+    click.echo(f"{format_test_count(len(planned))}, {found}")
     sys.exit(1 if wrong else 0)
 
 
@@ -83,9 +83,9 @@ def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> N
 def _planned(suites: tuple[str, ...], durations: Durations, **chosen: tuple[str, ...]) -> list[PlannedTest]:
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
-    from sage_test.running.plan import plan, typing_mistakes
+    from sage_test.running.plan import find_typos, plan
 
-    if mistakes := typing_mistakes(suites):
+    if mistakes := find_typos(suites):
         raise click.ClickException("\n".join(["the suites have encoding errors or look-alike characters:", *mistakes]))
     try:
         return plan(suites, durations, **chosen)

@@ -63,9 +63,9 @@ def run(
       sage-test run --exclude slow --rerun 1 robot/failure.robot robot/recovery.robot
       KEEP_LAB=on-fail sage-test run -X --test "Dashboard Answers" robot/lifecycle.robot
     """
-    from sage_test.running.attempts import run_failed_again
+    from sage_test.running.attempts import rerun_failed
     from sage_test.running.robot_process import WRONG_USAGE
-    from sage_test.running.rows import TIME, made
+    from sage_test.running.rows import TIME, generation_options
     from sage_test.running.run import robot_options, run, stop_if_ended
     from sage_test.running.shards import shard as shard_option
     from SageLibrary.keep_lab import PAUSE
@@ -79,11 +79,11 @@ def run(
         os.environ[PAUSE] = "1"
     if processes > 1 and importlib.util.find_spec("pabot") is None:
         raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
-    changed = [*made(tests, repeat), *shard_option(shard, chosen)]
+    changed = [*generation_options(tests, repeat), *shard_option(shard, chosen)]
     status = run(outputdir, [*options, *changed, *robot_options(**chosen)], suites, processes)
     if rerun and status < WRONG_USAGE:
         # The tests that failed are known by name now: options that choose by tags could only take some away.
-        stop_if_ended(run_failed_again(outputdir, options, suites, rerun), outputdir)
+        stop_if_ended(rerun_failed(outputdir, options, suites, rerun), outputdir)
     _judge(outputdir)
 
 
@@ -98,12 +98,12 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     with `sage-test run --rerun`.
     """
     from sage_results.report.summary import ended_run
-    from sage_test.running.attempts import run_failed_again
+    from sage_test.running.attempts import rerun_failed
     from sage_test.running.run import output_of, robot_options, stop_if_ended
 
     ran = ended_run(output_of(directory)).suite
     suites = [str(suite.source) for suite in ([ran] if ran.source else ran.suites)]
-    stop_if_ended(run_failed_again(directory, robot_options(variable=variables), suites, times), directory)
+    stop_if_ended(rerun_failed(directory, robot_options(variable=variables), suites, times), directory)
     _judge(directory)
 
 

@@ -16,7 +16,7 @@ from SageLibrary.application import read_back
 from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.application.service_summary import describe
 from SageLibrary.application.traffic import Traffic
-from SageLibrary.work.history import as_event, asked_for, history_of
+from SageLibrary.work.history import as_event, history_of, promises_event
 from SageLibrary.work.judge import judge
 from SageLibrary.work.writes import WRITE_PROMISES
 
@@ -53,7 +53,7 @@ def judged(monkeypatch):
         reader = read_back.ReadBack(mix.writes, server.server_address)
         vars(server).update(behaviour)
         events = Traffic(mix, server.server_address, reader).end()
-        return judge(history_of([*events, *map(as_event, faults), asked_for(0, WRITE_PROMISES)]))
+        return judge(history_of([*events, *map(as_event, faults), promises_event(0, WRITE_PROMISES)]))
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Store) as server:
         vars(server).update(records=[], copies=1, status=200, read_statuses=iter(()))

@@ -60,7 +60,7 @@ def test_a_diary_is_on_the_disk_before_the_work_goes_on(monkeypatch: pytest.Monk
         opened.append(flags)
         return os.open(path, flags, mode)
 
-    monkeypatch.setattr(executions, "PLACES", (str(tmp_path),))
+    monkeypatch.setattr(executions, "LOG_DIRECTORIES", (str(tmp_path),))
     monkeypatch.setattr(executions, "os", SimpleNamespace(open=note, write=os.write, close=os.close))
     executions.write("run", "alive", key="the coordinator")
     assert opened[0] & os.O_DSYNC

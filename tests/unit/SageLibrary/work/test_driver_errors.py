@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from ray.exceptions import ActorDiedError, OutOfDiskError, RayTaskError
 
-from SageLibrary.work.on_node.driver import is_rays
+from SageLibrary.work.on_node.driver import is_ray_error
 
 
 def of_a_task(cause: Exception) -> Exception:
@@ -18,9 +18,9 @@ def of_a_task(cause: Exception) -> Exception:
     "error", [OutOfDiskError("full"), of_a_task(OutOfDiskError("full")), of_a_task(ActorDiedError())]
 )
 def test_what_ray_could_not_do_is_an_error_of_rays(error: Exception) -> None:
-    assert is_rays(error)
+    assert is_ray_error(error)
 
 
 @pytest.mark.parametrize("error", [ValueError("x"), of_a_task(ValueError("x")), of_a_task(of_a_task(ValueError("x")))])
 def test_what_the_code_of_a_task_raised_is_not(error: Exception) -> None:
-    assert not is_rays(error)
+    assert not is_ray_error(error)

@@ -21,7 +21,7 @@ from tests.support.histories import Written, begun
 
 
 def judged(written, *promises):
-    return judge(Written([*written.events, history.asked_for(100, promises)]).as_history())
+    return judge(Written([*written.events, history.promises_event(100, promises)]).as_history())
 
 
 def fault(written, target="worker-1", at=101.0, healed=102.0):
@@ -53,7 +53,7 @@ def test_nothing_passes_without_requests(promises):
 @pytest.mark.parametrize(("promises", "status"), [(["lose nothing"], 1), ([], 4)])
 def test_check_gives_such_a_history_the_status_of_its_verdict(tmp_path, promises, status):
     file = tmp_path / "work.jsonl"
-    history.write(file, [*failing_before_asking(3).whole(), history.asked_for(100, promises)])
+    history.write(file, [*failing_before_asking(3).whole(), history.promises_event(100, promises)])
     assert CliRunner().invoke(main, ["check", str(file)]).exit_code == status
 
 

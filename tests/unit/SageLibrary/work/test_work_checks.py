@@ -52,11 +52,11 @@ def check_failed(written: Written) -> None:
 
 SPOILT = {
     checks.failed_checks: check_failed,
-    checks.cut_short: driver_died,
+    checks.ended_early: driver_died,
     checks.wrong_answers: wrong_answer,
     checks.executed_twice: second_execution,
-    checks.counts_lost: forgotten_addition,
-    checks.two_at_once: second_life,
+    checks.lost_increments: forgotten_addition,
+    checks.duplicate_actors: second_life,
     checks.over_committed: too_much_at_once,
     checks.replicas_missing: replica_gone,
 }
