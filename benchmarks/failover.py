@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager
 from statistics import median
 from typing import Any
@@ -23,6 +23,7 @@ KEEPALIVES = {OURS: FAST_KEEPALIVE, RAYS: None}
 OUTAGES = {"never returns": None, "returns after 10 s": 10.0}
 THROUGHPUT = "tasks per second"
 DRIVER_SECONDS = 900.0
+RETRY_SECONDS = 25.0
 EXTRA_SECONDS = """
 import pathlib, sys, time, ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
@@ -108,6 +109,7 @@ def _cut(lab: Lab, pool: ThreadPoolExecutor, worker: str, seconds: float | None)
     if seconds:
         time.sleep(seconds)  # the outage
         lab.node(worker).power_on()
+        wait([job], RETRY_SECONDS)  # the next job's start would compete with this one's retry for the CPU
     return job
 
 
