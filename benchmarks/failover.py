@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
@@ -37,7 +38,7 @@ def work(path, seconds):
 ray.get(work.remote("/dev/null", 0))
 began = time.monotonic()
 ray.get(work.remote(mark, 6))
-print(time.monotonic() - began - 6)
+print(f"result={time.monotonic() - began - 6}")
 """
 """Only the named worker and the head offer the task's resource, so no retry meets another round's power cut."""
 TASKS_PER_SECOND = """
@@ -47,7 +48,7 @@ task = ray.remote(lambda: None)
 for count in (1000, 10000):
     began = time.monotonic()
     ray.get([task.remote() for _ in range(count)])
-print(count / (time.monotonic() - began))
+print(f"result={count / (time.monotonic() - began)}")
 """
 
 
@@ -118,6 +119,6 @@ def _drive(lab: Lab, program: str, *arguments: str) -> float:
     done = lab.run("head", argv, user="sage", timeout=DRIVER_SECONDS, stdin=program)
     if done.returncode or "too_many_pings" in done.stderr:
         raise BenchmarkError(done.stderr[-1000:], where="the driver", fix="see Ray's logs")
-    value = float(done.stdout.splitlines()[-1])
+    value = float(re.findall(r"result=([\d.]+)", done.stdout)[-1])  # Ray prints lost nodes there too
     log(f"{arguments[0] if arguments else THROUGHPUT}: {value:.1f}")
     return value
