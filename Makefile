@@ -107,9 +107,9 @@ test:           ## Run lint, the unit tests with coverage, and the smoke tests o
 	@provision/controller/install.sh dev
 	@scripts/test.sh
 
-nightly:        ## Run `test`, all non-slow tests on nodes, and a shard of the planted defects (root)
+nightly:        ## Run all non-slow tests and some planted defects; in parts with SHARD=1..14, then SHARD=merge (root)
 	@NIGHTLY=1 provision/controller/install.sh dev
-	@scripts/test.sh all
+	@scripts/test.sh all $(SHARD)
 
 wheel:          ## Install the wheel outside the checkout, create a project there, and run its tests
 	@scripts/wheel.sh

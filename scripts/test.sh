@@ -5,7 +5,8 @@
 # then pass. With 'all', a flaky test fails the run.
 # 'all' extends coverage to branches, subprocesses and the tests on nodes. It also runs the day's shard of the planted
 # defects, and robot/defaults.robot on the day's Ray release.
-# usage: scripts/test.sh [smoke|all]      selects the tests on nodes; smoke by default
+# usage: scripts/test.sh [smoke|all [SHARD|merge]]      selects the tests on nodes; smoke by default
+# Shard 1 has lint and the unit tests, the last has the defects and defaults, and the others divide the tests on nodes.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
@@ -26,6 +27,26 @@ layers=(lint unit integration acceptance coverage) scope="${1:-smoke}" measured=
 if [[ "$scope" == smoke ]]; then
     unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke) flaky=flaky measured=(--cov --cov-report=)
 fi
+shards=14 shard="${2:-}" out=results integration_tests=(tests/integration)
+commit=$(git describe --always --dirty --abbrev=40 2>/dev/null || echo unknown)
+[[ "$scope" == smoke ]] || layers+=(defects defaults)
+if [[ "$shard" =~ ^[1-9][0-9]?$ ]] && ((shard <= shards)); then
+    out=results/nightly/$shard
+    rm -rf "$out" && mkdir -p "$out"
+    case "$shard" in
+        1) layers=(lint unit) ;;
+        "$shards") layers=(defects defaults) ;;
+        *)
+            layers=(integration acceptance) tags+=(--shard "$((shard - 1))/$((shards - 2))")
+            mapfile -t integration_tests < <(
+                find tests/integration -name 'test_*.py' | LC_ALL=C sort | sed -n "$((shard - 1))~$((shards - 2))p"
+            )
+            ;;
+    esac
+elif [[ -n "$shard" && "$shard" != merge ]]; then
+    echo "SHARD is '$shard', expected a number from 1 to $shards, or merge" >&2
+    exit 2
+fi
 declare -A layer_of=() began=() ended=() result=() took=() amount=()
 end() {
     local running=("${!layer_of[@]}")
@@ -35,23 +56,24 @@ end() {
 trap end EXIT
 say() { printf '%6s s  %s\n' "$SECONDS" "$*"; }
 start() {   # LAYER COMMAND...
+    [[ " ${layers[*]} " == *" ${1%-again} "* ]] || return 0   # it belongs to another shard
     began[$1]=$SECONDS
     # Restore SIGINT: if this script runs in the background, it and its children would ignore it.
-    env --default-signal=INT "${@:2}" </dev/null >"results/$1.txt" 2>&1 &
+    env --default-signal=INT "${@:2}" </dev/null >"$out/$1.txt" 2>&1 &
     layer_of[$!]=$1
 }
-unit() { start "$1" pytest --override-ini cache_dir=.pytest_cache/unit --junitxml "results/$1.xml" "${@:2}" "${unit_tests[@]}"; }
+unit() { start "$1" pytest --override-ini cache_dir=.pytest_cache/unit --junitxml "$out/$1.xml" "${@:2}" "${unit_tests[@]}"; }
 integration() {
-    start "$1" pytest --override-ini cache_dir=.pytest_cache/integration --junitxml "results/$1.xml" \
-        --durations=25 "${@:2}" "${markers[@]}" tests/integration
+    start "$1" pytest --override-ini cache_dir=.pytest_cache/integration --junitxml "$out/$1.xml" \
+        --durations=25 "${@:2}" "${markers[@]}" "${integration_tests[@]}"
 }
 acceptance() { start "$1" sage-test "${@:2}"; }
-trace_every_python() {
-    rm -rf results/coverage
-    install -d -m 1777 results/coverage   # some tests run commands as another user
-    printf '%s\n' "[run]" "branch = true" "parallel = true" "source_dirs = $PWD/libraries" "data_file = $PWD/results/coverage/data" \
-        "disable_warnings = no-data-collected" "[report]" "fail_under = 80" "skip_covered = true" >results/coverage/rc
-    export COVERAGE_PROCESS_START="$PWD/results/coverage/rc"
+configure_coverage() {
+    rm -rf "$out"/coverage
+    install -d -m 1777 "$out"/coverage   # some tests run commands as another user
+    printf '%s\n' "[run]" "branch = true" "parallel = true" "source_dirs = $PWD/libraries" "data_file = $PWD/$out/coverage/data" \
+        "disable_warnings = no-data-collected" "[report]" "fail_under = 80" "skip_covered = true" \
+        "[paths]" "source =" "    $PWD/libraries" "    */libraries" >"$out"/coverage/rc
 }
 collect() {   # wait for all running layers, and print each result
     local process status layer
@@ -65,32 +87,36 @@ collect() {   # wait for all running layers, and print each result
         ((status == 0)) || result[$layer]=FAILED
         # Parse the summary of pytest ("=== 2 failed, 7 passed in 23 s ===") or sage-test ("7 passed, 0 failed, in
         # 0:23").
-        amount[$layer]=$(sed -nE 's/^=* ?([0-9]+ [a-z]+(, [0-9]+ [a-z]+)*),? in [0-9].*/\1/p' "results/$layer.txt" | tail -n 1)
+        amount[$layer]=$(sed -nE 's/^=* ?([0-9]+ [a-z]+(, [0-9]+ [a-z]+)*),? in [0-9].*/\1/p' "$out/$layer.txt" | tail -n 1)
         say "$layer: ${result[$layer]} ${amount[$layer]}"
     done
 }
 
-rm -f results/{lint,unit,integration,acceptance,coverage,defects,defaults,layers,skipped}*.{txt,xml} results/output.xml
-say "lint and unit tests, then integration tests and acceptance suites in parallel; logs: results/LAYER.txt"
+if [[ "$shard" == merge ]]; then
+    configure_coverage
+    COVERAGE_RCFILE="$out/coverage/rc" exec scripts/merge-nightly.sh "$shards"
+fi
+rm -f "$out"/{lint,unit,integration,acceptance,coverage,defects,defaults,layers,skipped}*.{txt,xml} "$out"/output.xml
+say "layers: ${layers[*]}; logs: $out/LAYER.txt"
 start lint scripts/lint.sh
 collect
-[[ "$scope" == smoke ]] || trace_every_python
+[[ "$scope" == smoke ]] || { configure_coverage && export COVERAGE_PROCESS_START="$PWD/$out/coverage/rc"; }
 # Two workers per CPU, because unit tests spend half their time waiting for timeouts and subprocesses.
 unit unit --numprocesses "$((2 * $(nproc)))" --dist loadgroup "${measured[@]}"
 collect
-acceptance acceptance run "${tags[@]}" --outputdir results robot
+acceptance acceptance run "${tags[@]}" --outputdir "$out" robot
 integration integration
 [[ "$scope" != smoke ]] || start coverage coverage report   # unit test coverage only
 collect
-failures=$(grep -oE '[0-9]+ (failed|error)' <<<"${amount[integration]} ${amount[acceptance]}" | awk '{ sum += $1 } END { print sum + 0 }' || true)
+failures=$(grep -oE '[0-9]+ (failed|error)' <<<"${amount[integration]:-} ${amount[acceptance]:-}" | awk '{ sum += $1 } END { print sum + 0 }' || true)
 ((failures <= max_reruns)) || say "$failures tests on nodes failed: too many to rerun (limit: $max_reruns)"
 for layer in integration acceptance; do
-    [[ "${result[$layer]}" == FAILED ]] && ((failures <= max_reruns)) || continue
+    [[ "${result[$layer]:-}" == FAILED ]] && ((failures <= max_reruns)) || continue
     # Any status but 1 means that pytest was aborted, so the failed tests are unknown.
     [[ "$layer" == acceptance || "${ended[$layer]}" == 1 ]] || continue
     say "rerunning the failed $layer tests"
     if [[ "$layer" == acceptance ]]; then
-        acceptance acceptance-again rerun results
+        acceptance acceptance-again rerun "$out"
     else
         "$layer" "$layer-again" --last-failed --last-failed-no-failures none
     fi
@@ -101,35 +127,35 @@ for layer in integration acceptance; do
     # Status 5 means "passed on rerun" for sage-test, but "no tests ran" for pytest.
     [[ "$status" != 0 && "$layer-$status" != acceptance-5 ]] || result[$layer]=$flaky amount[$layer]+=", flaky"
 done
-if [[ "$scope" != smoke ]]; then
-    unset COVERAGE_PROCESS_START
-    layers+=(defects defaults)
-    COVERAGE_RCFILE=results/coverage/rc start coverage sh -c 'coverage combine --quiet && coverage report'
+unset COVERAGE_PROCESS_START
+if [[ "${layers[*]}" == *defects* ]]; then
+    COVERAGE_RCFILE=$out/coverage/rc start coverage sh -c 'coverage combine --quiet && coverage report'
     collect
     start defects sage-test defects --lanes 2 --shard "$((day % defect_shards + 1))/$defect_shards"
     collect
-    amount[defects]=$(sed -n 's/ defects were caught$/ caught/p' results/defects.txt)
+    amount[defects]=$(sed -n 's/ defects were caught$/ caught/p' "$out"/defects.txt)
     ray=${ray_releases[day % ${#ray_releases[@]}]}
-    SAGE_LAB_RAY=$ray acceptance defaults run --outputdir results/defaults robot/defaults.robot
+    SAGE_LAB_RAY=$ray acceptance defaults run --outputdir "$out"/defaults robot/defaults.robot
     collect
     amount[defaults]+=" on Ray $ray"
 fi
-amount[coverage]=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
+[[ -n "$shard" ]] || amount[coverage]=$(sed -n 's/^TOTAL .* //p' "$out"/coverage.txt)
 
 # List skipped and failed tests last, because some CI logs keep only the last lines.
 echo
-python scripts/list_skipped.py results/{unit,integration,output}.xml | tee results/skipped.txt || true
-grep -hE '^(FAILED|ERROR) ' results/{unit,integration}*.txt || true
-sage-test verdict results/output.xml || true   # for information; the result is already counted
+python scripts/list_skipped.py "$out"/{unit,integration,output}.xml | tee "$out"/skipped.txt || true
+grep -shE '^(FAILED|ERROR) ' "$out"/{unit,integration}*.txt || true
+[[ ! -e "$out/output.xml" ]] || sage-test verdict "$out"/output.xml || true   # for information; the result is already counted
 failed=0
 {
     printf '\n%-12s %-7s %8s  %-42s %s\n' layer result seconds "how many" "where to look"
     for layer in "${layers[@]}"; do
         [[ "${result[$layer]}" != FAILED ]] || failed=1
         printf '%-12s %-7s %8s  %-42s %s\n' \
-            "$layer" "${result[$layer]}" "${took[$layer]}" "${amount[$layer]}" "results/$layer.txt"
+            "$layer" "${result[$layer]}" "${took[$layer]}" "${amount[$layer]}" "$out/$layer.txt"
     done
-} >results/layers.txt   # for summary.sh too
-cat results/layers.txt
-say "report: $PWD/results/run.html"
+} >"$out"/layers.txt   # for summary.sh too
+cat "$out"/layers.txt
+[[ -z "$shard" ]] || echo "$commit" >"$out/commit"   # last, so that it marks a finished shard
+[[ ! -e "$out/run.html" ]] || say "report: $PWD/$out/run.html"
 exit "$failed"

@@ -29,6 +29,7 @@ def project(root: Path, **programs: str) -> Path:
         directory.mkdir(parents=True)
     (root / ".venv" / "bin" / "activate").write_text(f"PATH={place}:$PATH\n")
     shutil.copy(SCRIPT.with_name("list_skipped.py"), place)
+    shutil.copy(SCRIPT.with_name("merge-nightly.sh"), place)
     idle = dict.fromkeys(("lint.sh", "sage_lab", "sage_test", "coverage"), "")
     for name, text in {**idle, "python": f'exec {sys.executable} "$@"', **programs}.items():
         make_program(place / name.replace("_", "-"), f"#!/bin/sh\n{text}\n")
@@ -110,3 +111,38 @@ def test_the_nightly_run_tests_the_defaults_on_the_next_release_each_day(tmp_pat
         assert ended.returncode == 1
     assert (tmp_path / "tested").read_text().split() == [releases[1], releases[2], releases[0]]
     assert re.search(f"^defaults +FAILED .* on Ray {releases[0]} ", ended.stdout, re.MULTILINE)
+
+
+def nightly(script, shard):
+    return subprocess.run([script, "all", str(shard)], capture_output=True, text=True, check=False)
+
+
+@pytest.fixture
+def sharded(tmp_path):
+    """A project in which every shard has passed. Its file `calls` has the arguments of the test runners."""
+    record = f'echo "$*" >>{tmp_path}/calls'
+    script = project(tmp_path, pytest=record, sage_test=record, python="", git="echo one")
+    (tmp_path / "tests/integration").mkdir(parents=True)
+    for number in range(30):
+        (tmp_path / f"tests/integration/test_{number}.py").touch()
+    assert [nightly(script, shard).returncode for shard in range(1, 16)] == [0] * 14 + [2]
+    return script
+
+
+def test_the_shards_run_everything_once(tmp_path, sharded):
+    words = (tmp_path / "calls").read_text().split()
+    expected = ["tests/unit", "tests/simulation", "defects", "robot/defaults.robot"]
+    expected += [f"tests/integration/test_{number}.py" for number in range(30)] + [f"{k}/12" for k in range(1, 13)]
+    assert [word for word in expected if words.count(word) != 1] == []
+    merged = nightly(sharded, "merge")
+    assert (merged.returncode, merged.stdout.splitlines()[-1]) == (0, "nightly: passed on one")
+
+
+@pytest.mark.parametrize(
+    ("program", "text"), [("pytest", "exit 1"), ("pytest", "kill $PPID"), ("coverage", "exit 2"), ("git", "echo two")]
+)
+def test_the_merge_fails_for_a_failed_unfinished_or_outdated_shard_and_low_coverage(sharded, program, text):
+    make_program(sharded.with_name(program), f"#!/bin/sh\n{text}\n")
+    nightly(sharded, 3)
+    merged = nightly(sharded, "merge")
+    assert (merged.returncode, "nightly: FAILED" in merged.stdout) == (1, True)
