@@ -43,8 +43,8 @@ A Job Without Retries Stays Failed And Is Reported
     And Job Run Count Should Be    etl    head    1
 
 The Retry Limit Holds Across Supervisors And Head Repairs
-    Given Declare The Job    sleep 8; echo out of range; exit 3    2
-    And The Colleague Runs    --wait 60 start
+    Given The Colleague Runs    --wait 60 start
+    And Declare The Job    sleep 8; echo out of range; exit 3    2
     And Job Run Count Should Be    etl    head    2
     When Kill The Supervisor
     Then Events Should Have Been    work    job_failed    job_failed    job_failed    job_given_up
