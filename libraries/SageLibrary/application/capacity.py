@@ -1,4 +1,4 @@
-"""Whether a service carries its requests without any fault."""
+"""Detects that a lab cannot carry a service's request rate, without a fault or during a recovery."""
 
 from __future__ import annotations
 
@@ -6,10 +6,14 @@ from statistics import median
 
 from sage_results.recording.findings import with_advice
 from SageLibrary.work.history import End, History
+from SageLibrary.work.judge import Judgement
 
 MAX_GROWTH = 0.1
 """Seconds of latency per second. More means that requests arrive faster than they are answered."""
 MAX_FAILED = 0.02
+QUEUED_SECONDS = 2.0
+"""A request counts as queued if it took this much longer than twice the service's longest stall."""
+MIN_QUEUED_SHARE = 0.1
 
 
 def overload_in(history: History, rate: float) -> str:
@@ -29,4 +33,24 @@ def overload_in(history: History, rate: float) -> str:
     return with_advice(
         f"without any fault, the service cannot carry {rate:g} requests a second on this lab: {symptom}",
         f"leave room for a lost replica with rate={float(f'{max(min(carried, rate) / 3, 0.1):.1g}'):g}",
+    )
+
+
+def congestion_in(judgement: Judgement, rate: float) -> str:
+    """Describe a backlog that explains every violation, with advice; empty if there is none.
+
+    A congested service keeps answering, but so late that requests time out. All nodes share this machine's CPUs with
+    the restarting ones, so that says nothing about a real cluster.
+    """
+    requests, (figures,) = judgement.history.requests, judgement.figures
+    limit = 2 * figures.stall + QUEUED_SECONDS
+    queued = sum(one.end is End.ANSWERED and one.ended - one.asked > limit for one in requests)
+    timeouts = sum(one.has_timed_out for one in requests)
+    is_only_late = judgement.broken and all(violation.is_late for violation in judgement.broken)
+    if not is_only_late or not timeouts or queued < MIN_QUEUED_SHARE * len(requests):
+        return ""
+    return with_advice(
+        f"the service kept answering, but the remaining replicas cannot carry {rate:g} requests a second on this lab: "
+        f"{queued} of {len(requests)} queued for over {limit:.0f} s, and {timeouts} timed out",
+        f"test the failover with rate={float(f'{rate / 4:.1g}'):g}, and check your real cluster's spare capacity",
     )

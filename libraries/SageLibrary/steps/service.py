@@ -20,7 +20,7 @@ from sage_results.recording.progress import STEP
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.access_log import without_successful_requests
 from SageLibrary.application.advice import LOST_ACTOR, Conditions, advice_for
-from SageLibrary.application.capacity import overload_in
+from SageLibrary.application.capacity import congestion_in, overload_in
 from SageLibrary.application.command_check import AFTER, DURING, run_check
 from SageLibrary.application.components import ACTOR, HEAD, Placement, PlacementHistory, components_on, worker_with
 from SageLibrary.application.coverage import Coverage
@@ -271,6 +271,9 @@ class ServedApplication:
             self._record_output()
         (figures,) = judgement.figures
         self._has_failed = bool(judgement.broken)
+        # With advice, the fault has hit a single point of failure, which explains a backlog too.
+        if targets and not advice and not hits_dependency and (congestion := congestion_in(judgement, self._mix.rate)):
+            raise InconclusiveError(congestion)
         advice = advice or [LOST_REQUESTS] * bool(figures.lost and targets and not hits_dependency)
         own_stall = context.pulse.usable_seconds(figures.stalled, figures.stall)
         if judgement.broken and any(one.stall is not None and own_stall > scaled(one.stall) for one in should):

@@ -64,6 +64,11 @@ class Request:
     upgraded: tuple[str, ...] = ()
     """The pair of ``expects`` and ``answer`` for a service's next version, if that version answers differently."""
 
+    @property
+    def has_timed_out(self) -> bool:
+        """Whether the client gave up waiting for the answer."""
+        return self.error == TimeoutError.__name__
+
 
 @dataclass(frozen=True)
 class Write:

@@ -131,7 +131,8 @@ def _too_few(history: History, figures: Sequence[WorkFigures], percent: float) -
             cause, times = causes.most_common(1)[0]
             yield Violation(
                 f"{one.name} answered {one.answered} of {one.asked} requests, should be {percent:g} % at least; "
-                f"{times} ended with: {cause}"
+                f"{times} ended with: {cause}",
+                is_late=one.answered + sum(request.has_timed_out for request in missed) >= one.asked * percent / 100,
             )
 
 

@@ -11,7 +11,7 @@ import pytest
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import WrongResultError
 from SageLibrary.application.access_log import without_successful_requests
-from SageLibrary.application.capacity import overload_in
+from SageLibrary.application.capacity import congestion_in, overload_in
 from SageLibrary.application.read_back import ReadBack
 from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.application.serve_status import ServeStatus
@@ -20,7 +20,7 @@ from SageLibrary.application.traffic import Traffic
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.observers.metrics import samples_in, total
-from SageLibrary.work.history import history_of
+from SageLibrary.work.history import history_of, promises_event
 from SageLibrary.work.judge import judge
 
 CONFIG = """
@@ -188,6 +188,28 @@ def test_a_growing_backlog_is_overload_but_a_slow_answer_is_not(end, latency, sy
         events += [Event(at, "asked", "", details), Event(at + latency(at), end, "", details)]
     found = overload_in(history_of(events), 10)
     assert (symptom in found, bool(found)) == (True, bool(symptom))
+
+
+@pytest.mark.parametrize(
+    ("latency", "error", "is_congestion"),
+    [
+        pytest.param(lambda at: at, "TimeoutError", True, id="a growing queue"),
+        pytest.param(lambda at: at, "HTTP 500", False, id="errors"),
+        pytest.param(lambda _: 0.1, "TimeoutError", False, id="requests hang on one replica"),
+        pytest.param(lambda at: 30 - at if at > 2 else 0.1, "TimeoutError", False, id="an outage"),
+    ],
+)
+def test_only_a_queue_explains_timeouts_under_a_fault(latency, error, is_congestion):
+    events = [Event(0, "begun", "", {"work": "a", "is_service": True}), promises_event(0, ["answer at least 95 %"])]
+    for number in range(200):
+        at, details = number / 10, {"work": "a", "request": str(number), "key": "", "expects": None, "again": True}
+        failed = Event(at + 45, "failed", "", {**details, "error": error})
+        answered = Event(at + latency(at), "answered", "", details)
+        events += [Event(at, "asked", "", details), failed if number % 10 == 5 else answered]
+    events.append(Event(70, "over", "", {"work": "a"}))
+    judgement = judge(history_of(sorted(events, key=lambda event: event.at)))
+    assert len(judgement.broken) == 1
+    assert ("rate=2" in congestion_in(judgement, 10)) == is_congestion
 
 
 def test_a_kuberay_manifest_is_a_service(project):
