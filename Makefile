@@ -99,9 +99,9 @@ lint:           ## Check style, types, import rules, shell scripts and suites
 	@provision/controller/install.sh dev
 	@scripts/lint.sh
 
-unit:           ## Run the unit tests, which need no lab
+unit:           ## Run the quick unit tests, which need no lab
 	@provision/controller/install.sh dev
-	@.venv/bin/pytest --numprocesses auto --dist loadgroup tests/unit
+	@.venv/bin/pytest --numprocesses auto --dist loadgroup -m 'not slow' tests/unit
 
 test:           ## Run lint, the unit tests with coverage, and the smoke tests on nodes (root)
 	@provision/controller/install.sh dev

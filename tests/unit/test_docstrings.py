@@ -12,6 +12,8 @@ import typing
 from collections.abc import Callable, Iterator
 from types import ModuleType
 
+import pytest
+
 import sage_cli
 import sage_cluster
 import sage_lab
@@ -68,6 +70,7 @@ def documented(owner: type | None, function: Function) -> str:
     return " ".join(filter(None, (inspect.getdoc(each) for each in (function, *overridden))))
 
 
+@pytest.mark.slow
 def test_a_function_names_the_errors_that_it_raises() -> None:
     silent = [
         f"{module.__name__}.{function.__qualname__}: {error.__name__}"

@@ -41,6 +41,7 @@ def advice(errors: ModuleType) -> dict[str, dict[str, str]]:
     return advice
 
 
+@pytest.mark.slow
 def test_the_list_of_errors_is_current(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     page = (ROOT / "docs" / "errors.md").read_text(encoding="utf-8")
     assert page == errors.page(advice), "run 'make docs'"
@@ -80,6 +81,7 @@ def test_a_journal_event_that_cannot_be_derived_is_an_error(arguments: str) -> N
         _script("list_state").events([f"journal.record({arguments})"])
 
 
+@pytest.mark.slow
 def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     fixes = advice["fix"]
     found = [message for package in errors.PACKAGES for message in errors.messages(package)]
@@ -90,6 +92,7 @@ def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advic
     assert not lack, "give the error a fix=, or an entry in docs/fixes.yaml"
 
 
+@pytest.mark.slow
 def test_remedies_are_shown_as_printed_and_none_is_empty(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     page = errors.page(advice)
     assert "| apt-get install … |" in page
@@ -101,6 +104,7 @@ def test_errors_of_one_name_have_their_own_descriptions(errors: ModuleType) -> N
         assert errors.causes(module.__package__)["CommandTimeoutError"] == module.CommandTimeoutError.__doc__
 
 
+@pytest.mark.slow
 def test_every_entry_of_the_fixes_is_used(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     found = [message for package in errors.PACKAGES for message in errors.messages(package)]
     without = [message for message in found if not message.fix]

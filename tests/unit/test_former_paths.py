@@ -40,6 +40,7 @@ def test_an_import_warns_with_the_new_name():
     assert "use sage_results.report" in python("-c", "import SageLibrary.report").stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "text"),
     [

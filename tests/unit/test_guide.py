@@ -49,12 +49,14 @@ def add_row(suite: Path, table: str, row: str) -> int:
     return end + 1
 
 
+@pytest.mark.slow
 def test_what_the_guide_says_to_write_passes_a_dry_run(followed: Path) -> None:
     changed = ("failure", "recovery", "morning", "by-hand", "own", "orders", "own-word", "zh-CN/morning")
     done = dry_run(*(f"robot/{name}.robot" for name in changed), cwd=followed)
     assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.slow
 def test_what_the_guide_says_to_write_has_the_form_that_lint_asks_for(followed: Path) -> None:
     issues = run_module("robocop", "check", "--no-cache", "robot", cwd=followed)
     assert issues.returncode == 0, issues.stdout
@@ -62,6 +64,7 @@ def test_what_the_guide_says_to_write_has_the_form_that_lint_asks_for(followed: 
     assert form.returncode == 0, form.stdout
 
 
+@pytest.mark.slow
 def test_the_wrong_row_is_answered_as_the_guide_says(guide: Guide, project: Path) -> None:
     wrong = project / "robot/wrong.robot"
     shutil.copy(ROOT / "robot/failure.robot", wrong)

@@ -40,6 +40,7 @@ def test_who_may_import_whom(tmp_path: Path) -> None:
     assert ", 0 broken" in done.stdout
 
 
+@pytest.mark.slow
 def test_a_dry_run_of_all_suites_passes_and_makes_no_lab(tmp_path: Path) -> None:
     done = run(str(BIN / "robot"), "--dryrun", "--outputdir", str(tmp_path / "out"), "robot", home=tmp_path)
     assert done.returncode == 0, done.stdout

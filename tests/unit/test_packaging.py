@@ -36,6 +36,7 @@ def installed(site, directory, *arguments):
     return subprocess.run([sys.executable, *arguments], cwd=directory, env=environ, capture_output=True, text=True)  # noqa: PLW1510
 
 
+@pytest.mark.slow
 def test_the_wheel_has_every_file_with_its_mode(site):
     def files(*names):
         paths = [path for name in names for path in (ROOT / name, *(ROOT / name).rglob("*")) if path.is_file()]
@@ -63,6 +64,7 @@ def test_installed_code_uses_its_own_data_and_the_users_cache(site, tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_a_new_project_finds_the_installed_vocabulary(site, tmp_path):
     assert installed(site, tmp_path, "-m", "sage_test.running.cli", "init").returncode == 0
     done = installed(site, tmp_path, "-m", "robot", "--dryrun", "--loglevel", "INFO", "robot")
@@ -70,6 +72,7 @@ def test_a_new_project_finds_the_installed_vocabulary(site, tmp_path):
     assert "[ ERROR ]" not in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "status", "text"),
     [

@@ -50,6 +50,7 @@ def test_the_first_two_releases_are_recorded():
     assert {"66722af", "92c9b62", "91d74fc"} <= set(RELEASES)
 
 
+@pytest.mark.slow
 @each_release
 def test_its_interface_is_still_there(release):
     offered = json.loads((HERE / release / "interface.json").read_text())
@@ -76,6 +77,7 @@ def test_the_comparison_of_interfaces_sees_a_break(was, now, is_broken):
     assert interface.breaks({"call": was, "gone": "-"}, {"call": now}) == ["call", "gone"][not is_broken :]
 
 
+@pytest.mark.slow
 @each_release
 @pytest.mark.parametrize("resources", ["its own", "today's"])
 def test_its_suites_pass_a_dry_run(release, resources, tmp_path):

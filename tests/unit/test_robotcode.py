@@ -19,6 +19,7 @@ def robotcode(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedPr
     return subprocess.run(argv, cwd=directory, capture_output=True, text=True, timeout=60, check=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PROFILES)
 def test_a_profile_finds_tests(name: str) -> None:
     done = robotcode("--format", "json", "-p", name, "discover", "tests")

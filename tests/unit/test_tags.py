@@ -13,7 +13,7 @@ from sage_test.running.plan import PlannedTest, plan
 ROOT = Path(__file__).parents[2]
 LAYERS = {"config", "connection", "service", "orchestration"}
 COSTS = {"quick", "slow"}
-pytestmark = pytest.mark.xdist_group("plan")  # the plan of all suites takes seconds, and is made once
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("plan")]  # the plan of all suites is made once
 
 
 @pytest.fixture(scope="module")

@@ -129,6 +129,7 @@ def sharded(tmp_path):
     return script
 
 
+@pytest.mark.slow
 def test_the_shards_run_everything_once(tmp_path, sharded):
     words = (tmp_path / "calls").read_text().split()
     expected = ["tests/unit", "tests/simulation", "defects", "robot/defaults.robot"]
@@ -138,6 +139,7 @@ def test_the_shards_run_everything_once(tmp_path, sharded):
     assert (merged.returncode, merged.stdout.splitlines()[-1]) == (0, "nightly: passed on one")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "text"), [("pytest", "exit 1"), ("pytest", "kill $PPID"), ("coverage", "exit 2"), ("git", "echo two")]
 )

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from robot import result, running
 
-from sage_cluster import OperationResult
+from sage_cluster import ConfigManager, OperationResult
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
@@ -75,6 +75,7 @@ def test_an_answer_becomes_the_last_result(words: BackgroundKeywords, context: C
     assert (result.operation, result.message, context.last_result) == ("start cluster", "w: no", result)
 
 
+@pytest.mark.slow
 def test_an_operation_is_killed_half_way_and_the_lock_falls(words: BackgroundKeywords, context: Context) -> None:
     words.begin_operation("start")
     words.operation_should_print("cluster: taking the lease", LONG)
@@ -82,6 +83,7 @@ def test_an_operation_is_killed_half_way_and_the_lock_falls(words: BackgroundKey
     assert holder is not None
     assert holder["operation"] == "start cluster"
     words.kill_the_operation()
+    ConfigManager(context.lab.config_path).set("ssh.connect_timeout", 0.2)  # the head never answers
     with context.operations.exclusive("another"):
         pass
 

@@ -77,6 +77,7 @@ def test_a_lab_that_no_suite_has_left_is_named_when_the_run_ends(monkeypatch: py
     assert said[0].endswith("sage-lab down --name lab-x-1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("step", "name"),
     [

@@ -68,6 +68,7 @@ def test_the_page_starts_with_the_failure_and_counts_from_the_start_of_the_test(
     assert "\x1b" not in text
 
 
+@pytest.mark.slow
 def test_a_reader_filters_by_level_shows_the_polls_and_goes_back_to_the_card(evidence: Path) -> None:
     with chromium() as browser, opened(browser, evidence.as_uri(), "wide", dark=False) as (tab, _):
 

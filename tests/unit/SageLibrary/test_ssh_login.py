@@ -30,6 +30,7 @@ OURS = f"Resource    {ROOT}/resources/ssh.resource"
 NODES = nodes_of(Topology.of(workers=1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("imports", "module"),
     [

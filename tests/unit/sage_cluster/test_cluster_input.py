@@ -51,6 +51,7 @@ def test_a_value_on_the_command_line_is_read_as_carefully(tmp_path: Path, value:
     assert caught.value.where.startswith("mine.key:1")
 
 
+@pytest.mark.slow
 @QUICK
 @given(content=documents(KEYS))
 def test_any_file_is_read_or_refused_and_stays_as_it_is(tmp_path: Path, content: bytes) -> None:

@@ -100,6 +100,7 @@ def test_text_form_round_trip(workers: list[tuple[str, int]]) -> None:
     assert [parse_worker(str(worker)) for worker in models] == models
 
 
+@pytest.mark.slow
 @given(
     workers=WORKERS,
     new=st.tuples(HOSTS, PORTS),

@@ -71,6 +71,7 @@ def expected(prefix: str) -> set[str]:
     return {"first"} | {f"{prefix}{number}-{index}" for number in range(8) for index in range(5)}
 
 
+@pytest.mark.slow
 def test_eight_processes_lose_nothing(file: Path) -> None:
     fork = multiprocessing.get_context("fork")
     writers = [fork.Process(target=add_five, args=(file, f"p{number}")) for number in range(8)]
@@ -83,6 +84,7 @@ def test_eight_processes_lose_nothing(file: Path) -> None:
     assert file.read_text().startswith("# top\nhead: {host: h}\n")
 
 
+@pytest.mark.slow
 def test_eight_threads_with_one_manager_lose_nothing(file: Path) -> None:
     manager = ConfigManager(file, lock_timeout=60)
 

@@ -52,6 +52,7 @@ def test_a_package_can_be_made_without_any_node(config: Path, tmp_path: Path) ->
     assert package.size == sum(file.size for file in package.files)
 
 
+@pytest.mark.slow
 def test_what_is_left_out_of_the_package_is_reported_once(
     config: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

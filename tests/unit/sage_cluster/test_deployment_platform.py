@@ -83,6 +83,7 @@ def test_what_the_node_has_is_not_sent(tmp_path: Path, wheels: Path) -> None:
     assert [one.name for one in found] == ["needed-2.0-py3-none-any.whl"]
 
 
+@pytest.mark.slow
 def test_a_node_cannot_name_a_place_from_which_pip_takes_and_runs_what_is_there(tmp_path: Path, wheels: Path) -> None:
     """A line of constraints may have a URL, whose project pip builds on this machine, or an option."""
     project = read_wheel(make_wheel(tmp_path, requires=("deeper",)))
@@ -244,6 +245,7 @@ def test_an_installed_package_needs_a_wheel_only_for_its_extras(tmp_path, wheels
     assert names_needed(tmp_path, wheels, ("From_Source>=3", "base[more]"), platform) == ["deeper"]
 
 
+@pytest.mark.slow
 def test_another_wheel_of_the_same_name_is_chosen_anew(tmp_path: Path, wheels: Path) -> None:
     project = read_wheel(make_wheel(tmp_path, requires=("deeper",)))
     cache = WheelCache(tmp_path / "cache", wheels)

@@ -81,6 +81,7 @@ def test_what_arrives_damaged_is_refused(node: Node, package: Make, damage: str)
     assert node.greeting() == "goodbye"
 
 
+@pytest.mark.slow
 def test_a_cut_transfer_goes_on_where_it_ended(node: Node, package: Make) -> None:
     extra = {f"random{number}": os.urandom(30_000) for number in range(6)}
     blobs = iter(range(100))
@@ -181,6 +182,7 @@ def test_a_node_that_is_lost_during_a_rollback_keeps_its_release(
     assert node.greeting() == "two"
 
 
+@pytest.mark.slow
 def test_a_silent_node_is_given_up(node: Node, package: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(session, "SILENCE_SECONDS", 0.3)
     monkeypatch.setattr(session, "command_line", lambda *_: ["sleep", "60"])

@@ -52,6 +52,7 @@ def test_a_halted_gcs_is_hung_though_its_raylet_is_well(fakes: Fakes, tmp_path: 
     assert time.monotonic() - began < query["answer_timeout"]
 
 
+@pytest.mark.slow
 def test_both_ways_to_ask_ray_take_less_time_than_the_answer_may(tmp_path: Path) -> None:
     make_program(tmp_path / "bin/ray")
     python = make_program(tmp_path / "bin/python", "#!/bin/sh\nexec sleep 60\n")

@@ -191,6 +191,7 @@ def test_a_broken_ansible_cfg_is_listed(tmp_path):
     assert "ansible.cfg: it cannot be read" in imported(tmp_path, "a\n")[1]
 
 
+@pytest.mark.slow
 def test_expanding_and_mutated_files_are_imported_or_refused():
     command = [sys.executable, "-P", import_fuzzer.__file__, "1", "200"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)

@@ -10,6 +10,7 @@ from tests.support.interruptions import COMMANDS, CONFIG, check_every_interrupti
 from tests.support.simulated_cluster import SimulatedCluster
 
 
+@pytest.mark.slow
 @pytest.mark.no_cover
 @pytest.mark.parametrize(
     ("command", "repeater"), [("head move a", "bob"), ("deploy --rollback", "bob"), ("scale remove a", "alice")]
@@ -38,6 +39,7 @@ def test_ctrl_c_leaves_the_operation_listed_until_it_is_repeated(tmp_path, monke
     assert listed() == []
 
 
+@pytest.mark.slow
 @pytest.mark.no_cover
 @pytest.mark.parametrize("command", ["reconcile", "restart", "head move a"])
 def test_a_colleague_completes_edits_that_their_file_lacks(tmp_path, monkeypatch, command):

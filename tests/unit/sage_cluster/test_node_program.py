@@ -57,6 +57,7 @@ def test_many_threads_make_the_same_program() -> None:
         assert len(set(threads.map(program.__wrapped__, modules))) == len(set(modules))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [start.start_head, probe.probe, watch.watch, logs.read_log, deploy.deploy])
 def test_a_program_goes_without_the_words_for_its_readers_and_is_the_same(command: Callable[..., object]) -> None:
     sent = sources(unpacked(program(command.__module__)))

@@ -49,6 +49,7 @@ def test_the_raylet_gets_its_file_and_the_start_waits_for_the_agents(tmp_path, t
     assert (temp_dir / SESSION / "dashboard_agent_listen_port_abc").read_text() == "agent\n"
 
 
+@pytest.mark.slow
 def test_agents_that_never_start_fail_the_start(tmp_path, temp_dir, release):
     release("2.60.1")
     with pytest.raises(RayStartFailedError, match="agents were not ready in time"):

@@ -160,6 +160,7 @@ def test_sessions_of_another_user_stay(tmp_path: Path) -> None:
     assert (tmp_path / OTHER_SESSION).is_dir()
 
 
+@pytest.mark.slow
 @as_root
 def test_a_session_of_another_user_stops_no_start_and_its_logs_are_not_shown(tmp_path: Path, temp_dir: Path) -> None:
     """It has logs of servers that do not run, for which a start would give up."""

@@ -289,6 +289,7 @@ def test_what_ray_aborted_for_is_not_hidden_by_its_stack(tmp_path: Path, temp_di
         )
 
 
+@pytest.mark.slow
 def test_a_hanging_ray_is_ended_at_the_deadline_with_all_it_began(tmp_path: Path, temp_dir: Path) -> None:
     began = time.monotonic()
     with pytest.raises(RayStartFailedError, match=r"'ray start' gave up after \d+ s\nconnecting"):
@@ -297,6 +298,7 @@ def test_a_hanging_ray_is_ended_at_the_deadline_with_all_it_began(tmp_path: Path
     assert pids(temp_dir) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lines", "expected"),
     [
@@ -316,6 +318,7 @@ def test_a_ray_that_waits_for_a_dead_server_is_not_waited_for(
     assert pids(temp_dir) == []
 
 
+@pytest.mark.slow
 def test_a_slow_node_has_longer_until_its_raylet_is_there(tmp_path: Path, temp_dir: Path) -> None:
     lines = f'gcs; touch "$temp/{SESSION}/logs/raylet.out"; sleep {{}}; raylet'
     with pytest.raises(RayStartFailedError, match="the raylet had ended"):

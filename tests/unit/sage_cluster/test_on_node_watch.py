@@ -49,6 +49,7 @@ def receive(process: subprocess.Popen[str]) -> dict[str, object]:
     return message
 
 
+@pytest.mark.slow
 def test_a_watch_lives_as_long_as_it_is_pinged_and_no_longer(watching: subprocess.Popen[str]) -> None:
     assert watching.stdin
     assert "heartbeat" in receive(watching)

@@ -78,6 +78,7 @@ def test_a_colleagues_worker_is_shown_repaired_with_its_settings_and_stopped(clu
     assert (cluster.running(), alice.config.path.read_text()) == (set(), CONFIG)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("commands", ["start", "restart", "reconcile", "stop,start", "head move new"])
 def test_an_outdated_file_undoes_nothing(cluster, alice, bob, commands):
     succeed(alice.scale_cluster("add", "c"))
@@ -121,6 +122,7 @@ def test_a_worker_that_is_deleted_from_a_file_leaves_for_everybody(cluster, alic
     assert bob.status_cluster().active_workers == ["a", "b"]
 
 
+@pytest.mark.slow
 def test_a_current_file_can_revert_a_change_but_a_half_updated_one_does_not(cluster, alice, bob):
     for operator, value, expected in ((alice, 2, 2), (alice, 3, 3), (bob, 2, 3), (alice, 1, 1)):
         edit(operator, "worker.num_cpus", value)
@@ -207,6 +209,7 @@ def test_a_forged_record_reaches_neither_the_controller_nor_another_machine(clus
     succeed(bob.scale_cluster("add", "x"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_random_changes_from_both_sides_add_up(cluster, alice, bob, seed):
     rng, members = random.Random(seed), {"a", "b"}

@@ -19,6 +19,7 @@ from sage_cluster.ssh.handshake import open_connection
 from sage_cluster.waiting import Deadline
 
 
+@pytest.mark.slow
 def test_a_handshake_that_does_not_end_in_time_says_so(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         ended = threading.Event()

@@ -242,6 +242,7 @@ def operations(key: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[tupl
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operation", OPERATIONS)
 @pytest.mark.parametrize("kind", CLUSTER_KINDS)
 def test_an_operation_ends_in_time_and_does_not_succeed(
@@ -280,6 +281,7 @@ def test_what_can_be_no_name_is_called_so(key: Path, tmp_path: Path, host: str) 
     assert "valid host name" in str(ending.answer)
 
 
+@pytest.mark.slow
 def test_an_agent_that_is_silent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with hostile_server("refuses every key") as server, socket.socket(socket.AF_UNIX) as agent:
         agent.bind(str(tmp_path / "agent"))
@@ -292,6 +294,7 @@ def test_an_agent_that_is_silent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert ending.seconds < 2 * CONNECT + SLACK
 
 
+@pytest.mark.slow
 def test_a_login_that_the_watchdog_ends_is_a_timeout(key, tmp_path, monkeypatch):
     """Also when paramiko's thread has not yet noticed that the socket was shut."""
     shut = threading.Event()
@@ -306,6 +309,7 @@ def test_a_login_that_the_watchdog_ends_is_a_timeout(key, tmp_path, monkeypatch)
         handshake.open_connection(Target("127.0.0.1", server.port), settings(key, tmp_path / "known"))
 
 
+@pytest.mark.slow
 def test_sick_nodes_do_not_hold_up_a_good_one(key: Path, tmp_path: Path) -> None:
     """More than may shake hands at once: some greet, some do not, and none goes on for twenty seconds."""
     config = settings(key, tmp_path / "known", connect_timeout=20.0)
@@ -326,6 +330,7 @@ def test_sick_nodes_do_not_hold_up_a_good_one(key: Path, tmp_path: Path) -> None
     assert ending.seconds < 10
 
 
+@pytest.mark.slow
 def test_a_node_that_failed_does_not_hold_up_those_that_did_not(
     key: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

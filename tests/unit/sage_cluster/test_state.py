@@ -63,6 +63,7 @@ def holder_of(process: subprocess.Popen[bytes]) -> dict[str, Any]:
     return {**current_holder(Operation.of("supervise")), "pid": process.pid, "start": start_of(process.pid)}
 
 
+@pytest.mark.slow
 def test_every_file_beside_the_configuration_is_for_its_owner_alone(config: Path) -> None:
     config.chmod(0o600)
     old = os.umask(0)
@@ -380,6 +381,7 @@ def work_for_ever(config: Path) -> None:
             membership.unwant([f"w{number}"])
 
 
+@pytest.mark.slow
 def test_a_writer_killed_at_any_moment_leaves_whole_files_and_free_locks(
     config: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -90,6 +90,7 @@ def test_a_killed_supervisor_blocks_no_other(config_path: Path) -> None:
     assert supervision.end() is True
 
 
+@pytest.mark.slow
 def test_it_ends_with_its_configuration(config_path: Path) -> None:
     supervision = SupervisorProcess(config_path)
     process = supervision.begin()
@@ -121,6 +122,7 @@ def test_a_supervisor_that_cannot_start_is_reported_with_its_own_words(config_pa
         supervision.await_running(supervision.begin())
 
 
+@pytest.mark.slow
 def test_a_wanted_node_that_never_answers_is_lost_and_published(config_path: Path) -> None:
     Membership(config_path).want(["127.0.0.1"])
     supervision = SupervisorProcess(config_path)
@@ -152,6 +154,7 @@ def test_membership_knows_who_wanted_a_node_last_and_when(config_path: Path) -> 
     assert second["head"].at > first["head"].at
 
 
+@pytest.mark.slow
 def test_a_configuration_that_is_broken_for_long_is_reported_once(config_path: Path) -> None:
     supervision = SupervisorProcess(config_path)
     supervision.await_running(supervision.begin())

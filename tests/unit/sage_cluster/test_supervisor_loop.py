@@ -165,6 +165,7 @@ def test_it_ends_when_recovery_is_turned_off(running: Running) -> None:
     assert [event["reason"] for event in running.events("supervisor stopped")] == ["recovery.enabled was set to false"]
 
 
+@pytest.mark.slow
 def test_any_part_that_fails_is_reported_once_and_begun_anew(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_: Any) -> None:
         raise ZeroDivisionError("once more")
@@ -232,6 +233,7 @@ def test_a_node_that_repairs_do_not_help_is_left_to_an_operator(running: Running
     wait_for(lambda: running.views["w1"], {"state": "running", "reason": "", "tried": []})
 
 
+@pytest.mark.slow
 def test_workers_that_were_given_up_without_a_head_come_back_with_it(running: Running) -> None:
     """As after `head stop`, some minutes, and `head start`: the raylets of the workers have ended, too."""
     allow_two_attempts(running)
@@ -281,6 +283,7 @@ def test_a_dashboard_is_run_again_so_often_and_no_more(running: Running) -> None
     assert running.states() == {"head": "suspect", "w1": "running", "w2": "running"}
 
 
+@pytest.mark.slow
 def test_a_kept_worker_may_look_for_its_head_only_when_that_was_away(running: Running) -> None:
     running.path.write_text(CONFIG.replace("keep_workers: false", "keep_workers: true, hung_after: 0.1"))
     wait_for(lambda: running.supervisor._settings.keep_workers)
@@ -338,6 +341,7 @@ def test_a_watcher_that_died_is_begun_anew(running: Running) -> None:
     assert [event["reason"] for event in running.events("watched anew")] == ["its watch had ended"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "again"),
     [
@@ -362,6 +366,7 @@ def test_a_node_that_is_configured_otherwise_is_watched_anew(
     assert running.events("decided") == []
 
 
+@pytest.mark.slow
 def test_a_configuration_that_is_saved_by_an_editor_is_not_gone(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -530,6 +535,7 @@ def test_judging_that_took_long_delays_the_next_by_a_second_at_most(
     wait_for(lambda: running.states()["w1"], "lost")
 
 
+@pytest.mark.slow
 def test_a_pause_of_its_own_loses_no_node(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     """As after a SIGSTOP, with connections that have to be made anew: nobody says anything for a moment."""
     Watcher.says.update({name: {"sshd_refuses": False} for name in ("head", "w1", "w2")})
@@ -561,6 +567,7 @@ def test_a_pause_that_takes_long_to_write_down_is_one(running: Running, monkeypa
     assert written == ["paused"]
 
 
+@pytest.mark.slow
 def test_a_pause_while_it_hears_loses_no_node_either(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     """It is most of the time in there, and judges right after it."""
     signals, paused = running.supervisor._signals, threading.Event()

@@ -186,6 +186,7 @@ def test_a_machine_is_worked_with_by_its_container(programs: Path, tmp_path: Pat
     ]
 
 
+@pytest.mark.slow
 def test_a_pulled_cable_is_kept_while_the_machine_is_off(programs: Path, tmp_path: Path) -> None:
     docker = replay(programs, "docker", [{"words": ["--host", HERE, "container", "inspect"], "says": "exited 0\n"}])
     lab = made(tmp_path)

@@ -84,6 +84,7 @@ def thread() -> Iterator[int]:
     running.join()
 
 
+@pytest.mark.slow
 def test_a_thread_that_has_the_number_of_an_ended_process_is_not_taken_for_it(thread: int) -> None:
     start = processes.start_time(thread)
     assert not processes.send(thread, start, signal.SIGKILL)

@@ -26,6 +26,7 @@ def test_only_the_container_lab_s_checks_count() -> None:
     assert not container.fit([good, Finding("container lab", "runc", False, "not there", "install it")])
 
 
+@pytest.mark.slow
 def test_every_failure_has_a_fix_and_no_success_has_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(acceleration, "KVM", tmp_path / "no-kvm")  # a unit test boots no guest
     monkeypatch.setenv("SAGE_BOX_DIRECTORY", str(tmp_path))

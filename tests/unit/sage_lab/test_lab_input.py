@@ -142,6 +142,7 @@ COMMANDS = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @QUICK
 @given(command=COMMANDS, words=st.lists(WORDS, max_size=5))
 def test_any_command_line_ends_without_a_traceback(

@@ -31,6 +31,7 @@ OWN_LABEL = 'label "kvm" is unknown'
 """What .github/actionlint.yaml settles for actionlint itself; as WebAssembly it reads no configuration."""
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not ACTIONLINT, reason="no actionlint: apt-get install npm; rm .venv/installed")
 def test_actionlint_finds_nothing() -> None:
     file = str(FILE.relative_to(PROJECT))

@@ -81,6 +81,7 @@ def test_a_tunnel_carries_a_large_answer_after_the_request_has_ended(lab: Lab, s
             assert received.result(30) == answer
 
 
+@pytest.mark.slow
 def test_nothing_listens_and_nothing_leaks_though_the_server_never_answers(lab: Lab, server: socket.socket) -> None:
     wait_for(relays, 0)
     process, head, closed = psutil.Process(), lab.node("head"), free_port()

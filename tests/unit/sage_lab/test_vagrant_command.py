@@ -50,6 +50,7 @@ def test_an_error_has_what_vagrant_said_and_the_log_has_all(programs: Path, tmp_
     assert complaint in (tmp_path / "vagrant.log").read_text()
 
 
+@pytest.mark.slow
 def test_a_command_that_hangs_is_ended_with_all_that_it_started(programs: Path, tmp_path: Path) -> None:
     player = replay(programs, "vagrant", [{"words": ["up"], "says": "==> head: Waiting for SSH\n", "seconds": 300}])
     began = time.monotonic()
@@ -77,6 +78,7 @@ def test_ctrl_c_ends_vagrant_and_is_passed_on(programs: Path, tmp_path: Path) ->
         os.kill(player.calls[0]["pid"], 0)
 
 
+@pytest.mark.slow
 def test_a_command_that_ignores_ctrl_c_is_ended_in_a_second_way(
     programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -105,6 +107,7 @@ def test_vagrant_begun_in_the_background_still_hears_ctrl_c(programs: Path, tmp_
     assert not ignored & 1 << (signal.SIGINT - 1)
 
 
+@pytest.mark.slow
 def test_progress_is_reported_line_by_line_while_it_happens(programs: Path, tmp_path: Path) -> None:
     output = (
         "==> head: Creating domain with the following settings...\n==> head:  -- Name: x\n==> head: Machine booted\n"

@@ -39,11 +39,13 @@ def test_the_check_finds_what_is_no_html() -> None:
     assert parse_errors("<!DOCTYPE html><p><b>no end<p id=a id=b>") != []
 
 
+@pytest.mark.slow
 def test_the_validator_finds_nothing(files: dict[str, Path]) -> None:
     """In one test, for one start of Java; between them these have every part that a page can have."""
     assert invalid(*(files[name] for name in ("failure", "no test", "flaky", "live", "evidence"))) == []
 
 
+@pytest.mark.slow
 def test_a_browser_shows_it_on_every_screen(files: dict[str, Path]) -> None:
     """In one test, for one start of the browser; light on a wide screen, dark on a telephone's."""
     problems = []
@@ -57,6 +59,7 @@ def test_a_browser_shows_it_on_every_screen(files: dict[str, Path]) -> None:
     assert problems == []
 
 
+@pytest.mark.slow
 def test_a_link_to_a_test_opens_it_and_tests_are_found_by_words_verdict_and_tag(files: dict[str, Path]) -> None:
     with chromium() as browser, opened(browser, files["sixty tests"].as_uri(), "wide", dark=False) as (page, _):
         assert too_wide(page) <= 0

@@ -46,6 +46,7 @@ def test_who_was_left_out_at_first_is_not_flaky(tmp_path: Path) -> None:
     assert outcome_of(test.status, test.message, test.tags) is Outcome.PASSED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "outcome"),
     [

@@ -42,6 +42,7 @@ def test_no_test_is_named_by_more_than_two_defects() -> None:
     assert not [test for test, count in counts.items() if count > 2]
 
 
+@pytest.mark.slow
 def test_each_changes_the_managers_and_leaves_python(tmp_path: Path) -> None:
     problems = []
     for defect in [*DEFECTS, IDLE_OPERATIONS]:
@@ -83,6 +84,7 @@ def test_a_defect_whose_text_is_gone_is_an_error(tmp_path: Path) -> None:
             Defect("a defect", "model.py", text, "", "", "").apply_to(tmp_path)
 
 
+@pytest.mark.slow
 def test_a_defect_of_the_configuration_is_caught_within_seconds(tmp_path: Path) -> None:
     number = next(number for number, one in enumerate(DEFECTS, 1) if one.name == "port 0 is a port")
     done = run_module("sage_test.running.cli", "defects", str(number), "-d", str(tmp_path), cwd=tmp_path)
@@ -99,12 +101,14 @@ def test_a_defect_that_hangs_its_suite_does_not_lose_the_others(
     assert (tmp_path / "trials.json").exists()
 
 
+@pytest.mark.slow
 def test_the_results_of_an_earlier_run_do_not_count(tmp_path: Path) -> None:
     defect = next(one for one in DEFECTS if one.name == "port 0 is a port")
     assert try_all({1: defect}, 1, tmp_path)[0].verdict == "caught"
     assert try_all({1: replace(defect, caught_by="configuration / No Such Test")}, 1, tmp_path)[0].verdict == "not run"
 
 
+@pytest.mark.slow
 def test_a_test_that_fails_without_the_defect_catches_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "robot").mkdir()
     (tmp_path / "robot/broken.robot").write_text("*** Test Cases ***\nAlways\n    Then Fail    in any case\n")
@@ -133,6 +137,7 @@ def test_defects_are_selected_by_name_or_number():
     assert listed(DEFECTS[4].name, "2") == [2, 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [["9999"], ["no such name"], ["1", "9999"], ["--suite", "lifecyle"]], ids=" ".join)
 def test_a_defect_that_is_not_there_is_not_called_caught(words: list[str], tmp_path: Path) -> None:
     result = CliRunner().invoke(main, ["defects", *words, "--outputdir", str(tmp_path)])
@@ -140,6 +145,7 @@ def test_a_defect_that_is_not_there_is_not_called_caught(words: list[str], tmp_p
     assert "there is no such defect" in result.output
 
 
+@pytest.mark.slow
 def test_the_managers_do_nothing_at_when_and_work_again_afterwards(tmp_path: Path) -> None:
     """Each test says what it was, so the listener and the changed managers are judged at once."""
     program = (

@@ -17,6 +17,7 @@ def init(directory):
     return CliRunner().invoke(main, ["init", str(directory)])
 
 
+@pytest.mark.slow
 def test_the_suites_of_a_new_project_use_known_keywords(tmp_path):
     assert init(tmp_path / "new").exit_code == 0
     check = [sys.executable, "-m", "sage_test.running.cli", "check", "robot"]

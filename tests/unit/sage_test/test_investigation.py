@@ -35,6 +35,7 @@ def test_what_made_the_difference_is_blamed(found: dict[str, Tries], expected: s
     assert blame(found).startswith(expected)
 
 
+@pytest.mark.slow
 def test_a_suite_that_was_changed_is_found(
     sage_test: Callable[..., subprocess.CompletedProcess[str]], tmp_path: Path
 ) -> None:

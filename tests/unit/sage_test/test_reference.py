@@ -72,6 +72,7 @@ def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
     assert used <= set(BASIC_KEYWORDS)
 
 
+@pytest.mark.slow
 def test_every_keyword_that_a_text_refers_to_exists() -> None:
     texts = [*(one.doc for one in keywords()), *introductions().values()]
     named = {name for text in texts for name in re.findall(r"`([^`]+)`", re.sub("``.+?``", "", text))}
@@ -104,12 +105,14 @@ def test_every_value_has_a_meaning() -> None:
     assert all(one.meaning.endswith(".") for one in values())
 
 
+@pytest.mark.slow
 def test_every_argument_has_a_meaning_and_no_other_has() -> None:
     named = {argument.split("=")[0].lstrip("*") for one in keywords() for argument in one.arguments}
     assert named == set(ARGUMENTS), "say what it means in sage_test/reference/arguments.py"
     assert list(ARGUMENTS) == sorted(ARGUMENTS)
 
 
+@pytest.mark.slow
 def test_libdocs_own_page_has_all_keywords_and_no_path(tmp_path: Path) -> None:
     write_page(tmp_path / "keywords.html")
     html = (tmp_path / "keywords.html").read_text(encoding="utf-8")
@@ -117,6 +120,7 @@ def test_libdocs_own_page_has_all_keywords_and_no_path(tmp_path: Path) -> None:
     assert str(ROOT) not in html
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("query", "best"),
     [
@@ -142,6 +146,7 @@ def test_the_list_has_every_word_and_is_not_cut_in_a_pipe() -> None:
     assert "keyword Node Should Be node state within=0 seconds Fails unless the node is in this state" in text
 
 
+@pytest.mark.slow
 def test_chinese_is_shown_when_it_is_requested() -> None:
     assert "断电" in words("--chinese", "power", "cut").stdout
     assert "断电" not in words("power", "cut").stdout
@@ -153,6 +158,7 @@ def test_nothing_found_says_so() -> None:
     assert "nothing matches 'zzzz'; 'sage-lab vocabulary' shows all" in done.output
 
 
+@pytest.mark.slow
 def test_the_command_s_former_name_still_works() -> None:
     done = CliRunner().invoke(main, ["words", "worker"])
     assert (done.exit_code, done.stdout) == (0, words("worker").stdout)

@@ -26,6 +26,7 @@ Run = Callable[..., subprocess.CompletedProcess[str]]
 START_SECONDS = 60
 
 
+@pytest.mark.slow
 def test_a_run_and_then_what_failed_in_it_again(sage_test: Run, fails_once: Path, tmp_path: Path) -> None:
     first = sage_test("run", "--outputdir", "here", str(fails_once))
     assert first.returncode == 1
@@ -41,6 +42,7 @@ def test_a_run_and_then_what_failed_in_it_again(sage_test: Run, fails_once: Path
     assert (tmp_path / "here" / "attempt-1" / "log.html").exists()
 
 
+@pytest.mark.slow
 def test_a_test_that_passes_when_it_is_run_again_is_a_verdict_of_its_own(
     sage_test: Run, fails_once: Path, tmp_path: Path
 ) -> None:
@@ -91,6 +93,7 @@ def test_wrong_usage_is_reported(fails_once: Path, arguments: tuple[str, ...], w
     assert words in done.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("processes", ["1", "2"])
 def test_what_robot_refuses_leaves_the_last_result_alone(
     sage_test: Run, fails_once: Path, tmp_path: Path, processes: str
@@ -106,6 +109,7 @@ def test_what_robot_refuses_leaves_the_last_result_alone(
     assert {path: path.read_text() for path in results.rglob("*.*") if path.is_file()} == before
 
 
+@pytest.mark.slow
 def test_a_check_names_what_is_misspelt_and_leaves_results_alone(sage_test: Run, tmp_path: Path) -> None:
     suite = tmp_path / "s.robot"
     suite.write_text("*** Test Cases ***\nGood\n    No Operation\nBad\n    No Operatio\n    Lgo    ${X}\n")
@@ -129,6 +133,7 @@ Test
 """
 
 
+@pytest.mark.slow
 def test_suites_side_by_side_have_a_lab_each(sage_test: Run, tmp_path: Path) -> None:
     pytest.importorskip("pabot")
     for name in ("a", "b"):
@@ -230,6 +235,7 @@ Table
 """
 
 
+@pytest.mark.slow
 def test_a_row_of_a_table_is_run_alone_and_again(sage_test: Run, tmp_path: Path) -> None:
     (tmp_path / "table.robot").write_text(TABLE)
     row = sage_test("run", "--test", "Table: killed on worker-2", "--repeat", "2", "table.robot")

@@ -27,6 +27,8 @@ from sage_test.running.shards import Shard
 ROOT = Path(__file__).parents[3]
 
 
+@pytest.mark.slow
+@pytest.mark.no_cover  # tracing Robot's parser would take most of the time
 @pytest.mark.parametrize("of", [1, 2, 3, 7])
 def test_the_parts_have_each_chosen_test_once(of: int) -> None:
     def chosen() -> running.TestSuite:
@@ -43,6 +45,7 @@ def test_the_parts_have_each_chosen_test_once(of: int) -> None:
     assert all(parts)
 
 
+@pytest.mark.slow
 def test_parts_that_ran_apart_make_one_result(
     sage_test: Callable[..., subprocess.CompletedProcess[str]], fails_once: Path, tmp_path: Path
 ) -> None:
@@ -59,6 +62,7 @@ def test_parts_that_ran_apart_make_one_result(
     assert [test["name"] for test in run["tests"]] == ["Good", "Late"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("suites", "status"),
     [

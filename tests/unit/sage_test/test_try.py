@@ -32,6 +32,7 @@ def tried(tmp_path, monkeypatch):
     return lambda words: CliRunner().invoke(main, ["try", *shlex.split(words)])
 
 
+@pytest.mark.slow
 def test_a_command_line_becomes_a_suite_that_passes_lint(tried, tmp_path):
     words = "--working-dir . -r 'ray[data]' --fault 'Power Cut' --fault 'rolling restart' --workers 3 --save r/a.robot"
     done = tried(f"{words} -- python job.py --out=$SHARED_DIR/x 'a b' '$HOME'")
@@ -64,6 +65,7 @@ def test_a_dependency_and_an_upgrade_get_rows(tried, tmp_path):
     assert (rows[-1][0], rows[-1][-1]) == ("no fault", "upgrade=orders/v2.yaml")
 
 
+@pytest.mark.slow
 def test_explore_saves_its_finding_as_a_suite(tried, tmp_path, monkeypatch):
     row = ["frozen", "dependency postgresql", "3 s", "lose no write"]
     monkeypatch.setattr(run, "run", lambda to, *_: (to / "search.json").write_text(json.dumps({"found": row})))

@@ -27,6 +27,7 @@ def write(directory: Path, text: str, encoding: str = "utf-8") -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_what_notepad_saves_as_utf_8_works(tmp_path: Path) -> None:
     suite = write(tmp_path, SUITE.replace("\n", "\r\n").replace("    ", "\u3000\u3000"), "utf-8-sig")
     assert find_typos([suite]) == []
@@ -85,6 +86,7 @@ def test_a_step_that_fails_for_a_character_names_it(tmp_path: Path) -> None:
         assert f"a.robot:{5 + 2 * number}: The line has the character U+{code}" in output
 
 
+@pytest.mark.slow
 def test_a_real_run_names_it_too(tmp_path: Path) -> None:
     suite = write(tmp_path, SUITE.partition("节点")[0] + "Test\n    Log\u3000hello\n")
     done = run_module("robot", suite.name, cwd=tmp_path, SAGE_LAB_HOME=str(tmp_path / "labs"))

@@ -179,6 +179,7 @@ def test_a_node_that_does_not_answer_ends_the_connection() -> None:
         forward.shutdown()
 
 
+@pytest.mark.slow
 def test_a_browser_shows_nodes_fault_test_and_events_and_what_changes(
     server: WatchServer, state: dict[str, Any]
 ) -> None:
@@ -202,6 +203,7 @@ def test_a_browser_shows_nodes_fault_test_and_events_and_what_changes(
         assert {urlsplit(address).netloc for address in asked} == {urlsplit(server.url).netloc}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("screen", "dark"), [("wide", True), ("phone", False)])
 def test_the_page_is_accessible_and_fits(server: WatchServer, screen: str, dark: bool) -> None:
     with chromium() as browser, opened(browser, server.url, screen, dark=dark) as (page, _):
