@@ -20,6 +20,4 @@ class LabReminder:
         """Print the reminder if this run's lab is still up."""
         if self._context.has_lab and self._context.owns_lab:
             down = down_command(self._context.lab.name)
-            logger.console(
-                f"The lab stays up: no suite said 'Leave The Lab' in its teardown. Take it down with: {down}"
-            )
+            logger.console(f"The lab stays up: no suite's teardown ran 'Leave The Lab'. Take it down with: {down}")

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from types import FrameType
@@ -17,6 +18,8 @@ FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 WRONG_USAGE = 252
 """robot's own exit status for options or suites that are wrong; 254 and 255 are crashes."""
 INTERRUPTED = 253
+DUPLICATE_SECONDS = 1.0
+"""Signals within this time count as one: timeout(1) signals its child and then its whole group."""
 
 
 def run_robot(
@@ -34,17 +37,17 @@ def run_robot(
     with subprocess.Popen(command, env=environ, process_group=0, stdin=subprocess.PIPE if typed else None) as process:
         if process.stdin:
             threading.Thread(target=_forward_input, args=(process.stdin,), daemon=True).start()
-        interrupted = False
+        forwarded: list[float] = []
 
         def forward(number: int, _: FrameType | None) -> None:
-            nonlocal interrupted
-            interrupted = True
-            process.send_signal(number)
+            if not forwarded or time.monotonic() - forwarded[-1] > DUPLICATE_SECONDS:
+                forwarded.append(time.monotonic())
+                process.send_signal(number)
 
         before = {number: signal.signal(number, forward) for number in FORWARDED}
         try:
             status = process.wait()
-            return INTERRUPTED if interrupted else status
+            return INTERRUPTED if forwarded else status
         finally:
             for number, handler in before.items():
                 signal.signal(number, handler)
