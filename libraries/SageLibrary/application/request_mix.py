@@ -7,6 +7,7 @@ from pathlib import Path
 
 from SageLibrary.application.csv_table import read_table
 from SageLibrary.application.files import locate
+from SageLibrary.application.headers import read_headers
 from SageLibrary.application.probe import Probe
 from SageLibrary.application.request_template import SETTINGS, RequestTemplate
 from SageLibrary.arguments.vocabulary import nearest
@@ -56,6 +57,7 @@ class RequestMix:
 
 
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
+    read_headers(defaults.get("headers", ""))  # an error in the keyword's own headers must not name a row
     templates = []
     for number, row in read_table(path).items():
         cells = {name.lower().replace(" ", "_"): cell.strip() for name, cell in row.items()}

@@ -86,6 +86,7 @@ def test_a_secret_is_sent_and_masked_even_where_a_response_is_cut(mix, monkeypat
 @pytest.mark.parametrize(
     ("content", "arguments", "problem"),
     [
+        ("ask\n/", {"requests": "a.csv", "headers": "Cookie: a"}, "^the value of the header"),
         ("ask,wieght\n/,1", {"requests": "a.csv"}, "did you mean 'weight'"),
         ("ask,weight\n/,1\n/,0", {"requests": "a.csv"}, "row 3: the weight"),
         ("ask\n/,1", {"requests": "a.csv"}, "more cells than columns"),
