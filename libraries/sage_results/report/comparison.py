@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from sage_results.recording.verdict import UNSUCCESSFUL, Outcome
 from sage_results.report.markdown import escaped
-from sage_results.report.summary import MAX_CHARACTERS, EndedTest
+from sage_results.report.summary import MAX_LENGTH, EndedTest
 
 TITLE = "test"
 Z95 = 1.959964
@@ -23,7 +23,7 @@ def side_by_side(runs: Mapping[str, Sequence[EndedTest]]) -> str:
     lines = [_row(TITLE, *map(escaped, runs)), _row("---", *["---"] * len(runs))]
     lines += [_row(escaped(name), *(_cell(tests.get(name)) for tests in ended.values())) for name in names]
     reasons = [
-        f"- {escaped(run)}, {escaped(name)}: {escaped(test.reason[:MAX_CHARACTERS])}"
+        f"- {escaped(run)}, {escaped(name)}: {escaped(test.reason[:MAX_LENGTH])}"
         for name in names
         for run, tests in ended.items()
         if (test := tests.get(name)) and test.outcome in UNSUCCESSFUL

@@ -303,7 +303,7 @@ def test_a_login_that_the_watchdog_ends_is_a_timeout(key, tmp_path, monkeypatch)
         shut.wait(30)
         raise EOFError
 
-    monkeypatch.setattr(handshake, "shut", lambda _: shut.set())
+    monkeypatch.setattr(handshake, "shut_down", lambda _: shut.set())
     monkeypatch.setattr(paramiko.Transport, "auth_publickey", authenticate)
     with hostile_server("refuses every key") as server, pytest.raises(ConnectTimeoutError, match="login had no answer"):
         handshake.open_connection(Target("127.0.0.1", server.port), settings(key, tmp_path / "known"))
