@@ -34,7 +34,7 @@ class PipeStream:
         self._rest = b""
         self._announced = 0
 
-    def send(self, data: bytes) -> None:
+    def upload(self, data: bytes, _deadline: object) -> None:
         assert self._process.stdin
         try:
             while data:

@@ -203,7 +203,7 @@ class NodeSession(Generic[Answer]):
             raise self._timeout_error()
         data, self._unsent = bytes(self._unsent), bytearray()
         try:
-            self._stream.send(data)
+            self._stream.upload(data, self._deadline)
         except ConnectionLostError:
             self._final_output()
             raise

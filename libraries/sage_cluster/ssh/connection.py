@@ -343,6 +343,27 @@ class SshStream:
         except CONNECTION_ERRORS as error:
             raise self._connection.lost(error) from error
 
+    def upload(self, data: bytes, deadline: Deadline) -> None:
+        """Like `send`, but wait for a slow reader until the ``deadline``, as long as the command keeps writing.
+
+        Raises ConnectionLostError.
+        """
+        seconds = self._connection.answer_timeout
+        self._channel.settimeout(seconds)
+        while data:
+            received = len(self._channel.in_buffer)
+            try:
+                with self._bounded(seconds):
+                    sent = self._channel.send(data)
+            except CONNECTION_ERRORS as error:
+                is_alive = isinstance(error, TimeoutError) and len(self._channel.in_buffer) > received
+                if is_alive and not deadline.passed():
+                    continue
+                raise self._connection.lost(error) from error
+            if not sent:
+                raise self._connection.lost("the command ended")
+            data = data[sent:]
+
     def lines(self, timeout: float) -> list[str]:
         """The lines received within ``timeout`` seconds, if any. Raises ConnectionLostError at the stream's end."""
         if self._unread:
