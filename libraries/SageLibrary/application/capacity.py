@@ -7,12 +7,13 @@ from statistics import median
 from sage_results.recording.findings import with_advice
 from SageLibrary.work.history import End, History
 from SageLibrary.work.judge import Judgement
+from SageLibrary.work.promise import Promise
 
 MAX_GROWTH = 0.1
 """Seconds of latency per second. More means that requests arrive faster than they are answered."""
 MAX_FAILED = 0.02
 QUEUED_SECONDS = 2.0
-"""A request counts as queued if it took this much longer than twice the service's longest stall."""
+"""A request counts as queued if it was delayed by this much more than twice the service's longest stall."""
 MIN_QUEUED_SHARE = 0.1
 
 
@@ -39,15 +40,17 @@ def overload_in(history: History, rate: float) -> str:
 def congestion_in(judgement: Judgement, rate: float) -> str:
     """Describe a backlog that explains every violation, with advice; empty if there is none.
 
-    A congested service keeps answering, but so late that requests time out. All nodes share this machine's CPUs with
-    the restarting ones, so that says nothing about a real cluster.
+    A congested service keeps answering, but late and in bursts. All nodes share this machine's CPUs with the
+    restarting ones, so that says nothing about a real cluster. A row that limits the latency still fails.
     """
     requests, (figures,) = judgement.history.requests, judgement.figures
-    limit = 2 * figures.stall + QUEUED_SECONDS
-    queued = sum(one.end is End.ANSWERED and one.ended - one.asked > limit for one in requests)
+    latencies = [one.ended - one.asked for one in requests if one.end is End.ANSWERED]
+    limit = min(latencies, default=0.0) + 2 * figures.stall + QUEUED_SECONDS
+    queued = sum(latency > limit for latency in latencies)
     timeouts = sum(one.has_timed_out for one in requests)
     is_only_late = judgement.broken and all(violation.is_late for violation in judgement.broken)
-    if not is_only_late or not timeouts or queued < MIN_QUEUED_SHARE * len(requests):
+    tests_latency = any(Promise.parse(text).latency is not None for text in judgement.history.should)
+    if not is_only_late or tests_latency or queued < MIN_QUEUED_SHARE * len(requests):
         return ""
     return with_advice(
         f"the service kept answering, but the remaining replicas cannot carry {rate:g} requests a second on this lab: "

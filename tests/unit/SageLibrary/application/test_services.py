@@ -212,6 +212,17 @@ def test_only_a_queue_explains_timeouts_under_a_fault(latency, error, is_congest
     assert ("rate=2" in congestion_in(judgement, 10)) == is_congestion
 
 
+@pytest.mark.parametrize(("promise", "is_congestion"), [("stall at most 2 s", True), ("p99 at most 2 s", False)])
+def test_a_queue_explains_gaps_between_answers_but_does_not_excuse_latency(promise, is_congestion):
+    events = [Event(0, "begun", "", {"work": "a", "is_service": True}), promises_event(0, [promise])]
+    for at in range(30):
+        details = {"work": "a", "request": str(at), "key": "", "expects": None, "again": True}
+        events += [Event(at, "asked", "", details), Event(4 * at + 0.1, "answered", "", details)]
+    events.append(Event(130, "over", "", {"work": "a"}))
+    judgement = judge(history_of(sorted(events, key=lambda event: event.at)))
+    assert (len(judgement.broken), bool(congestion_in(judgement, 1))) == (1, is_congestion)
+
+
 def test_a_kuberay_manifest_is_a_service(project):
     manifest = "kind: ConfigMap\n---\nkind: RayService\nspec:\n  serveConfigV2: |" + CONFIG.replace("\n", "\n    ")
     head = "{headGroupSpec: {template: {spec: {containers: [{env: [{name: C, value: c}, {name: D}]}]}}}}"
