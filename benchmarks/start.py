@@ -143,7 +143,7 @@ class Starts:
         limit = self.config.cluster.start_timeout
         done = self._lab.run(
             node.name,
-            [*self._cores.get(node.name, ()), "env", environ, *self._command(node)],
+            [*self._cores.get(node.name, ()), "env", "RAY_AUTH_MODE=disabled", environ, *self._command(node)],
             user="sage",
             timeout=limit,
         )
