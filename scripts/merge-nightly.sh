@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Merge the shards in results/nightly into one verdict, one report, and one coverage figure with its gate.
 # Fails unless every shard ran to its end on this commit, and passed.
-# usage: scripts/merge-nightly.sh SHARDS      the number of shards; `make nightly SHARD=merge` passes it
+# usage: scripts/merge-nightly.sh SHARDS COMMIT      `make nightly SHARD=merge` passes both
 set -euo pipefail
 shopt -s nullglob
 cd "$(dirname "$(readlink -f "$0")")/.."
-commit=$(git describe --always --dirty --abbrev=40 2>/dev/null || echo unknown)
+shards=$1 commit=$2
 failed=0 suites=() coverage_data=()
 
 rm -f results/output.xml
 {
     echo
-    for ((shard = 1; shard <= $1; shard++)); do
+    for ((shard = 1; shard <= shards; shard++)); do
         directory=results/nightly/$shard
         if [[ "$(cat "$directory/commit" 2>/dev/null)" != "$commit" ]]; then
             failed=1

@@ -94,7 +94,7 @@ collect() {   # wait for all running layers, and print each result
 
 if [[ "$shard" == merge ]]; then
     configure_coverage
-    COVERAGE_RCFILE="$out/coverage/rc" exec scripts/merge-nightly.sh "$shards"
+    COVERAGE_RCFILE="$out/coverage/rc" exec scripts/merge-nightly.sh "$shards" "$commit"
 fi
 rm -f "$out"/{lint,unit,integration,acceptance,coverage,defects,defaults,layers,skipped}*.{txt,xml} "$out"/output.xml
 say "layers: ${layers[*]}; logs: $out/LAYER.txt"
