@@ -164,6 +164,8 @@ class SupervisorProcess:
 
     def pid(self) -> int:
         """Return the supervisor's pid. Raises SageError if no supervisor is running."""
+        if not self.is_running():
+            raise SageError("no supervisor is running", where=str(self._lock.path), fix="run 'sage-cluster start'")
         return self._wait_for_holder()["pid"]
 
     def end(self) -> bool:

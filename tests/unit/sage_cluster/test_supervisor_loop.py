@@ -17,7 +17,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.membership import Membership
-from sage_cluster.errors import NodeError
+from sage_cluster.errors import NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.operation import Kind, Operation
@@ -629,3 +629,8 @@ def test_workers_that_restart_with_their_head_have_no_incident(running, monkeypa
     release.set()
     wait_for(lambda: set(running.states().values()), {"running"})
     assert set(last_incidents(Journal(running.path).last(1000))) == {"head", "w2"}
+
+
+def test_pid_reports_that_no_supervisor_is_running(tmp_path):
+    with pytest.raises(SageError, match="no supervisor is running"):
+        SupervisorProcess(tmp_path / "config.yaml").pid()
