@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import re
 import textwrap
+import time
 from traceback import walk_tb
+
+from robot.api import SkipExecution
 
 from sage_lab import LabError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
+from sage_lab.state import is_complete
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
+from SageLibrary.context import Context
 
 TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"within \d|in time|timed out|timeout|took \d|detected after \d|stalled for \d|s at most|"
@@ -52,6 +57,19 @@ def blame_cpu_shortage(error: Exception, lost: float, seconds: float) -> Excepti
         f"a deadline was missed while this machine withheld the CPU from the lab for {lost:.1f} of {seconds:.1f} s; "
         f"run it again without other load:\n{message}"
     )
+
+
+def blame_lab(error: Exception, context: Context, since: float) -> Exception:
+    """Convert an error to InfraError if the lab's removal or CPU starvation explains it.
+
+    Starvation is measured from ``since``, a monotonic time. Other errors are returned unchanged.
+    """
+    if not isinstance(error, InfraError | SkipExecution) and not is_complete(context.lab.name):
+        return InfraError(
+            f"the lab {context.lab.name} was removed during the run; give each concurrent run its own SAGE_LAB:\n"
+            f"{textwrap.indent(str(error), '    ')}"
+        )
+    return blame_cpu_shortage(error, context.stall_monitor.lost_since(since), time.monotonic() - since)
 
 
 def raised_by_the_lab(error: BaseException) -> bool:

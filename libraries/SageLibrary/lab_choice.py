@@ -50,6 +50,11 @@ def obtain_lab(nodes: Topology, name: str | None = None) -> tuple[Lab, bool]:
     if find_vagrant_project(name) or (is_complete(name) and not _is_left_over_from_test_run(name)):
         lab = Lab.attach(name)
         _check_provider_and_ray(lab, nodes)
+        if other_pid := _read_builder_pid(name):
+            logger.warn(
+                f"the lab {name} belongs to another test run (process {other_pid}), and the two runs will disturb "
+                "each other; set SAGE_LAB to another name for a separate lab"
+            )
         lab.check_ready()
         return lab, False
     lab = build(nodes, name)
@@ -86,12 +91,16 @@ def require_root(lab: Lab, *, owns_lab: bool) -> None:
         ) from error
 
 
-def _is_left_over_from_test_run(name: str) -> bool:
+def _read_builder_pid(name: str) -> int | None:
     try:
-        builder_pid = int((get_lab_directory(name) / _BUILDER_PID_FILE).read_text(encoding="utf-8"))
+        return int((get_lab_directory(name) / _BUILDER_PID_FILE).read_text(encoding="utf-8"))
     except (OSError, ValueError):
-        return False
-    return builder_pid == os.getpid() or not psutil.pid_exists(builder_pid)
+        return None
+
+
+def _is_left_over_from_test_run(name: str) -> bool:
+    builder_pid = _read_builder_pid(name)
+    return builder_pid is not None and (builder_pid == os.getpid() or not psutil.pid_exists(builder_pid))
 
 
 def _check_provider_and_ray(lab: Lab, nodes: Topology) -> None:

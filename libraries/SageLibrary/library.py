@@ -25,7 +25,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import read_time
 from SageLibrary.arguments.vocabulary import make_enum_converter, normalise_name
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import blame_cpu_shortage, judged
+from SageLibrary.blame import blame_lab, judged
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
 from SageLibrary.keyword_aliases import add_aliases
@@ -165,7 +165,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.row_failed(start_time)
-            classified_error = _translate_error(self._check_cpu_shortage(judged(error), start_time))
+            classified_error = _translate_error(self._blame_lab(judged(error), start_time))
             if classified_error is error:
                 raise
             raise classified_error from error
@@ -177,8 +177,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         """Validate a keyword's converted arguments without running the keyword. Raises ValueError if any is invalid."""
         check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs)
 
-    def _check_cpu_shortage(self, error: Exception, keyword_start_time: float) -> Exception:
-        """Convert a keyword's error to InfraError if CPU starvation explains it.
+    def _blame_lab(self, error: Exception, keyword_start_time: float) -> Exception:
+        """Convert a keyword's error to InfraError if the lab's removal or CPU starvation explains it.
 
         If the keyword only checked the result of a cluster operation, starvation during that operation counts too.
         """
@@ -187,7 +187,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         now = time.monotonic()
         is_result_check = self.context.last_result is not None and now - keyword_start_time < INSTANT_FAILURE_SECONDS
         period_start = self._operation_start_time if is_result_check else keyword_start_time
-        return blame_cpu_shortage(error, self.context.stall_monitor.lost_since(period_start), now - period_start)
+        return blame_lab(error, self.context, period_start)
 
 
 def _translate_error(error: Exception) -> Exception:

@@ -18,7 +18,7 @@ from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, outcome_of
-from SageLibrary.blame import blame_cpu_shortage
+from SageLibrary.blame import blame_lab
 from SageLibrary.listeners.operations import OperationCheck
 from SageLibrary.tags import INJECTS_FAULT_TAG, OPERATION_TAG
 
@@ -95,16 +95,13 @@ class VerdictListener:
             result.tags.add(f"verdict-{outcome.value}")
 
     def _reclassify_timeout(self, result: result.TestCase) -> None:
-        """Report a Robot timeout as an infrastructure error if CPU starvation explains it.
+        """Report a Robot timeout as an infrastructure error if the lab's removal or CPU starvation explains it.
 
         `SageLibrary.run_keyword` does this for other errors, but it never sees Robot's own timeouts.
         """
         if result.failed and ROBOT_TIMEOUT_PATTERN.fullmatch(result.message):
             error = AssertionError(result.message)
-            classified_error = blame_cpu_shortage(
-                error, self._context.stall_monitor.lost_since(self._start_time), time.monotonic() - self._start_time
-            )
-            result.message = _format_robot_message(classified_error)
+            result.message = _format_robot_message(blame_lab(error, self._context, self._start_time))
 
     def _check_residue(self, lab: Lab, result: result.TestCase) -> None:
         try:

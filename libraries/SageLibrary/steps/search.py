@@ -21,7 +21,7 @@ from SageLibrary.application.search_space import FaultTargetPair, Searchable, ra
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import NoSuchNodeError
-from SageLibrary.blame import blame_cpu_shortage, judged
+from SageLibrary.blame import blame_lab, judged
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import skip_unless_faults_supported
 
@@ -87,8 +87,7 @@ class FaultSearch:
         except (NoSuchNodeError, ApplicationError) as error:  # both come before the fault
             attempt = Attempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
-            lost_seconds = self._context.stall_monitor.lost_since(start_time)
-            attempt = Attempt(row, blame_cpu_shortage(judged(error), lost_seconds, time.monotonic() - start_time))
+            attempt = Attempt(row, blame_lab(judged(error), self._context, start_time))
         heal_all(self._context.lab)
         logger.info(str(attempt), also_console=True)
         return attempt

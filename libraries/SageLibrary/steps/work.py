@@ -22,7 +22,7 @@ from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import blame_cpu_shortage
+from SageLibrary.blame import blame_lab
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_executed_work
 from SageLibrary.steps.dependencies import make_traffic_detector, targeted_dependencies, unused_dependency_error
@@ -200,9 +200,7 @@ class WorkloadRunner:
         try:
             judgement.raise_unless_passed()
         except AssertionError as error:
-            lost_seconds = self._context.stall_monitor.lost_since(self._start_time)
-            classified_error = blame_cpu_shortage(error, lost_seconds, time.monotonic() - self._start_time)
-            raise classified_error from None
+            raise blame_lab(error, self._context, self._start_time) from None
 
     def end(self, should: Sequence[Promise]) -> Judgement:
         """Stop the workload, save its request history, and return the result of checking that history.

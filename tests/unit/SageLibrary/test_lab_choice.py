@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 
 import pytest
 
 from sage_lab import Lab, LabError, Topology
 from sage_lab.providers.registry import Choice
-from SageLibrary import lab_choice
+from sage_results.recording.verdict import InfraError
+from SageLibrary import SageLibrary, lab_choice
+from SageLibrary.observers.host_stall import StallMonitor
 
 WANTED = Topology.of(2, ["new-worker"])
 
@@ -59,3 +62,23 @@ def test_a_lab_of_another_kind_is_neither_used_nor_replaced(lab, monkeypatch, na
     with pytest.raises(LabError, match=message):
         lab_choice.obtain_lab(WANTED)
     assert lab.built == []
+
+
+def test_a_failure_is_infra_once_the_lab_has_been_removed(lab, monkeypatch):
+    library = SageLibrary()
+    monkeypatch.setattr(library.context, "_lab", lab)
+    monkeypatch.setattr(library.context, "_stall_monitor", StallMonitor(lambda: 0.0))
+    with pytest.raises(AssertionError) as raised:
+        library.run_keyword("the_operation_should_succeed", [])
+    assert raised.type is AssertionError
+    shutil.rmtree(lab.directory)
+    with pytest.raises(InfraError, match="the lab theirs was removed during the run"):
+        library.run_keyword("the_operation_should_succeed", [])
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_sharing_the_lab_of_another_run_warns(lab, caplog, is_shared):
+    if is_shared:
+        (lab.directory / "built-by-suite").write_text(str(os.getppid()))
+    lab_choice.obtain_lab(WANTED)
+    assert (f"another test run (process {os.getppid()})" in caplog.text) is is_shared

@@ -69,7 +69,10 @@ def test_an_application_that_does_not_start_is_not_blamed_on_the_managers():
     ("request_error", "lost_seconds", "expected"),
     [("", 50, InfraError), ("", 0, AssertionError), ("ValueError", 50, WrongResultError)],
 )
-def test_starvation_during_a_workload_excuses_only_missing_answers(promise, request_error, lost_seconds, expected):
+def test_starvation_during_a_workload_excuses_only_missing_answers(
+    monkeypatch, promise, request_error, lost_seconds, expected
+):
+    monkeypatch.setattr("SageLibrary.blame.is_complete", lambda _: True)
     history = begun(3)
     request = history.ask(3, 101)
     if request_error:
@@ -77,7 +80,7 @@ def test_starvation_during_a_workload_excuses_only_missing_answers(promise, requ
     history.events.append(promises_event(100, [promise]))
     starved_seconds = [0.0]
     monitor = StallMonitor(lambda: starved_seconds[0])
-    runner = WorkloadRunner(SimpleNamespace(stall_monitor=monitor, fault_observers=[]))
+    runner = WorkloadRunner(SimpleNamespace(lab=SimpleNamespace(name="lab"), stall_monitor=monitor, fault_observers=[]))
     runner.start_request_source(object)
     runner.end = lambda _: evaluate_history(history.as_history())
     starved_seconds[0] += lost_seconds
