@@ -88,15 +88,17 @@ fi
 packages=(
     systemd systemd-sysv libpam-systemd systemd-timesyncd libnss-myhostname dbus udev openssh-server sudo iproute2
     iputils-ping nftables procps psmisc e2fsprogs util-linux python3 python3-venv ca-certificates kmod
+    postgresql redis-server   # for `Start Dependency`: the machines may have no access to a package mirror
 )
 [[ "$what" == disk ]] || packages+=(linux-image-cloud-amd64 initramfs-tools syslinux mtools fdisk)
 # An initrd with the disk's drivers only: under emulation, unpacking the usual one is a large part of a boot.
-install -d "$scratch"/initrd/{etc/initramfs-tools/conf.d,usr/share/initramfs-tools/modules.d}
-echo MODULES=list >"$scratch/initrd/etc/initramfs-tools/conf.d/sage-lab"
-printf '%s\n' virtio_pci virtio_blk ext4 >"$scratch/initrd/usr/share/initramfs-tools/modules.d/sage-lab"
+install -d "$scratch"/overlay/{etc/initramfs-tools/conf.d,usr/share/initramfs-tools/modules.d}
+echo MODULES=list >"$scratch/overlay/etc/initramfs-tools/conf.d/sage-lab"
+printf '%s\n' virtio_pci virtio_blk ext4 >"$scratch/overlay/usr/share/initramfs-tools/modules.d/sage-lab"
+install -D -m 644 /dev/stdin "$scratch/overlay/etc/postgresql-common/createcluster.d/sage-lab.conf" <<<'create_main_cluster = false'
 mmdebstrap --mode=root --skip=chroot/mount/sys --variant=minbase --quiet --include="$(IFS=,; echo "${packages[*]}")" \
     --aptopt='Acquire::Retries "3"' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
-    --essential-hook="sync-in ${scratch@Q}/initrd /" "$suite" "$root" "${sources[@]}"
+    --essential-hook="sync-in ${scratch@Q}/overlay /" "$suite" "$root" "${sources[@]}"
 
 # With this machine's devices: who is not root can make none. They are gone from the disk with the mount namespace.
 inside() { unshare --mount sh -c 'mount --rbind /dev "$0/dev" && mount --rbind /proc "$0/proc" && exec chroot "$0" /usr/bin/env -i "$@"' "$root" "$@"; }
@@ -119,6 +121,8 @@ fi
 # A late name, so that any file of Vagrant's own (50-vagrant-...) is read first.
 printf '[Match]\nName=eth0\n\n[Network]\nDHCP=ipv4\n' >"$root/etc/systemd/network/99-control.network"
 chroot "$root" systemctl --quiet enable systemd-networkd systemd-timesyncd ssh
+# Suites start their own servers, on the same ports.
+chroot "$root" systemctl --quiet mask postgresql.service redis-server.service
 # Every machine makes a host key of its own at its first boot; of one type, as an RSA key takes an emulated CPU long.
 rm -f "$root"/etc/ssh/ssh_host_*
 install -d "$root/etc/systemd/system/ssh.service.d"
