@@ -124,7 +124,7 @@ class JobKeywords(Component):
 
     def _start_driver(self, script: str, *arguments: str) -> Driver:
         context, file = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")
-        environ = {**driver_environ(context), "SAGE_SLOWDOWN": f"{scale_seconds(1):g}"}
+        environ = driver_environ(context)
         argv = [file.name, gcs_address(context), *arguments]
         return Driver(context.lab, driver_python(context), [file], argv, environ)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.nodes.spec import head_node
 from SageLibrary.context import Context
+from SageLibrary.waiting import scale_seconds
 
 NO_AUTH_ENVIRON = {"RAY_AUTH_MODE": "disabled"}
 """The environment that disables token authentication. Since Ray 2.61, authentication is on by default."""
@@ -19,13 +20,13 @@ def driver_python(context: Context) -> str:
 
 
 def driver_environ(context: Context) -> dict[str, str]:
-    """Return the environment variables that a Ray driver needs to authenticate.
+    """Return the environment variables of a Ray driver: its authentication, and the lab's slowdown.
 
     If the cluster has no token, the variables disable authentication.
     """
-    if not context.cluster.config.get("cluster.auth_token_path"):
-        return dict(NO_AUTH_ENVIRON)
-    return context.cluster.head.client_environ()
+    has_token = context.cluster.config.get("cluster.auth_token_path")
+    auth_environ = context.cluster.head.client_environ() if has_token else NO_AUTH_ENVIRON
+    return {**auth_environ, "SAGE_SLOWDOWN": f"{scale_seconds(1):g}"}
 
 
 def gcs_address(context: Context) -> str:

@@ -6,7 +6,8 @@ import time
 
 import ray
 
-TASK_SECONDS = 1.5
+# A slow lab takes longer to inject a fault, and the tasks must still be running then.
+TASK_SECONDS = 1.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 
 
 @ray.remote
