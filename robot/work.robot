@@ -8,11 +8,18 @@ Documentation     Runs workloads during faults, and checks for lost requests, wr
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
+...                   head.env.RAY_object_manager_pull_timeout_ms=${PULL_RETRY_MS}
+...                   worker.env.RAY_object_manager_pull_timeout_ms=${PULL_RETRY_MS}
 Suite Teardown    Show The Timeline And Leave The Lab
 Test Teardown     Heal Faults And Stop The Workload
 Test Timeout      5 minutes
 
 Test Tags         work    orchestration    destructive
+
+
+*** Variables ***
+# By default, Ray retries an object transfer after 10 s. Added to a fault's duration, that can exceed the stall limits.
+${PULL_RETRY_MS}    2000
 
 
 *** Test Cases ***
