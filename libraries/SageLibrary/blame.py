@@ -8,6 +8,7 @@ import time
 from traceback import walk_tb
 
 from robot.api import SkipExecution
+from robot.errors import ExecutionStatus  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_lab import LabError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
@@ -64,7 +65,7 @@ def blame_lab(error: Exception, context: Context, since: float) -> Exception:
 
     Starvation is measured from ``since``, a monotonic time. Other errors are returned unchanged.
     """
-    if not isinstance(error, InfraError | SkipExecution) and not is_complete(context.lab.name):
+    if not isinstance(error, InfraError | SkipExecution | ExecutionStatus) and not is_complete(context.lab.name):
         return InfraError(
             f"the lab {context.lab.name} was removed during the run; give each concurrent run its own SAGE_LAB:\n"
             f"{textwrap.indent(str(error), '    ')}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import psutil
@@ -58,7 +59,8 @@ class LiveListener:
     def _write_progress_file(self) -> None:
         if not self._context.has_lab:
             return
-        write_json_atomically(
-            self._context.lab.directory / PROGRESS_FILE_NAME,
-            {**self._progress, "states": self._context.timeline.states()},
-        )
+        with suppress(FileNotFoundError):  # the lab was removed, which the test itself reports
+            write_json_atomically(
+                self._context.lab.directory / PROGRESS_FILE_NAME,
+                {**self._progress, "states": self._context.timeline.states()},
+            )

@@ -6,13 +6,17 @@ import json
 import os
 import shutil
 import subprocess
+from types import SimpleNamespace
 
 import pytest
+from robot.api import SkipExecution
+from robot.errors import ExecutionFailed
 
 from sage_lab import Lab, LabError, Topology
 from sage_lab.providers.registry import Choice
 from sage_results.recording.verdict import InfraError
 from SageLibrary import SageLibrary, lab_choice
+from SageLibrary.blame import blame_lab
 from SageLibrary.observers.host_stall import StallMonitor
 
 WANTED = Topology.of(2, ["new-worker"])
@@ -82,3 +86,9 @@ def test_sharing_the_lab_of_another_run_warns(lab, caplog, is_shared):
         (lab.directory / "built-by-suite").write_text(str(os.getppid()))
     lab_choice.obtain_lab(WANTED)
     assert (f"another test run (process {os.getppid()})" in caplog.text) is is_shared
+
+
+@pytest.mark.parametrize("error", [SkipExecution("no spare"), ExecutionFailed("terminated by signal", exit=True)])
+def test_skips_and_interrupts_keep_their_meaning_after_the_lab_has_been_removed(lab, error):
+    shutil.rmtree(lab.directory)
+    assert blame_lab(error, SimpleNamespace(lab=lab, stall_monitor=StallMonitor(lambda: 0.0)), 0.0) is error

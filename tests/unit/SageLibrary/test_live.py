@@ -59,3 +59,10 @@ def test_without_a_lab_nothing_is_written(tmp_path: Path) -> None:
     live = LiveListener(cast("Context", SimpleNamespace(has_lab=False)))
     live.close()
     assert not list(tmp_path.iterdir())
+
+
+def test_a_removed_lab_gets_no_progress_file(tmp_path):
+    LiveListener(
+        SimpleNamespace(has_lab=True, lab=SimpleNamespace(directory=tmp_path / "lab"), timeline=Timeline())
+    ).close()
+    assert not list(tmp_path.iterdir())
