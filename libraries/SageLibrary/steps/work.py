@@ -200,7 +200,8 @@ class WorkloadRunner:
         try:
             judgement.raise_unless_passed()
         except AssertionError as error:
-            raise blame_lab(error, self._context, self._start_time) from None
+            classified_error = blame_lab(error, self._context, self._start_time)
+            raise classified_error from None
 
     def end(self, should: Sequence[Promise]) -> Judgement:
         """Stop the workload, save its request history, and return the result of checking that history.
