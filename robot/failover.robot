@@ -3,7 +3,7 @@ Documentation     Work moves off lost and sick workers: fast failover, retries o
 
 Resource          ../resources/team/steps.resource
 
-Suite Setup       Bring The Lab Up For A New Team
+Suite Setup       Bring The Lab Up
 Suite Teardown    Leave The Lab
 Test Setup        Start A Cluster With Alerts
 Test Teardown     Clean Up After The Team Test

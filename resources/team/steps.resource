@@ -14,12 +14,6 @@ ${SHOP}          /home/sage/shop
 
 
 *** Keywords ***
-Bring The Lab Up For A New Team
-    [Documentation]    Suite setup: deletes the colleague's files from an earlier run, and brings the lab up.
-    ...    Those files include a copy of the earlier cluster's record, which would be merged into the new one.
-    Remove Directory    ${TEAM}/colleague    recursive=True
-    Bring The Lab Up
-
 The Shared Cluster Is Running
     [Documentation]    Every node runs under your supervisor, and the colleague has your configuration.
     Configure    cluster.lease_timeout    8

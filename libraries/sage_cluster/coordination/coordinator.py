@@ -160,9 +160,10 @@ class Coordinator:
     def follow_head(self, config: Config) -> None:
         """After a head move, continue the running operation under the new head's lease. Raises ClusterBusyError."""
         if lease := self._lease:
+            move_clock, _ = self.intent.version(MOVED_TO_KEY)
             self._set_unfinished_at_release("")
             self._end_operation()
-            self.config.copy_to_new_head(lease.config.head.host, config.head.host)
+            self.config.copy_to_new_head(lease.config.head.host, config.head.host, move_clock)
             self._begin_operation(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
 
     def confirm(self) -> None:

@@ -16,6 +16,7 @@ from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.on_node.intent import (
     ALL_NODES_KEY,
     EMPTY_ENTRY,
+    EPOCH_KEY,
     INTENT_RUN,
     INTENT_STOPPED,
     NODE_KEY_PREFIX,
@@ -23,6 +24,7 @@ from sage_cluster.on_node.intent import (
     get_node_entry,
     merge_entries,
     parse_entries,
+    with_epoch,
 )
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
@@ -38,11 +40,9 @@ FORMER_HEAD_PREFIX = "former head "
 UNFINISHED_KEY = "unfinished"
 """Key for the list of operations that have not ended; see `sage_cluster.coordination.unfinished`."""
 WORK_DIGEST_KEY = "work"
+"""Key for the digest of the declared jobs and applications."""
 SERVICE_DIGEST_KEY = "service"
-"""The keys of two digests.
-
-WORK is for the declared jobs and applications. SERVICE is for the configuration of the supervisor on the head.
-"""
+"""Key for the digest of the configuration of the supervisor on the head."""
 log = logging.getLogger(__name__)
 
 
@@ -154,6 +154,15 @@ class EntryCache:
                 self._unsaved_entries[cluster] = merge_entries(self._unsaved_entries.get(cluster, {}), entries)
             self._change_count += 1
 
+    def ensure_epoch(self, cluster: str, clock: int) -> None:
+        """Mark when the cluster's record began, unless that is already known.
+
+        The record began with its oldest entry, or at ``clock`` if it is empty.
+        """
+        if EPOCH_KEY not in (entries := self.read(cluster).entries):
+            oldest_clock = min((entry[0] for entry in entries.values() if entry[0]), default=clock)
+            self.add(cluster, with_epoch(entries, min(clock, oldest_clock)))
+
     def _prepare_directory(self) -> None:
         """Prepare the cache directory before a write. The default implementation does nothing."""
 
@@ -190,12 +199,11 @@ class IntentCache(EntryCache):
             return new_intent.get_node_entry(node) != old_intent.get_node_entry(node)
 
         if any(
-            key == ALL_NODES_KEY or key.startswith(NODE_KEY_PREFIX)
+            key in (ALL_NODES_KEY, EPOCH_KEY) or key.startswith(NODE_KEY_PREFIX)
             for key, _ in new_intent.entries.items() - old_intent.entries.items()
         ):
-            self._membership.adopt(
-                filter(is_new, new_intent.wanted), lambda node: is_new(node) and new_intent.is_stopped(node)
-            )
+            wanted_names = new_intent.wanted
+            self._membership.adopt(filter(is_new, wanted_names), lambda node: is_new(node) and node not in wanted_names)
 
 
 def _parse(content: Any) -> dict[str, dict[str, Entry]]:  # noqa: ANN401 - whatever a file says

@@ -29,7 +29,7 @@ from sage_cluster.coordination.witnesses import (
 from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.on_node.intent import merge_entries, pack_entries
+from sage_cluster.on_node.intent import EPOCH_KEY, merge_entries, pack_entries
 from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
 from sage_cluster.operation import Operation
 from sage_cluster.state.holder import current_holder, get_process_start_time
@@ -119,6 +119,7 @@ class Lease:
         self._witness_client = WitnessClient()
         self._request_lock = threading.RLock()
         self._granting_witnesses: set[str] = set()
+        self._synchronised_witnesses: set[str] = set()
         self._is_released = False
 
     @property
@@ -228,8 +229,18 @@ class Lease:
         self.records = self._witness_client.ask(
             witnesses, query_witness, min(seconds, RELEASE_TIMEOUT_SECONDS) if is_release else seconds, awaited_names
         )
+        self._merge_responses(witnesses)
+
+    def _merge_responses(self, witnesses: Collection[RayNode]) -> None:
+        """Update the local copies of the cluster's record from the responses to the last request."""
+        cluster = self.config.head.host
         self._shared_config.copy.add(cluster, merge_record_entries(self.records.values(), "definition"))
         self._cache.merge_remote_entries(cluster, merge_record_entries(self.records.values()))
+        self._synchronised_witnesses |= self._witnesses_with_outcome("taken", "kept")
+        # A silent witness may have the only copy of the record, which a new epoch would discard.
+        if all(node.name in self._synchronised_witnesses for node in witnesses):
+            self._cache.ensure_epoch(cluster, self.clock)
+            self._shared_config.copy.ensure_epoch(cluster, self._cache.read(cluster).version(EPOCH_KEY)[0])
         with suppress(ConfigError):  # the lease does not depend on the file
             self._shared_config.save_baseline(self._cache.read(cluster).stopped_at)
 

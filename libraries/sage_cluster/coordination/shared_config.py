@@ -30,6 +30,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.intent import DefinitionCache
 from sage_cluster.coordination.three_way import ABSENT_DIGEST, RecordedSetting, decode_settings, digest, encode_setting
 from sage_cluster.errors import ConfigError
+from sage_cluster.on_node.intent import with_epoch
 from sage_cluster.state.writing import get_file_identity
 
 OUTDATED_FILE_ADVICE = "get a current copy, or make this file count with 'sage-cluster reconcile --from-file'"
@@ -232,9 +233,12 @@ class SharedConfig:
         self.adopted_edits = {key: value for key, value in self.adopted_edits.items() if key not in values}
         self.mark_unedited(values)
 
-    def copy_to_new_head(self, old_head: str, new_head: str) -> None:
-        """Copy the cached shared configuration from the old head's cluster to the new head's cluster."""
-        self.copy.add(new_head, self.copy.read(old_head).entries)
+    def copy_to_new_head(self, old_head: str, new_head: str, move_clock: int) -> None:
+        """Copy the cached shared configuration from the old head's cluster to the new head's cluster.
+
+        The copy replaces whatever was recorded under the new head's name before the move.
+        """
+        self.copy.add(new_head, with_epoch(self.copy.read(old_head).entries, move_clock))
         self.copy.add(_baseline_cache_key(new_head), self.copy.read(_baseline_cache_key(old_head)).entries)
 
     def _save_base_digests(self, digests: Mapping[Key, str]) -> None:

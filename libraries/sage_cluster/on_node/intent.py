@@ -24,6 +24,8 @@ INTENT_RUN = "run"
 INTENT_STOPPED = "stopped"
 ALL_NODES_KEY = "all nodes"
 """The key of the last stop of the whole cluster."""
+EPOCH_KEY = "epoch"
+"""The key whose clock says when this record began. It tells a rebuilt cluster from an earlier one of the same name."""
 NODE_KEY_PREFIX = "node "
 FINISHED_JOB_KEY_PREFIX = "finished "
 """The key prefixes for a node's desired state and for a configured job that has succeeded."""
@@ -34,16 +36,25 @@ MAX_UNPACKED_BYTES = 10_000_000
 def merge_entries(*copies: Mapping[str, Entry]) -> Entries:
     """Merge several copies of the cluster's desired state, keeping the latest entry for each key.
 
-    A node's entry is dropped if the whole cluster was stopped after that entry was written.
+    A node's entry is dropped if the whole cluster was stopped after that entry was written. A copy that lacks the
+    latest epoch contributes only what was written since then, because the rest describes an earlier cluster.
     """
     latest_entries: Entries = {}
+    epoch = max((copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] for copy in copies), default=0)
     for copy in copies:
+        is_current = copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] == epoch
         for key, entry in copy.items():
-            latest_entries[key] = max(entry, latest_entries.get(key, EMPTY_ENTRY))
+            if is_current or entry[0] >= epoch:
+                latest_entries[key] = max(entry, latest_entries.get(key, EMPTY_ENTRY))
     last_stop = latest_entries.get(ALL_NODES_KEY, EMPTY_ENTRY)
     return {
         key: entry for key, entry in latest_entries.items() if not key.startswith(NODE_KEY_PREFIX) or entry > last_stop
     }
+
+
+def with_epoch(entries: Mapping[str, Entry], clock: int) -> Entries:
+    """Return ``entries`` as a record that began at ``clock``. All entries are kept, including older ones."""
+    return {**entries, EPOCH_KEY: (clock, 0, "", "")}
 
 
 def get_node_entry(entries: Mapping[str, Entry], node: str) -> Entry:
