@@ -12,7 +12,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, head_node, named_worker_nodes, worker_nodes
 from sage_cluster.nodes.status import build_statuses
 from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.options import check_options
@@ -40,7 +40,7 @@ class WorkerManager:
 
     def list_workers(self) -> list[str]:
         """Return the names of the workers in configuration order. Raises ConfigError."""
-        return [node.name for node in worker_nodes(self._config.load())]
+        return list(self._config.load().names_by_place.values())
 
     @accept_deprecated_positional("names", "wait")
     def start_workers(
@@ -322,16 +322,15 @@ class WorkerManager:
         """Return the named workers, or all workers if ``names`` is None. Raises NodeError for an unknown name."""
         if names and not set(names) <= set(self.list_workers()):
             self._context.coordinator.refresh()
-        nodes = worker_nodes(self._config.load())
+        config = self._config.load()
         if names is None:
-            return nodes
+            return worker_nodes(config)
         names = tuple(dict.fromkeys(names))  # drop duplicates: two commands on one node would kill each other
-        nodes_by_name = {node.name: node for node in nodes}
-        unknown_names = [name for name in names if name not in nodes_by_name]
-        if unknown_names:
+        known_names = dict.fromkeys(config.names_by_place.values())
+        if unknown_names := [name for name in names if name not in known_names]:
             raise NodeError(
                 f"no worker {', '.join(unknown_names)} in the configuration",
                 where=str(self._config.path),
-                fix=f"the workers are: {', '.join(nodes_by_name) or 'none'}",
+                fix=f"the workers are: {', '.join(known_names) or 'none'}",
             )
-        return [nodes_by_name[name] for name in names]
+        return named_worker_nodes(config, names)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from sage_cluster.config.definition import IS_LEARNED_KEY
@@ -82,6 +82,12 @@ def worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
     """Return the worker nodes in configuration order. If ``limit`` is given, return at most that many."""
     names = config.names_by_place
     return [_build_worker_node(config, worker, names[worker.place]) for worker in config.workers[:limit]]
+
+
+def named_worker_nodes(config: Config, names: Iterable[str]) -> list[RayNode]:
+    """Return the named workers in the given order, without building the others. Raises KeyError for an unknown name."""
+    workers = {config.names_by_place[worker.place]: worker for worker in config.workers}
+    return [_build_worker_node(config, workers[name], name) for name in names]
 
 
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:

@@ -92,6 +92,7 @@ class Supervisor:
         self._watchers: dict[str, NodeWatcher] = {}
         self._executor = ThreadPoolExecutor(max_workers=MAX_PARALLEL_REPAIRS, thread_name_prefix="repair")
         self._repairs: list[tuple[dict[str, Repair], Future[RepairOutcome]]] = []
+        self._recovering_names: set[str] = set()
         self._last_starts: dict[str, NodeStart] = {}
         self._config: Config | None = None
         self._configured_nodes: tuple[RayNode, ...] = ()
@@ -176,15 +177,15 @@ class Supervisor:
             self._try_step("looking at the configuration", self._sync_watchers)
         # Skip one cycle after an operation, so that a waiting operator gets the lock before a repair does.
         may_assess = not is_busy and not was_busy
-        # Judge a process exit at once, but not all nodes each time, which would take quadratic time.
+        # Judge process exits and repaired nodes at once, but not all nodes each time, which would take quadratic time.
         if may_assess and self._rest.passed():
             cpu_start = time.thread_time()
             self._try_step("judging", lambda: self._judge(list(self._records.values()), self._settings))
             self._rest = Deadline(
                 min(MAX_IDLE_SECONDS, max(TICK_SECONDS, IDLE_TIME_FACTOR * (time.thread_time() - cpu_start)))
             )
-        elif may_assess and nodes_with_exits:
-            names = {*nodes_with_exits, head.name} if (head := self._get_head_record()) else nodes_with_exits
+        elif may_assess and (urgent_names := nodes_with_exits | self._recovering_names):
+            names = {*urgent_names, head.name} if (head := self._get_head_record()) else urgent_names
             records = [record for name in names if (record := self._records.get(name))]
             self._try_step("judging", lambda: self._judge(records, self._settings))
         self._team.set_head_id(self._stable_head_id() if may_assess else "")
@@ -254,6 +255,7 @@ class Supervisor:
         for name in removed_names:
             self._watchers.pop(name).stop()
             del self._records[name]
+            self._recovering_names.discard(name)
             self._journal.record("let go", node=name)
         if removed_names:
             self._needs_publish = True
@@ -420,6 +422,7 @@ class Supervisor:
     def _set_state(self, record: NodeRecord, state: Health, reason: str = "") -> None:
         has_changed, record.state, record.reason = record.state is not state, state, reason
         if has_changed:
+            self._recovering_names.discard(record.name)
             self._journal.record("observed", node=record.name, state=state.value, reason=reason)
             self._needs_publish = True
 
@@ -449,6 +452,7 @@ class Supervisor:
             return
         for name in due_repairs:
             self._set_state(self._records[name], Health.RECOVERING, "being repaired")
+        self._recovering_names.update(due_repairs)
         self._repairs.append((due_repairs, self._executor.submit(self._repair, due_repairs)))
 
     def _repair(self, due_repairs: dict[str, Repair]) -> RepairOutcome:

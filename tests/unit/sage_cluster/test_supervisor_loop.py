@@ -525,6 +525,20 @@ def test_a_successor_keeps_the_connection_to_the_same_place(port: int, dropped: 
     assert len(forgotten) == dropped
 
 
+def test_a_repaired_node_does_not_wait_for_the_next_assessment_of_all_nodes(running, monkeypatch):
+    def repair(*_):
+        Watcher.says.clear()
+        return RepairOutcome({"w1": "started"})
+
+    monkeypatch.setattr(Repairer, "repair", repair)
+    wait_for(running.supervisor._team.may_repair)
+    monkeypatch.setattr(supervisor_module, "IDLE_TIME_FACTOR", 1e12)
+    monkeypatch.setattr(supervisor_module, "MAX_IDLE_SECONDS", 3600)
+    wait_for(lambda: running.supervisor._rest.left() > 600)
+    Watcher.says["w1"] = {"ended": "raylet"}
+    wait_for(lambda: (running.views["w1"]["tried"], running.states()["w1"]), (["start: started"], "running"))
+
+
 def test_judging_that_took_long_delays_the_next_by_a_second_at_most(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
