@@ -25,7 +25,11 @@ from SageLibrary.tags import INJECTS_FAULT_TAG, OPERATION_TAG
 if TYPE_CHECKING:
     from SageLibrary.context import Context
 
-ROBOT_TIMEOUT_PATTERN = re.compile(r"(Setup failed:\s*)?(Test|Keyword) timeout .* exceeded\.")
+ROBOT_TIMEOUT_PATTERN = re.compile(
+    r"(Setup failed:\s*)?"
+    r"((Test|Keyword) timeout .* exceeded\.|Keyword '.*' failed after retrying for \d.*(\n.+)*)"
+)
+"""Matches a timeout of a test, a keyword or `Wait Until Keyword Succeeds`, unless another failure follows it."""
 RESIDUE_ERRORS = {
     Origin.TEST: (AssertionError, "the test left behind"),
     Origin.LAB: (InfraError, "a fault was healed, and the lab left behind"),

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import time
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import ApplicationError, InfraError, Outcome, WrongResultError, explain_verdict
 from SageLibrary.blame import blame_cpu_shortage
+from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.steps.work import WorkloadRunner
 from SageLibrary.work.history import promises_event
@@ -87,3 +89,24 @@ def test_starvation_during_a_workload_excuses_only_missing_answers(
     with pytest.raises(AssertionError, match="tasks 3") as raised:
         runner.stop_and_check([promise])
     assert raised.type is expected
+
+
+@pytest.mark.parametrize(
+    ("retried", "suffix", "lost_seconds", "is_infra"),
+    [
+        ("for 1 minute", "", 50, True),
+        ("for 1 minute", "", 0, False),
+        ("3 times", "", 50, False),
+        ("for 1 minute", "\n\nAlso teardown failed:\n8 != 9", 50, False),
+    ],
+)
+def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffix, lost_seconds, is_infra):
+    monkeypatch.setattr("SageLibrary.blame.is_complete", lambda _: True)
+    context = MagicMock()
+    context.stall_monitor.lost_since.return_value = lost_seconds
+    listener = VerdictListener(context)
+    message = f"Keyword 'Job Should Run' failed after retrying {retried}. The last error was: 0 != 1{suffix}"
+    result = SimpleNamespace(failed=True, message=message)
+    listener.start_test(MagicMock(), result)
+    listener._reclassify_timeout(result)
+    assert result.message.startswith("InfraError") is is_infra
