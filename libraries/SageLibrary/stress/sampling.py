@@ -123,7 +123,7 @@ def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
 class Growth:
     """The trend of one metric after the warm-up.
 
-    ``rise`` is the estimated total increase, computed as slope times duration. ``allowed`` is the limit for ``rise``.
+    ``rise`` is the estimated total increase, computed as slope times duration. ``allowed_rise`` is its limit.
     """
 
     name: str

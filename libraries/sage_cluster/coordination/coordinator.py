@@ -249,7 +249,7 @@ class Coordinator:
         )
 
     def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
-        """Record the desired state of the nodes, which is RUN or STOPPED.
+        """Record the desired state of the nodes, which is `INTENT_RUN` or `INTENT_STOPPED`.
 
         Does nothing during a repair, because a repair only enforces earlier decisions.
         """

@@ -45,7 +45,7 @@ class ConfigComparison:
     ``config`` is the merged configuration. If the merge fails, ``conflict`` has the reason and ``config`` keeps the
     file's settings.
 
-    ``outdated`` has the recorded values that are newer than the file. ``uncertain_keys`` lists those that the operator
+    ``newer_settings`` has the values recorded after the file. ``uncertain_keys`` lists those that the operator
     may have removed from the file on purpose. ``base_digests`` are saved for the next comparison.
 
     ``proposals`` has the pending edits of unfinished operations. ``adopted_edits`` are the ones taken over from another

@@ -23,7 +23,7 @@ from sage_cluster.worker_manager import WorkerManager
 class RepairOutcome:
     """The result of a repair.
 
-    ``details`` has a message for each node. ``deferred`` is true if the repair was postponed for an operator's command.
+    ``details`` has a message for each node. ``is_deferred`` is true if an operator's command postponed the repair.
     """
 
     details: dict[str, str] = field(default_factory=dict)
