@@ -26,10 +26,13 @@ NODE_TIMEOUTS = {
     "RAY_health_check_timeout_ms": 10_000,
     "RAY_health_check_period_ms": 3_000,
     "RAY_gcs_rpc_server_reconnect_timeout_s": 60,
+    "RAY_SERVE_QUEUE_LENGTH_RESPONSE_DEADLINE_S": 0.1,
+    "RAY_SERVE_MAX_QUEUE_LENGTH_RESPONSE_DEADLINE_S": 1.0,
 }
 """The default timeouts that Ray 2.60 uses on every node.
 
-They must be scaled because tests make faults last longer on slow nodes.
+They must be scaled because tests make faults last longer on slow nodes. Serve's router also avoids a replica that
+misses its deadline, and the repeated probes slow that replica down further.
 """
 NODE_PERIODS = {
     "RAY_raylet_report_resources_period_milliseconds": 100,
@@ -42,6 +45,9 @@ NODE_PERIODS = {
     "RAY_metrics_report_interval_ms": 10_000,
     "RAY_debug_dump_period_milliseconds": 10_000,
     "REPORTER_UPDATE_INTERVAL_MS": 5_000,
+    "RAY_SERVE_CONTROL_LOOP_INTERVAL_S": 0.1,
+    "RAY_SERVE_METRICS_EXPORT_INTERVAL_MS": 100,
+    "LOG_NAME_UPDATE_INTERVAL_S": 0.5,
 }
 """The default intervals of Ray's periodic timers.
 
@@ -69,7 +75,14 @@ def scale_timeouts(config_path: Path, slowdown: float) -> None:
         ("head", HEAD_TIMEOUTS | NODE_TIMEOUTS | NODE_PERIODS),
         ("worker", NODE_TIMEOUTS | NODE_PERIODS),
     ):
-        config.set(f"{section}.env", {name: str(round(value * slowdown)) for name, value in defaults.items()})
+        environ = {name: _format_scaled(value, slowdown) for name, value in defaults.items()}
+        # Below this number of log files, Ray ignores LOG_NAME_UPDATE_INTERVAL_S and scans ten times a second.
+        config.set(f"{section}.env", environ | {"RAY_LOG_MONITOR_MANY_FILES_THRESHOLD": "0"})
+
+
+def _format_scaled(default: float, slowdown: float) -> str:
+    """Return the scaled value of a Ray setting. Integer settings stay integers, because Ray rejects fractions."""
+    return str(round(default * slowdown, None if isinstance(default, int) else 3))
 
 
 be_patient = scale_timeouts

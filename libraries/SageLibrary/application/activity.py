@@ -76,7 +76,7 @@ class ActivityWatch:
                 lab.node(node).python,
                 [SAMPLER_SCRIPT],
                 [SAMPLER_SCRIPT.name, INTERNAL_TITLE_PATTERN],
-                {},
+                {"SAGE_SLOWDOWN": f"{scale_seconds(1):g}"},
                 workload_count=1,
                 node=node,
             )

@@ -24,6 +24,7 @@ from sage_lab import Lab, LabError
 from sage_lab.model import LOOPBACK_ADDRESS
 from sage_results.recording.recording import ALIVE, DEAD, RayObservation
 from SageLibrary.observers.dashboard import connect_to_dashboard
+from SageLibrary.waiting import scale_seconds
 
 POLL_SECONDS = 0.5
 QUERY_TIMEOUT_SECONDS = 2.0
@@ -149,7 +150,7 @@ class RayWatch(threading.Thread):
             self._report(RayObservation(self._names.get(address, address), node_id, state, changed_at))
 
     def run(self) -> None:
-        while not self._stop_requested.wait(POLL_SECONDS):
+        while not self._stop_requested.wait(scale_seconds(POLL_SECONDS)):
             try:
                 rows = self._query()
                 response_time = time.monotonic()

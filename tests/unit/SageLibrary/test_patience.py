@@ -37,3 +37,12 @@ def test_ray_tolerates_faults_for_as_much_longer_as_they_last(tmp_path: Path) ->
     scale_timeouts(path, 10)
     for section in ("head", "worker"):
         assert ConfigManager(path).get(f"{section}.env")["RAY_health_check_period_ms"] == "30000"
+
+
+def test_fractional_settings_are_not_rounded_to_zero_and_integers_stay_integers(tmp_path):
+    path = tmp_path / "config.yaml"
+    path.write_text("head: {host: head}\n")
+    scale_timeouts(path, 2.7)
+    environ = ConfigManager(path).get("worker.env")
+    assert environ["RAY_SERVE_QUEUE_LENGTH_RESPONSE_DEADLINE_S"] == "0.27"
+    assert environ["RAY_SERVE_METRICS_EXPORT_INTERVAL_MS"] == "270"

@@ -16,7 +16,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-SAMPLE_SECONDS = 0.05
+SAMPLE_SECONDS = 0.05 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 MAX_LIFETIME_SECONDS = 6 * 3600
 """The sampler's maximum lifetime, so that it exits even if its controller is gone."""
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")

@@ -21,7 +21,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-POLL_SECONDS = 0.2
+POLL_SECONDS = 0.2 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 DEMAND_POLL_SECONDS = 1.5
 MAX_LIFETIME_SECONDS = 6 * 3600
 RAY_LIBRARY_PATTERN = re.compile(r"ray\.(air|data|rllib|serve|train|tune)\b")

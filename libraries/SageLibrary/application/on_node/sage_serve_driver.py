@@ -23,7 +23,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
-POLL_SECONDS = 0.5
+POLL_SECONDS = 0.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 SETTLE_SECONDS = 3.0
 """How long to wait for another ``serve.run`` call before assuming that a script has finished deploying."""
 SCRIPT_DIRECTORY = Path(__file__).absolute().parent
