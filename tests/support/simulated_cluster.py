@@ -6,6 +6,7 @@ The record, the marks and the release store are the nodes' real code. Ray, syste
 import fcntl
 import json
 import os
+import shutil
 from contextlib import contextmanager, nullcontext
 from types import SimpleNamespace
 from uuid import uuid4
@@ -85,6 +86,13 @@ class SimulatedCluster:
     def crash(self, name):
         with self._state() as state:
             del state["ray"][name]
+
+    def reinstall(self, *names):
+        with self._state() as state:
+            for name in names:
+                for part in state.values():
+                    part.pop(name, None)
+                shutil.rmtree(self.directory / "homes" / name)
 
     def unplug(self, name):
         self.crash(name)

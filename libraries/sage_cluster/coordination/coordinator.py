@@ -17,6 +17,7 @@ from sage_cluster.coordination.intent import MOVED_TO_KEY, PAUSED_KEY, UNFINISHE
 from sage_cluster.coordination.lease import OPERATION_LEASE_NAME, SUPERVISOR_LEASE_NAME, Lease, describe, get_author
 from sage_cluster.coordination.proposal import Proposal
 from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.coordination.three_way import ORIGIN_KEY
 from sage_cluster.coordination.unfinished import encode_with_operation, encode_without_operation, find_first_attempt
 from sage_cluster.coordination.witnesses import WitnessClient, get_witnesses, latest_lease, merge_record_entries
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
@@ -111,6 +112,8 @@ class Coordinator:
             if operation.applies_edits and not self.is_refused:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
                     self.define(proposal.build_withdrawal())
+                    if not (comparison := self.config.compare()).has_origin:
+                        self.define({ORIGIN_KEY: list(comparison.edits())})
             self._set_unfinished_at_release(
                 previously_unfinished if self.is_refused else encode_without_operation(self.intent, operation)
             )
@@ -235,7 +238,7 @@ class Coordinator:
         config = self.config.load()
         records = self.read_records(config, get_witnesses(config) if witnesses is None else witnesses).values()
         self.config.copy.add(config.head.host, merge_record_entries(records, "definition"))
-        self.config.save_baseline(Intent(merge_entries(self.intent.entries, merge_record_entries(records))).stopped_at)
+        self.config.save_baseline(Intent(merge_entries(self.intent.entries, merge_record_entries(records))))
 
     def read_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""

@@ -79,17 +79,17 @@ class Intent:
     def wanted(self) -> set[str]:
         return {node for node, value in self.values_with_prefix(NODE_KEY_PREFIX).items() if value == INTENT_RUN}
 
-    @property
-    def stopped_at(self) -> int:
-        """The logical time at which the whole cluster was last stopped.
+    def accepts_new_definition(self, saved_at_ms: int) -> bool:
+        """Return whether a new configuration file, saved at that time, replaces the cluster's recorded definition.
 
-        The value is 0 if the cluster was started again, or if a restart or head move is in progress.
+        It does if it was saved after the cluster was stopped, and no start has recorded a definition since. Release
+        0.2.0 records none. Its starts are recognised by not having been listed as unfinished operations.
         """
-        return (
-            0
-            if self.wanted or self.value(MOVED_TO_KEY) or self.value(UNFINISHED_KEY)
-            else self.version(ALL_NODES_KEY)[0]
-        )
+        stop_clock = self.version(ALL_NODES_KEY)[0]
+        if not 0 < stop_clock <= saved_at_ms or self.value(MOVED_TO_KEY) or self.value(UNFINISHED_KEY):
+            return False
+        last_listed_clock = self.version(UNFINISHED_KEY)[0]
+        return all(self.get_node_entry(node)[0] > max(saved_at_ms, last_listed_clock) for node in self.wanted)
 
     @cached_property
     def tag(self) -> str:

@@ -242,7 +242,7 @@ class Lease:
             self._cache.ensure_epoch(cluster, self.clock)
             self._shared_config.copy.ensure_epoch(cluster, self._cache.read(cluster).version(EPOCH_KEY)[0])
         with suppress(ConfigError):  # the lease does not depend on the file
-            self._shared_config.save_baseline(self._cache.read(cluster).stopped_at)
+            self._shared_config.save_baseline(self._cache.read(cluster))
 
     def _find_new_witnesses(self) -> list[RayNode]:
         """Return the workers that have joined the set of nodes storing the lease since it was acquired."""

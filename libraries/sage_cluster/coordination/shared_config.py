@@ -27,8 +27,16 @@ from sage_cluster.config.definition import (
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.intent import DefinitionCache
-from sage_cluster.coordination.three_way import ABSENT_DIGEST, RecordedSetting, decode_settings, digest, encode_setting
+from sage_cluster.coordination.intent import DefinitionCache, Intent
+from sage_cluster.coordination.three_way import (
+    ABSENT_DIGEST,
+    ORIGIN_KEY,
+    RecordedSetting,
+    decode_settings,
+    digest,
+    encode_setting,
+    infer_removals,
+)
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.intent import with_epoch
 from sage_cluster.state.writing import get_file_identity
@@ -50,7 +58,7 @@ class ConfigComparison:
 
     ``proposals`` has the pending edits of unfinished operations. ``adopted_edits`` are the ones taken over from another
     operator. ``environments`` has the recorded lock files of Python environments, and ``selection`` says which
-    environment is in use.
+    environment is in use. ``has_origin`` says whether the cluster's first configuration file is known.
     """
 
     config: Config
@@ -65,6 +73,7 @@ class ConfigComparison:
     conflict: str = ""
     environments: dict[Key, Any] = field(default_factory=dict)
     selection: environment.EnvironmentSelection | None = None
+    has_origin: bool = False
 
     def edits(self, select: Callable[[Key], bool] = lambda _: True) -> dict[Key, Any]:
         """Return the local edits that are not recorded on the cluster yet.
@@ -164,17 +173,15 @@ class SharedConfig:
         effect = "conflict with it" if comparison.conflict else "stay in effect"
         return [f"this file predates changes by {authors}, which {effect} ({key_list}); {OUTDATED_FILE_ADVICE}"]
 
-    def save_baseline(self, stop_clock: int = 0) -> None:
+    def save_baseline(self, intent: Intent) -> None:
         """Save the configuration file's current values as the baseline for detecting later edits.
 
-        ``stop_clock`` is the logical time at which the whole cluster was last stopped, or 0. If the file was saved
-        after that stop and has never been used, it replaces all recorded settings.
+        If the file was saved while the cluster was stopped and has never been used, it replaces all recorded settings.
         """
         comparison = self.compare()
-        if (
-            0 < stop_clock <= comparison.file_mtime_ms
-            and not self.copy.read(_baseline_cache_key(comparison.config.head.host)).entries
-        ):
+        if not self.copy.read(
+            _baseline_cache_key(comparison.config.head.host)
+        ).entries and intent.accepts_new_definition(comparison.file_mtime_ms):
             self.claim(comparison.recorded_settings)
         else:
             self._save_base_digests(comparison.base_digests)
@@ -265,6 +272,12 @@ class SharedConfig:
             config.work.serve,
             0,
         )
+        base_digests, edits = (
+            self.copy.read(_baseline_cache_key(config.head.host)),
+            self.copy.read(_edits_cache_key(config.head.host)),
+        )
+        if origin := recorded_entries.pop(ORIGIN_KEY, None):
+            recorded_entries |= infer_removals(origin, recorded_entries, base_digests)
         try:
             serve_config = read_serve_config(self.path, serve_config) if isinstance(serve_config, str) else serve_config
         except ConfigError:  # reported by whatever applies the work; a stop must not depend on it
@@ -289,10 +302,7 @@ class SharedConfig:
             proposals=proposals,
             adopted_edits=self.adopted_edits,
             environments=environments,
-        )
-        base_digests, edits = (
-            self.copy.read(_baseline_cache_key(config.head.host)),
-            self.copy.read(_edits_cache_key(config.head.host)),
+            has_origin=origin is not None,
         )
         for key, entry in recorded_entries.items():
             name = json.dumps(key)

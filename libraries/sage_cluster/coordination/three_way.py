@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
@@ -12,11 +12,14 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from sage_cluster.config.definition import Key
-from sage_cluster.coordination.intent import Entry
+from sage_cluster.coordination.intent import Entry, Intent
 
 MAX_HISTORY_LENGTH = 50
 """The maximum number of earlier values that are remembered for each key."""
+ORIGIN_KEY: Key = ("origin", "unapplied")
+"""Key for the settings that the cluster's first configuration file had, and that its first operation did not apply."""
 _KEY_ADAPTER = TypeAdapter(Key)
+_KEY_SET_ADAPTER = TypeAdapter(set[Key])
 _CONTENT_ADAPTER = TypeAdapter(tuple[Any, list[str]])
 
 
@@ -61,6 +64,24 @@ class RecordedSetting:
             and ABSENT_DIGEST not in self.history
             and file_mtime_ms >= self.clock
         )
+
+
+def infer_removals(
+    origin: RecordedSetting, recorded_keys: Collection[Key], baseline: Intent
+) -> dict[Key, RecordedSetting]:
+    """Return a removal for each setting that the local file applied to an earlier cluster of the same name.
+
+    A record never forgets a key, so a key that only the file's ``baseline`` has is from before the cluster was rebuilt.
+    It counts as removed unless the new cluster's first file, which ``origin`` describes, had it too.
+    """
+    removals = {}
+    with suppress(ValueError):  # a damaged entry
+        known_keys = _KEY_SET_ADAPTER.validate_python(origin.value).union(recorded_keys, [ORIGIN_KEY])
+        for name in baseline.entries:
+            if (key := _KEY_ADAPTER.validate_json(name)) not in known_keys:
+                history = [baseline.value(name), ABSENT_DIGEST]
+                removals[key] = RecordedSetting(None, history, origin.clock, origin.author)
+    return removals
 
 
 def encode_setting(value: object, earlier_digests: list[str]) -> str:

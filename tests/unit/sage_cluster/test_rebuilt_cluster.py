@@ -1,11 +1,12 @@
 """A cluster on reinstalled machines takes nothing from copies of the previous cluster's record."""
 
-import shutil
+import os
+import time
 
 import pytest
 
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import EntryCache
+from sage_cluster.coordination.intent import EntryCache, IntentCache
 from sage_cluster.errors import ConnectTimeoutError
 from tests.support.cluster_command import call
 from tests.support.simulated_cluster import SimulatedCluster
@@ -26,13 +27,6 @@ def run(operator, *commands):
     return result.output
 
 
-def reinstall(cluster, *names):
-    for name in names:
-        if name in cluster.running():
-            cluster.crash(name)
-        shutil.rmtree(cluster.directory / "homes" / name)
-
-
 def jobs(cluster, head="head"):
     return set(cluster.state()["work"].get(head, {}).get("jobs", ()))
 
@@ -46,7 +40,7 @@ def test_old_work_members_and_pause_do_not_return(cluster, monkeypatch, has_epoc
             patch.setattr(EntryCache, "ensure_epoch", lambda *_: None)
         run(cluster.operator("alice", WITH_JOB), "start", "scale add c")
         run(bob, "pause")
-    reinstall(cluster, "head", "a", "b", "c")
+    cluster.reinstall("head", "a", "b", "c")
     carol = cluster.operator("carol", CONFIG)
     run(carol, "start")
     assert "predates" not in run(bob, first_command)
@@ -59,7 +53,7 @@ def test_old_work_members_and_pause_do_not_return(cluster, monkeypatch, has_epoc
 def test_nodes_that_ran_only_in_the_old_cluster_are_not_repaired(cluster):
     bob = cluster.operator("bob", CONFIG)
     run(bob, "start")
-    reinstall(cluster, "head", "a", "b")
+    cluster.reinstall("head", "a", "b")
     run(cluster.operator("carol", CONFIG), "head start")
     run(bob, "resume")
     assert ClusterContext.of(bob.config).membership.wanted() == {"head"}
@@ -69,7 +63,7 @@ def test_a_copy_restores_the_cluster_if_no_new_one_was_started(cluster):
     bob = cluster.operator("bob", CONFIG)
     run(cluster.operator("alice", WITH_JOB), "start")
     run(bob, "start")
-    reinstall(cluster, "head", "a", "b")
+    cluster.reinstall("head", "a", "b")
     assert "predates" in run(bob, "restart")
     assert jobs(cluster) == {"ingest"}
 
@@ -77,7 +71,7 @@ def test_a_copy_restores_the_cluster_if_no_new_one_was_started(cluster):
 def test_the_record_of_an_unreachable_witness_is_not_discarded(cluster):
     bob = cluster.operator("bob", CONFIG)
     run(cluster.operator("alice", WITH_JOB), "start")
-    reinstall(cluster, "head", "a")
+    cluster.reinstall("head", "a")
     cluster.away["b"] = ConnectTimeoutError
     run(bob, "head start")
     del cluster.away["b"]
@@ -95,3 +89,55 @@ def test_a_head_move_ignores_the_cluster_that_the_new_head_had(cluster, order):
     run(bob, "head move new")
     run(alice, "head move new", "restart")
     assert (cluster.running(), jobs(cluster, "new")) == ({"new", "a", "b"}, {"ingest"})
+
+
+@pytest.fixture
+def former_operator(cluster):
+    """An operator whose file describes the cluster before a reinstall."""
+    alice = cluster.operator("alice", WITH_JOB + "worker: {env: {OLD: x}}\n")
+    run(alice, "start")
+    cluster.reinstall("head", "a", "b")
+    return alice
+
+
+@pytest.mark.parametrize("command", ["start", "restart", "reconcile"])
+def test_an_unchanged_file_adds_nothing_to_the_new_cluster(cluster, former_operator, command):
+    carol = cluster.operator("carol", CONFIG.replace("a,b", "b"))
+    run(carol, "start")
+    assert "(job ingest, worker a, worker.env.OLD)" in run(former_operator, command, "status")
+    assert (cluster.running(), jobs(cluster)) == ({"head", "b"}, set())
+    assert "predates" not in run(carol, "status")
+
+
+@pytest.mark.parametrize(
+    ("command", "workers", "work"),
+    [
+        ("scale add a", "ab", set()),
+        ("config set work.jobs.ingest ls", "b", {"ingest"}),
+        ("reconcile --from-file", "ab", {"ingest"}),
+    ],
+)
+def test_deliberate_changes_apply_to_the_new_cluster(cluster, former_operator, command, workers, work):
+    carol = cluster.operator("carol", CONFIG.replace("a,b", "b"))
+    run(carol, "start")
+    run(former_operator, command, "reconcile")
+    run(carol, "restart")
+    assert (cluster.running(), jobs(cluster)) == ({"head", *workers}, work)
+
+
+def test_what_both_files_have_is_started_by_either(cluster, former_operator):
+    run(cluster.operator("carol", WITH_JOB.replace("a,b", "b")), "head start")
+    run(former_operator, "start")
+    assert (cluster.running(), jobs(cluster)) == ({"head", "b"}, {"ingest"})
+
+
+@pytest.mark.parametrize(("is_saved_later", "workers"), [(False, "b"), (True, "ab")])
+def test_a_new_file_counts_if_an_earlier_release_started_it(cluster, is_saved_later, workers):
+    run(cluster.operator("alice", CONFIG), "start", "stop -y")
+    carol = cluster.operator("carol", CONFIG.replace("a,b", "b"))
+    saved_at = time.time_ns() // 1_000_000
+    start = {f"node {name}": (saved_at + 1, 1, "run", "carol") for name in ("head", "b")}  # all that 0.2.0 records
+    IntentCache(carol.config.path).add("head", start)
+    os.utime(carol.config.path, ns=(0, (saved_at + 2 * is_saved_later) * 1_000_000))
+    run(carol, "start")
+    assert cluster.running() == {"head", *workers}
