@@ -34,7 +34,7 @@ class PipeStream:
         self._rest = b""
         self._announced = 0
 
-    def upload(self, data: bytes, _deadline: object) -> None:
+    def upload(self, data: bytes, _deadline: object, _max_silence: float) -> None:
         assert self._process.stdin
         try:
             while data:

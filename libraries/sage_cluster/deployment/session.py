@@ -221,7 +221,7 @@ class NodeSession(Generic[Answer]):
             raise self._timeout_error()
         data, self._send_buffer = bytes(self._send_buffer), bytearray()
         try:
-            self._stream.upload(data, self._deadline)
+            self._stream.upload(data, self._deadline, HEARTBEAT_TIMEOUT_SECONDS)
         except ConnectionLostError:
             self._read_final_output()
             raise

@@ -370,13 +370,13 @@ class SshStream:
         except CONNECTION_ERRORS as error:
             raise self._connection.lost(error) from error
 
-    def upload(self, data: bytes, deadline: Deadline) -> None:
+    def upload(self, data: bytes, deadline: Deadline, max_silence: float) -> None:
         """Write data to a command that may be slow to read it.
 
-        A write that times out is retried until ``deadline``, provided that the command is still producing output.
-        Raises ConnectionLostError.
+        A blocked write is retried until ``deadline``, provided that the command produces output at least every
+        ``max_silence`` seconds. Raises ConnectionLostError.
         """
-        seconds = self._connection.answer_timeout
+        seconds = max(max_silence, self._connection.answer_timeout)
         self._channel.settimeout(seconds)
         while data:
             buffered_bytes = len(self._channel.in_buffer)

@@ -21,11 +21,11 @@ def upload(cluster_manager):
     config = cluster_manager.config.load()
     target = head_node(config).target
 
-    def run(before_reading, seconds):
+    def run(before_reading, seconds, max_silence=1):
         argv = ["sh", "-c", f"echo alive; {before_reading}; head -c {SIZE} | wc -c"]
         with SshPool(lambda: config.ssh) as pool, closing(pool.stream(target, argv, "alive")) as stream:
             pool.connection(target).answer_timeout = 1
-            stream.upload(bytes(SIZE), Deadline(seconds))
+            stream.upload(bytes(SIZE), Deadline(seconds), max_silence)
             wait_for(lambda: str(SIZE) in stream.lines(1), True, 20)
 
     return run
@@ -33,6 +33,10 @@ def upload(cluster_manager):
 
 def test_a_node_that_sends_heartbeats_gets_everything(upload):
     upload(HEARTBEATS, 60)
+
+
+def test_a_node_may_stall_for_longer_than_the_connect_timeout(upload):
+    upload("sleep 3", 60, max_silence=30)
 
 
 @pytest.mark.parametrize(("before_reading", "seconds"), [("sleep 3", 60), (HEARTBEATS, 0)], ids=["silent", "too late"])
