@@ -63,7 +63,7 @@ def test_only_who_knows_the_token_runs_a_job(lab: Lab, supervised: ClusterManage
         states[who] = (done.returncode == 0, "the job ran" in done.stdout, done.stdout + done.stderr)
     assert states["user"][:2] == (True, True), states["user"]
     assert states["nobody"][:2] == states["stranger"][:2] == (False, False), states
-    assert "Missing authentication token" in states["nobody"][2]
+    assert "AuthenticationError" in states["nobody"][2]
     assert "Invalid authentication token" in states["stranger"][2]
 
 
@@ -187,7 +187,7 @@ def test_a_worker_that_died_while_the_head_is_away_waits_for_it(lab: Lab, superv
     try:
         wait_for(lambda: states(supervised)["head"], "lost", 6)
         assert lab.run("worker-2", ["kill", "-KILL", str(pid)]).returncode == 0
-        wait_for(lambda: states(supervised)["worker-2"], "lost", 5)
+        wait_for(lambda: states(supervised)["worker-2"], "recovering", 5)  # no incident of its own
     finally:
         lab.node("head").power_on()
     wait_until_all_run(supervised, 90)

@@ -24,7 +24,7 @@ SECONDS = 60
 def machine():
     if not (uml := user_mode_linux()).good:
         pytest.skip(f"{uml.found}: {uml.fix}")
-    lab = Lab.up(Topology(workers=0), name="t-logind", provider="uml")
+    lab = Lab.up(Topology(workers=0), name="t-logout", provider="uml")
     try:
         with lab.entered():
             yield lab

@@ -257,7 +257,9 @@ def test_the_dashboard_is_closed_to_the_network_and_reached_through_ssh(
     up(machines, inventory, name)
     suite = Path(__file__).with_name("static_dashboard.robot")
     robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
-    output = inside(machines, "env", "-u", "SAGE_CONFIG", f"SAGE_LAB={name}", *robot, timeout=300)
+    output = inside(
+        machines, "env", "-u", "SAGE_CONFIG", "-u", "SAGE_LAB_PROVIDER", f"SAGE_LAB={name}", *robot, timeout=300
+    )
     assert "1 test, 1 passed, 0 failed" in output
 
 
