@@ -28,9 +28,11 @@ def old_supervisor(request, lab, cluster_manager, tmp_path):
     assert cluster_manager.stop_cluster().success
     for key in ("head.temp_dir", "worker.temp_dir", "format_version", "recovery"):
         config.unset(key)
-    if request.param == "66722af":  # it predates Ray 2.61, which asks for a token unless it is told otherwise
-        for section in ("head", "worker"):
-            config.set(f"{section}.env.RAY_AUTH_MODE", "disabled")
+    if request.param == "66722af":  # it cannot start Ray 2.61, which requires a token by default
+        programs = f"{lab.offer_ray('2.60.1')}/bin"
+        for section in ("head", "remote"):
+            config.set(f"{section}.ray_command", f"{programs}/ray")
+            config.set(f"{section}.python_path", f"{programs}/python")
     release = Checkout(request.param, tmp_path / "release")
     command = [*release.command("sage-cluster"), "--config", config.path]
     for word in ("first", "second"):
