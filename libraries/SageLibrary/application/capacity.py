@@ -5,6 +5,7 @@ from __future__ import annotations
 from statistics import median
 
 from sage_results.recording.findings import append_advice
+from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.judge import Judgement
 from SageLibrary.work.promise import Promise
@@ -36,11 +37,13 @@ def describe_overload(history: History, rate: float) -> str:
         symptom = f"the latency grew from {early_latency:.1f} s to {late_latency:.1f} s"
     else:
         return ""
-    throughput = (len(requests) - len(failed_requests)) / (
-        max(request.ended for request in requests) - requests[0].asked
+    throughput = (
+        scale_seconds(1)
+        * (len(requests) - len(failed_requests))
+        / (max(request.ended for request in requests) - requests[0].asked)
     )
     return append_advice(
-        f"without any fault, the service cannot carry {rate:g} requests a second on this lab: {symptom}",
+        f"without any fault, the service cannot carry {_describe_rate(rate)} on this lab: {symptom}",
         f"leave room for a lost replica with rate={float(f'{max(min(throughput, rate) / 3, 0.1):.1g}'):g}",
     )
 
@@ -62,7 +65,14 @@ def describe_congestion(judgement: Judgement, rate: float) -> str:
     if not has_only_timing_violations or has_latency_limit or queued_count < MIN_QUEUED_FRACTION * len(requests):
         return ""
     return append_advice(
-        f"the service kept answering, but the remaining replicas cannot carry {rate:g} requests a second on this lab: "
+        f"the service kept answering, but the remaining replicas cannot carry {_describe_rate(rate)} on this lab: "
         f"{queued_count} of {len(requests)} queued for over {limit:.0f} s, and {timeout_count} timed out",
         f"test the failover with rate={float(f'{rate / 4:.1g}'):g}, and check your real cluster's spare capacity",
     )
+
+
+def _describe_rate(rate: float) -> str:
+    """Describe the rate that was really sent, which is lower than ``rate`` on a slow lab."""
+    if (slowdown := scale_seconds(1)) == 1:
+        return f"{rate:g} requests a second"
+    return f"{round(rate / slowdown, 2):g} requests a second (rate={rate:g}, slowdown {slowdown:g})"

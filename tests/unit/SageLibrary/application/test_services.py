@@ -181,13 +181,16 @@ def test_an_autoscaling_service_needs_only_its_minimum():
     ("end", "latency", "symptom"),
     [("answered", lambda _: 3, ""), ("answered", lambda at: at, "rate=2"), ("failed", lambda _: 0, "40 of 40 failed")],
 )
-def test_a_growing_backlog_is_overload_but_a_slow_answer_is_not(end, latency, symptom):
+def test_a_growing_backlog_is_overload_but_a_slow_answer_is_not(monkeypatch, end, latency, symptom):
     events = [Event(0, "begun", "", {"work": "a"})]
     for at in (number / 10 for number in range(40)):
         details = {"work": "a", "request": str(at), "key": "", "expects": None, "again": True}
         events += [Event(at, "asked", "", details), Event(at + latency(at), end, "", details)]
     found = describe_overload(build_history(events), 10)
     assert (symptom in found, bool(found)) == (True, bool(symptom))
+    monkeypatch.setattr("SageLibrary.waiting._slowdown", 2.0)
+    on_slow_lab = describe_overload(build_history(events), 20)
+    assert ("10 requests a second (rate=20, slowdown 2)" in on_slow_lab) == bool(symptom)
 
 
 @pytest.mark.parametrize(
