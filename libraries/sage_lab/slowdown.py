@@ -11,14 +11,30 @@ from sage_lab.model import Completed
 
 BASELINE_IMPORT_SECONDS = 1.0
 """The CPU time in seconds that a node of normal speed may take to import Ray. A fast machine needs about half."""
-PROBE_SCRIPT = "import os, ray; print('slowdown', sum(os.times()[:2]))"
+BASELINE_MESSAGES_SECONDS = 0.2
+"""The same for 10,000 messages through a socket. A fast machine needs about a quarter."""
+MAX_MESSAGES_SLOWDOWN = 3.0  # Ray spends only part of its time in system calls
+PROBE_SCRIPT = f"""
+import ray, select, socket, time
+import_seconds = time.process_time()
+sender, receiver = socket.socketpair()
+with sender, receiver:
+    for _ in range(10_000):
+        sender.send(b".")
+        select.select([receiver], [], [])
+        receiver.recv(1)
+messages = min((time.process_time() - import_seconds) / {BASELINE_MESSAGES_SECONDS}, {MAX_MESSAGES_SLOWDOWN})
+print("slowdown", max(import_seconds / {BASELINE_IMPORT_SECONDS}, messages))
+"""
 _SLOWDOWN_FILE_NAME = "slowdown"
 _LEGACY_FILE_NAME = "pace"
 _IMPORT_TIMEOUT = 300.0
 
 
 def measure(directory: Path, head: str, import_ray: Callable[[str, float], Completed], nodes_per_cpu: int = 1) -> float:
-    """Measure how slow the lab's nodes are by timing ``import ray`` on the head node.
+    """Measure how slow the lab's nodes are by timing ``import ray`` and socket messages on the head node.
+
+    Both are needed, because User Mode Linux computes at full speed but makes system calls ten times more slowly.
 
     Returns the factor to multiply timeouts by, and saves it in ``directory``. ``import_ray`` is a callback that runs a
     Python program on the head with a timeout in seconds. The result is multiplied by ``nodes_per_cpu``, the number of
@@ -27,15 +43,15 @@ def measure(directory: Path, head: str, import_ray: Callable[[str, float], Compl
     CPU time is measured, so that other load on the host does not affect the result for containers. An emulated guest
     cannot distinguish that load from its own CPU time. Raises NodeNotReadyError if the head cannot import Ray.
     """
-    seconds = _time_ray_import(head, import_ray)
-    if seconds > BASELINE_IMPORT_SECONDS:  # the first import after a boot runs with cold disk and emulator caches
-        seconds = min(seconds, _time_ray_import(head, import_ray))
-    slowdown = round(max(1.0, nodes_per_cpu * seconds / BASELINE_IMPORT_SECONDS), 1)
+    factor = _run_probe(head, import_ray)
+    if factor > 1:  # the first import after a boot runs with cold disk and emulator caches
+        factor = min(factor, _run_probe(head, import_ray))
+    slowdown = round(max(1.0, nodes_per_cpu * factor), 1)
     (directory / _SLOWDOWN_FILE_NAME).write_text(f"{slowdown}\n", encoding="utf-8")
     return slowdown
 
 
-def _time_ray_import(head: str, import_ray: Callable[[str, float], Completed]) -> float:
+def _run_probe(head: str, import_ray: Callable[[str, float], Completed]) -> float:
     result = import_ray(PROBE_SCRIPT, _IMPORT_TIMEOUT)
     timing_lines = [line.split() for line in result.stdout.splitlines() if line.startswith("slowdown ")]
     if result.returncode != 0 or not timing_lines:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import sys
+import time
 from pathlib import Path
 
 import pytest
 import yaml
 
-from sage_lab import Completed, Lab, Topology
+from sage_lab import Completed, Lab, Topology, slowdown
 from sage_lab.errors import NodeNotReadyError
 from sage_lab.providers.registry import Choice
 
@@ -72,3 +74,19 @@ def test_virtual_machines_on_a_single_cpu_slow_each_other_down(lab, monkeypatch)
     let_it_say(lab, monkeypatch, "slowdown 1.5\n")
     lab._measure_slowdown(SAID.append)
     assert lab.slowdown == 3
+
+
+@pytest.mark.parametrize(
+    ("import_seconds", "message_seconds", "factor"),
+    [(0.4, 0.05, 1), (1.1, 0.5, 2.5), (1.1, 9, 3), (8, 2, 8)],
+    ids=["container", "slow system calls", "limit", "emulated"],
+)
+def test_slow_system_calls_count(tmp_path, monkeypatch, capsys, import_seconds, message_seconds, factor):
+    def run(script, _timeout):
+        with monkeypatch.context() as patch:
+            patch.setitem(sys.modules, "ray", os)
+            patch.setattr(time, "process_time", [import_seconds + message_seconds, import_seconds].pop)
+            exec(script, {})
+        return Completed((), 0, capsys.readouterr().out, "")
+
+    assert slowdown.measure(tmp_path, "head", run) == factor
