@@ -64,6 +64,7 @@ def test_only_who_knows_the_token_runs_a_job(lab: Lab, supervised: ClusterManage
     assert states["user"][:2] == (True, True), states["user"]
     assert states["nobody"][:2] == states["stranger"][:2] == (False, False), states
     assert "AuthenticationError" in states["nobody"][2]
+    assert "it has no token" in states["nobody"][2]
     assert "Invalid authentication token" in states["stranger"][2]
 
 
