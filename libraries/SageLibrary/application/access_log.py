@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 
-SUCCESSFUL_REQUEST = re.compile(r"^\S*\(ServeReplica:.* INFO .* -- [A-Z]+ \S+ (2\d\d|OK) [\d.]+ms$\n?", re.MULTILINE)
+SUCCESSFUL_REQUEST_PATTERN = re.compile(
+    r"^\S*\(ServeReplica:.* INFO .* -- [A-Z]+ \S+ (2\d\d|OK) [\d.]+ms$\n?", re.MULTILINE
+)
 
 
 def without_successful_requests(output: str) -> str:
     """Return a service's output with the access log lines of successful requests removed."""
-    return SUCCESSFUL_REQUEST.sub("", output)
+    return SUCCESSFUL_REQUEST_PATTERN.sub("", output)

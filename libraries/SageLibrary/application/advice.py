@@ -88,9 +88,11 @@ def advice_for(output: str, conditions: RunConditions = RunConditions.FAULT) -> 
     if conditions is RunConditions.STORAGE_FAULT:  # Ray Train reports this as a wrong storage_path
         return [LOST_STORAGE_ADVICE]
     irrelevant_advice = RETRY_ADVICE if conditions is RunConditions.NO_FAULT else set()
-    for table in (SETUP_ADVICE, LIBRARY_ADVICE, RAY_CORE_ADVICE, FILE_ADVICE):
+    for advice_by_pattern in (SETUP_ADVICE, LIBRARY_ADVICE, RAY_CORE_ADVICE, FILE_ADVICE):
         if advice := [
-            text for errors, text in table.items() if text not in irrelevant_advice and re.search(errors, output)
+            text
+            for error_pattern, text in advice_by_pattern.items()
+            if text not in irrelevant_advice and re.search(error_pattern, output)
         ]:
             return advice
     return []

@@ -27,8 +27,8 @@ def describe_overload(history: History, rate: float) -> str:
     failed_requests = [request for request in requests if request.end is not RequestOutcome.ANSWERED]
     window_size = max(len(requests) // 3, 1)
     early_latency, late_latency = (
-        median(request.ended - request.asked for request in part)
-        for part in (requests[:window_size], requests[-window_size:])
+        median(request.ended - request.asked for request in window_requests)
+        for window_requests in (requests[:window_size], requests[-window_size:])
     )
     interval = requests[-window_size].asked - requests[0].asked
     if len(failed_requests) > MAX_FAILED_FRACTION * len(requests):
@@ -49,16 +49,17 @@ def describe_overload(history: History, rate: float) -> str:
 
 
 def describe_congestion(judgement: Judgement, rate: float) -> str:
-    """Return a message with advice if a request backlog explains all failed checks, or else an empty string.
+    """Return advice if a service test failed only because requests queued up, or else an empty string.
 
-    A congested service keeps answering, but late and in bursts. In a lab, the healthy nodes share the host's CPUs with
-    the restarting nodes, so a backlog says nothing about a real cluster. A test that sets a latency limit is not
-    excused by a backlog.
+    A congested service still answers, but late and in bursts. All lab nodes share the host's CPUs, so a restarting node
+    slows down the healthy ones. Congestion in a lab therefore says nothing about a real cluster.
+
+    If the test sets a latency limit, late answers are real failures, and an empty string is returned.
     """
     requests, (stats,) = judgement.history.requests, judgement.figures
     latencies = [request.ended - request.asked for request in requests if request.end is RequestOutcome.ANSWERED]
-    limit = min(latencies, default=0.0) + 2 * stats.stall + QUEUE_MARGIN_SECONDS
-    queued_count = sum(latency > limit for latency in latencies)
+    max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + QUEUE_MARGIN_SECONDS
+    queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
     has_only_timing_violations = judgement.broken and all(violation.is_late for violation in judgement.broken)
     has_latency_limit = any(Promise.parse(text).latency is not None for text in judgement.history.should)
@@ -66,13 +67,13 @@ def describe_congestion(judgement: Judgement, rate: float) -> str:
         return ""
     return append_advice(
         f"the service kept answering, but the remaining replicas cannot carry {_describe_rate(rate)} on this lab: "
-        f"{queued_count} of {len(requests)} queued for over {limit:.0f} s, and {timeout_count} timed out",
+        f"{queued_count} of {len(requests)} queued for over {max_normal_latency:.0f} s, and {timeout_count} timed out",
         f"test the failover with rate={float(f'{rate / 4:.1g}'):g}, and check your real cluster's spare capacity",
     )
 
 
 def _describe_rate(rate: float) -> str:
-    """Describe the rate that was really sent, which is lower than ``rate`` on a slow lab."""
+    """Format the actual request rate for a message. On a slow lab, this is ``rate`` divided by the slowdown factor."""
     if (slowdown := scale_seconds(1)) == 1:
         return f"{rate:g} requests a second"
     return f"{round(rate / slowdown, 2):g} requests a second (rate={rate:g}, slowdown {slowdown:g})"

@@ -38,20 +38,23 @@ class PlacementHistory:
     changes: Sequence[tuple[float, Placement]]
 
     @classmethod
-    def of(cls, gcs: Sequence[Event], samples: Mapping[str, Sequence[Event]], names: Mapping[str, str]) -> Self:
-        """Build a placement history from GCS events and from the process titles sampled on each node.
+    def of(
+        cls, gcs_events: Sequence[Event], samples: Mapping[str, Sequence[Event]], node_names: Mapping[str, str]
+    ) -> Self:
+        """Build a history of which application components ran on which nodes.
 
-        ``names`` maps IP addresses to node names.
+        Actors and placement groups are read from ``gcs_events``. Tasks are recognised by the process titles in
+        ``samples``. ``node_names`` maps IP addresses to node names.
         """
-        events = [("", event) for event in gcs if event.name == "placement"]
+        events = [("", event) for event in gcs_events if event.name == "placement"]
         actors = [actor for _, event in events for actor in event.details["actors"]]
-        pids = {(names.get(address), str(pid)) for _, address, pid in actors}
+        pids = {(node_names.get(address), str(pid)) for _, address, pid in actors}
         # An actor's process title appears before the GCS lists the actor, and the actor may die in between.
         classes = {strip_locals_prefix(name) for name, _, _ in actors}
         events += [
             (node, event) for node, node_events in samples.items() for event in node_events if event.name == "titles"
         ]
-        copies: dict[str, list[tuple[Component, str]]] = {}
+        instances_by_source: dict[str, list[tuple[Component, str]]] = {}
         changes = []
         for source, event in sorted(events, key=lambda pair: pair[1].at):
             if source:
@@ -59,14 +62,14 @@ class PlacementHistory:
                 tasks = (
                     title for title in titles if "__init__" not in title and title.partition(".")[0] not in classes
                 )
-                copies[source] = [(Component(TASK_KIND, title), source) for title in tasks]
+                instances_by_source[source] = [(Component(TASK_KIND, title), source) for title in tasks]
             else:
-                copies[source] = [
-                    (component, names.get(address, HEAD_NODE_NAME))
+                instances_by_source[source] = [
+                    (component, node_names.get(address, HEAD_NODE_NAME))
                     for component, address in _component_instances(event)
                 ]
             placement: dict[Component, Counter[str]] = defaultdict(Counter)
-            for component, node in (copy for source_copies in copies.values() for copy in source_copies):
+            for component, node in (instance for instances in instances_by_source.values() for instance in instances):
                 placement[component][node] += 1
             changes.append((event.at, dict(placement)))
         return cls(changes)
@@ -77,10 +80,10 @@ class PlacementHistory:
 
     def copies(self) -> Counter[Component]:
         """Return the peak number of simultaneous instances of each component."""
-        peak_copies: Counter[Component] = Counter()
+        peak_instance_counts: Counter[Component] = Counter()
         for _, placement in self.changes:
-            peak_copies |= Counter({component: nodes.total() for component, nodes in placement.items()})
-        return peak_copies
+            peak_instance_counts |= Counter({component: nodes.total() for component, nodes in placement.items()})
+        return peak_instance_counts
 
     def seconds_on_workers(self, end_time: float) -> dict[Component, float]:
         """Return how many seconds each component ran on at least one worker node."""
@@ -114,10 +117,10 @@ def find_worker_running(
 
     In a tie, the worker that runs the largest number of ``other_components`` is chosen.
     """
-    copies = placement.get(component, Counter())
+    instance_counts = placement.get(component, Counter())
     return max(
-        sorted(copies.keys() - {HEAD_NODE_NAME}),
-        key=lambda node: (copies[node], len(components_on(placement, [node]).intersection(other_components))),
+        sorted(instance_counts.keys() - {HEAD_NODE_NAME}),
+        key=lambda node: (instance_counts[node], len(components_on(placement, [node]).intersection(other_components))),
         default=None,
     )
 

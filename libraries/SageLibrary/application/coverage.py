@@ -16,10 +16,11 @@ MAX_ATTEMPTS = 3
 
 
 class Coverage:
-    """Tracks which components of an application have been hit by a fault in the current test row.
+    """Tracks which components of an application have been hit by a fault.
 
-    Each row must hit every deployment, actor class and placement group. It needs to hit only one task function, because
-    a pipeline may have dozens. Successive rows target different task functions.
+    A test is a table with one fault scenario per row. Each scenario must hit every deployment, actor class and
+    placement group, and at least one task function. One is enough because a pipeline may have dozens of task functions.
+    Successive scenarios target different ones.
     """
 
     def __init__(self) -> None:
@@ -31,25 +32,24 @@ class Coverage:
         self._long_lived_components: set[Component] = set()
         self._earlier_hits: Counter[Component] = Counter()
 
-    def learn(self, copies: Counter[Component], seconds: Mapping[Component, float]) -> None:
-        self._peak_instance_counts |= copies
+    def learn(self, instance_counts: Counter[Component], seconds: Mapping[Component, float]) -> None:
+        self._peak_instance_counts |= instance_counts
         self.seconds |= seconds
         self._long_lived_components |= {
             component for component in seconds if seconds[component] >= MIN_LIFETIME_SECONDS
         }
 
     def record_missed_run(self, target: Component, seconds: Mapping[Component, float]) -> None:
-        """Record how long each component ran, for a run that ended before the fault could be injected.
+        """Record the components' run times after a job finished too early for the fault to be injected.
 
-        If ``target`` is a task that did not appear in the run, it is treated as too short-lived to target again.
+        If ``target`` is a task that was never observed, it is considered too short-lived and is not targeted again.
         """
         self.learn(Counter(), {target: 0.0, **seconds} if target.kind == TASK_KIND else seconds)
 
     def record_faulted_run(self, seconds: Mapping[Component, float], max_seconds: float) -> None:
-        """Record how long components ran on workers, for a run in which a fault was injected.
+        """Record the run times of components that moved from the head node to a worker during a fault test.
 
-        A fault distorts the durations. They are therefore recorded only for components that had not run on a worker
-        before.
+        The other components keep their earlier run times, because a fault distorts the measurement.
         """
         moved_components = (self._peak_instance_counts.keys() - self.seconds.keys()) & seconds.keys()
         self.learn(
@@ -63,7 +63,7 @@ class Coverage:
 
     @property
     def remaining_targets(self) -> list[Component]:
-        """The components that the current test row has yet to hit. Those with the fewest instances come first."""
+        """The application components that still need to be hit by a fault, those with the fewest instances first."""
         targetable_components = [
             component for component, seconds in self.seconds.items() if seconds >= MIN_LIFETIME_SECONDS
         ]
@@ -89,7 +89,10 @@ class Coverage:
         )
 
     def next_target(self) -> Component | None:
-        """Return the next component to target with a fault, or None if none is left. The attempt is counted."""
+        """Return the next component to target with a fault, and increment its attempt count.
+
+        Return None if no component is left.
+        """
         target = next(
             (component for component in self.remaining_targets if self.attempts[component] < MAX_ATTEMPTS), None
         )
@@ -98,10 +101,10 @@ class Coverage:
 
     @contextmanager
     def row(self) -> Iterator[None]:
-        """Track which components are hit by faults during one test row.
+        """Return a context manager that tracks which components are hit during one fault scenario.
 
-        If the row fails, a coverage summary is appended to the error message. Raises InconclusiveError if a required
-        component was never hit.
+        If the scenario fails, a coverage summary is appended to the error message. Raises InconclusiveError if a
+        required component was never hit.
         """
         self._earlier_hits.update(self.hit)
         self.hit, self.attempts = set(), Counter()

@@ -65,8 +65,9 @@ class ApplicationPromise(str):
 def driver_output_lines(result: ProgramResult, baseline_lines: Collection[str] | None = None) -> list[str]:
     """Return the lines that the job's driver printed, excluding lines that Ray forwarded from other processes.
 
-    Ray marks only the first line of a multi-line raylet message. To drop the remaining lines too, pass the output of a
-    fault-free run as ``baseline_lines``. A raylet message is then assumed to continue until a baseline line appears.
+    Forwarded lines are recognised by a prefix such as ``(raylet)``, but a multi-line raylet message has the prefix only
+    on its first line. To drop the whole message, pass the output of a fault-free run as ``baseline_lines``. Lines are
+    then skipped until one of ``baseline_lines`` appears.
     """
     lines, is_in_raylet_message = [], False
     for line in filter(str.strip, ANSI_ESCAPE_PATTERN.sub("", result.output).splitlines()):

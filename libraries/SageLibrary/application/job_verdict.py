@@ -51,12 +51,12 @@ class JobRunChecker:
     control: Callable[[], JobRun]
 
     @property
-    def compares_runs(self) -> bool:
+    def compares_with_baseline(self) -> bool:
         return bool(self.job.results) or JobPromise(SAME_OUTPUT) in self.should
 
     @property
     def checks_result(self) -> bool:
-        return self.compares_runs or bool(self.job.expect)
+        return self.compares_with_baseline or bool(self.job.expect)
 
     def judge(self, run: JobRun, limit: float, conditions: RunConditions = RunConditions.FAULT) -> None:
         """Check that a run of the job survived the injected faults.
@@ -69,10 +69,10 @@ class JobRunChecker:
             raise AssertionError(f"{limit:.0f} s after the fault {problem}")
         if result.status != self.job.status:
             raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
-        lost_work, restarted_actors = self._lost_work(run), run.tally.restarted - self.baseline.tally.restarted
-        differences = [problem] if problem else self._differences(run)
-        has_lost_trials_or_blocks = run.tally.trials or run.tally.blocks
-        if lost_work and (differences or has_lost_trials_or_blocks or not self.compares_runs):
+        lost_work, restarted_actors = self._find_lost_work(run), run.tally.restarted - self.baseline.tally.restarted
+        differences = [problem] if problem else self._compare_with_baseline(run)
+        has_lost_trials_or_blocks = run.tally.lost_trials or run.tally.lost_blocks
+        if lost_work and (differences or has_lost_trials_or_blocks or not self.compares_with_baseline):
             loss_message = f"it ended with status {result.status}, but lost {format_short_list(lost_work)}"
             raise WrongResultError(
                 append_advice(
@@ -85,7 +85,7 @@ class JobRunChecker:
         for max_seconds in (scale_seconds(promise.within) for promise in self.should if promise.within is not None):
             if result.seconds > max_seconds:
                 raise AssertionError(f"the job took {result.seconds:.1f} s, should be {max_seconds:g} s at most")
-        self._check_evidence(run)
+        self._raise_if_inconclusive(run)
 
     def describe(self, run: JobRun) -> str:
         """Return a one-line summary of a successful run."""
@@ -95,15 +95,15 @@ class JobRunChecker:
             if self.checks_result
             else f"ended with status {result.status} (no result was compared)"
         )
-        ratio = result.seconds / max(self.baseline.ended.seconds, 0.1)
+        slowdown = result.seconds / max(self.baseline.ended.seconds, 0.1)
         files = "".join(
             f"; '{name}' has the same {len(content.items)} {content.unit}" for name, content in run.results.items()
         )
         loss_notes = run.tally.describe_losses(self.baseline.tally)
-        return f"{outcome} in {result.seconds:.1f} s, {ratio:.1f} times as long as without faults{files}{loss_notes}"
+        return f"{outcome} in {result.seconds:.1f} s, {slowdown:.1f} times as long as without faults{files}{loss_notes}"
 
-    def _check_evidence(self, run: JobRun) -> None:
-        """Raise InconclusiveError if the job could have lost work or state without any check detecting it."""
+    def _raise_if_inconclusive(self, run: JobRun) -> None:
+        """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
         if JobPromise(SAME_OUTPUT) in self.should and not driver_output_lines(run.ended):
             raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
         if self.checks_result:
@@ -119,17 +119,19 @@ class JobRunChecker:
             )
             raise InconclusiveError(append_advice(problem, EXPECTED_RESULT_ADVICE))
 
-    def _lost_work(self, run: JobRun) -> dict[str, str]:
+    def _find_lost_work(self, run: JobRun) -> dict[str, str]:
         """Return the work that was lost in this run but not in the fault-free baseline.
 
         The result maps a description of each loss to advice. Raises InconclusiveError if the amount of lost work also
         varies between two fault-free runs.
         """
-        tally = self.baseline.tally
-        lost_work = run.tally.lost_work(tally)
-        if lost_work and (tally.trials or tally.blocks or tally.failed):
-            control_tally = self.control().tally
-            if baseline_variation := control_tally.lost_work(tally) or tally.lost_work(control_tally):
+        baseline_counts = self.baseline.tally
+        lost_work = run.tally.lost_work(baseline_counts)
+        if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed):
+            control_counts = self.control().tally
+            if baseline_variation := control_counts.lost_work(baseline_counts) or baseline_counts.lost_work(
+                control_counts
+            ):
                 problem = (
                     f"it lost {format_short_list(lost_work)}, "
                     f"but two runs without faults also differ by {format_short_list(baseline_variation)}"
@@ -137,7 +139,7 @@ class JobRunChecker:
                 raise InconclusiveError(append_advice(problem, "fix the failures that it has without faults first"))
         return lost_work
 
-    def _differences(self, run: JobRun, *, ignores_order: bool = False) -> list[str]:
+    def _compare_with_baseline(self, run: JobRun, *, ignores_order: bool = False) -> list[str]:
         differences = [
             f"'{pattern}' differs from the run without faults: {difference}"
             for pattern, content in run.results.items()
@@ -150,27 +152,26 @@ class JobRunChecker:
         return differences
 
     def _is_caused_by_fault(self, run: JobRun) -> bool:
-        """Return whether the fault is the reason why a run's results differ from the baseline.
+        """Return whether a job's unexpected results were caused by the fault and not by nondeterminism.
 
-        A second fault-free run shows how much the results vary by themselves. A difference in order alone is ignored if
-        the order also varies without faults. Raises InconclusiveError if the second run fails or produces different
-        content.
+        To find out, two fault-free runs are compared. If their results differ only in order, order is ignored. Raises
+        InconclusiveError if their content differs or the second run fails.
         """
         control_run = self.control()
         if problem := self.job.problem_of(control_run.ended, RunConditions.NO_FAULT):
             raise InconclusiveError(
                 append_advice(f"a second run without faults failed: {problem}", NONDETERMINISM_ADVICE)
             )
-        if self.job.problem_of(run.ended) or not self._differences(control_run):
+        if self.job.problem_of(run.ended) or not self._compare_with_baseline(control_run):
             return True
         for pattern, content in self.baseline.results.items():
             control_content, fault_content = control_run.results[pattern], run.results[pattern]
             has_different_size = len(content.items) == len(control_content.items) != len(fault_content.items)
             if has_different_size or (content.difference(fault_content) and not content.difference(control_content)):
                 return True
-        if baseline_differences := self._differences(control_run, ignores_order=True):
+        if baseline_differences := self._compare_with_baseline(control_run, ignores_order=True):
             first_difference = baseline_differences[0].replace(" differs from the run without faults", "")
             raise InconclusiveError(
                 append_advice(f"two runs without faults differ in {first_difference}", NONDETERMINISM_ADVICE)
             )
-        return bool(self._differences(run, ignores_order=True))
+        return bool(self._compare_with_baseline(run, ignores_order=True))

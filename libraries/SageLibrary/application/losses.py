@@ -20,14 +20,14 @@ _TUNE_FAILURE_PATTERN = re.compile(r"Trial task failed for trial")
 
 @dataclass(frozen=True)
 class OutcomeCounts:
-    """The outcome counts of one run of a job.
+    """Counts of the work that finished or was lost in one run of a job.
 
-    ``trials`` and ``blocks`` are the numbers of lost Ray Tune trials and Ray Data blocks. The counters hold the
-    outcomes of the application's tasks and actors, keyed by name.
+    ``lost_trials`` counts Ray Tune trials, and ``lost_blocks`` counts Ray Data blocks. The counters hold the outcomes
+    of the application's tasks and actors, keyed by name.
     """
 
-    trials: int
-    blocks: int
+    lost_trials: int
+    lost_blocks: int
     is_complete: bool
     finished: Counter[str]
     failed: Counter[str]
@@ -35,20 +35,20 @@ class OutcomeCounts:
     restarted: Counter[str]
 
     @classmethod
-    def of(cls, output: str, gcs: Sequence[Event]) -> Self:
+    def of(cls, output: str, gcs_events: Sequence[Event]) -> Self:
         # A Trainable is the user's own actor, but Tune replaces it after a failure, so only Tune's report counts.
         counts = (
             {}
             if _TUNE_FAILURE_PATTERN.search(output)
-            else next((gcs_event.details for gcs_event in gcs if gcs_event.name == "tally"), {})
+            else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
-        trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
+        lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
         counters = (
             Counter({strip_locals_prefix(name): count for name, count in counts.get(key, {}).items()})
             for key in ("finished", "failed", "dead", "restarted")
         )
-        is_complete = any(event.name == "tally" for event in gcs)
-        return cls(len(trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), is_complete, *counters)
+        is_complete = any(event.name == "tally" for event in gcs_events)
+        return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), is_complete, *counters)
 
     def lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.
@@ -57,10 +57,10 @@ class OutcomeCounts:
         resubmitted it.
         """
         advice_by_loss = {}
-        if (trials := self.trials - baseline.trials) > 0:
-            advice_by_loss[_pluralize(trials, "Tune trial")] = LOST_TRIAL_ADVICE
-        if (blocks := self.blocks - baseline.blocks) > 0:
-            advice_by_loss[_pluralize(blocks, "Ray Data block")] = (
+        if (lost_trials := self.lost_trials - baseline.lost_trials) > 0:
+            advice_by_loss[_pluralize(lost_trials, "Tune trial")] = LOST_TRIAL_ADVICE
+        if (lost_blocks := self.lost_blocks - baseline.lost_blocks) > 0:
+            advice_by_loss[_pluralize(lost_blocks, "Ray Data block")] = (
                 "Ray Data skipped failed blocks: set max_errored_blocks to 0"
             )
         for name, count in ((self.failed - baseline.failed) & (baseline.finished - self.finished)).items():
@@ -73,7 +73,7 @@ class OutcomeCounts:
     def unnoticed_deaths(self, baseline: OutcomeCounts) -> set[str]:
         """Return the class names of actors that died permanently without causing any call to fail.
 
-        Such a death does not test the application's error handling.
+        The application never saw these actors die, so its error handling was not tested.
         """
         return set(self.dead - baseline.dead) - {name.rpartition(".")[0] for name in self.failed}
 

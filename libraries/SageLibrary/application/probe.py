@@ -73,8 +73,8 @@ class Response:
 class Probe:
     """An HTTP request and its expected response.
 
-    If the request stores data, ``unique`` is the value that it stores, and ``read_back`` is a request that retrieves
-    that value.
+    If the request stores data, ``unique_value`` is the value that it stores, and ``read_back`` is a request that
+    retrieves that value.
     """
 
     call: HttpCall
@@ -85,7 +85,7 @@ class Probe:
     field: str = ""
     expect_upgraded: str = ""
     read_back: HttpCall | None = None
-    unique: str = ""
+    unique_value: str = ""
 
     def send(self, endpoint: Endpoint) -> Response:
         """Send the request once, without retries."""

@@ -44,13 +44,13 @@ class SentWrite:
 class WriteVerifier:
     """Determines how many times a service stored each write, by reading the data back.
 
-    Each write carries a unique value, which is counted in the response to a ``read_back`` request. The raw count can
-    mislead, because a response may echo the query or repeat the value within one record. The count is therefore
-    calibrated with one write before any fault is injected.
+    Each write contains a unique value. The verifier sends a read request and counts how often that value occurs in the
+    response. One stored record can produce several occurrences, for example if the response echoes the query or the
+    record repeats the value. A trial write before any fault shows how many occurrences to expect.
     """
 
     def __init__(self, templates: Sequence[RequestTemplate], endpoint: Endpoint) -> None:
-        """Calibrate the counts by sending one write for each request template.
+        """Send a trial write for each template, to learn how often a stored value occurs in a read response.
 
         Raises ApplicationError if a written value cannot be read back.
         """
@@ -113,7 +113,7 @@ class WriteVerifier:
                 (_count_occurrences(write.probe, response) - count_if_absent) / (count_if_stored - count_if_absent)
             ),
         )
-        details: dict[str, object] = {"request": write.request, "unique": write.probe.unique, "copies": copies}
+        details: dict[str, object] = {"request": write.request, "unique": write.probe.unique_value, "copies": copies}
         if not _is_readable(response):
             details |= {"copies": None, "error": f"{response.outcome} {response.tail}".strip()}
         return Event(time.monotonic(), READ_BACK_EVENT, "", details)
@@ -145,7 +145,7 @@ def _is_readable(response: Response) -> bool:
 
 
 def _count_occurrences(write: Probe, response: Response) -> int:
-    return response.text.count(write.unique) if _is_success(response) else 0
+    return response.text.count(write.unique_value) if _is_success(response) else 0
 
 
 def _calibrate(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
@@ -163,7 +163,7 @@ def _calibrate(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]
         if (count_if_stored := _count_occurrences(write, response)) > count_if_absent:
             return count_if_absent, count_if_stored
     problem = (
-        f"without any fault, the write {write.unique} of '{write.call}' cannot be read back: "
+        f"without any fault, the write {write.unique_value} of '{write.call}' cannot be read back: "
         f"'{(read_request or write).call}' returned {response.outcome} {response.head}"
     )
     raise ApplicationError(append_advice(problem, "give read_back= a request that returns the stored {{unique}} value"))

@@ -48,10 +48,10 @@ class RequestMix:
 
     @property
     def hides_duplicates(self) -> bool:
-        """Whether duplicated writes would go undetected.
+        """Whether it is impossible to detect that the service stored a write twice.
 
-        This is the case if every write is looked up by a field of its response, such as a record ID. Such a lookup
-        finds only one copy.
+        This is true if all writes are read back using a value that the service returned, such as a record ID. Reading
+        by ID returns one record even if a duplicate exists.
         """
         read_back_paths = [call.path for template in self.templates if (call := template.pattern.read_back)]
         return bool(read_back_paths) and all(

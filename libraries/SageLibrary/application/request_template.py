@@ -110,7 +110,7 @@ class RequestTemplate:
             expect=fill_placeholders(pattern.expect, values),
             expect_upgraded=fill_placeholders(pattern.expect_upgraded, values),
             read_back=pattern.read_back and fill_call_path(pattern.read_back, values),
-            unique=unique_value,
+            unique_value=unique_value,
         )
 
     def _check_placeholders(self, columns: list[str]) -> None:

@@ -59,7 +59,7 @@ class Searchable(Protocol):
 
 
 def fixed_target(fault: str) -> str:
-    """Return the only target that makes sense for a fault, or an empty string if there are several."""
+    """Return the target that a fault implies, such as "the head" for a GCS fault, or else an empty string."""
     if fault in NON_FAULT_NAMES:
         return "all workers" if fault == ROLLING_RESTART else "every node"
     return "the head" if fault.startswith(("gcs", "dashboard")) or fault in STORAGE_FAULTS else ""
@@ -76,11 +76,12 @@ def is_instant(fault: str) -> bool:
 
 
 def random_rows(
-    rng: random.Random, combinations: Sequence[FaultTargetPair], seconds: float, base: Row
+    rng: random.Random, combinations: Sequence[FaultTargetPair], seconds: float, base_row: Row
 ) -> Iterator[Row]:
     """Yield an endless sequence of random fault scenarios.
 
-    Targets are chosen in rotation. No fault is repeated on a target until all of that target's faults have been used.
+    The sequence cycles through the targets. Each target gets all of its faults, in random order, before any is
+    repeated.
     """
     faults_by_target = {
         target: [fault for fault, fault_target in combinations if fault_target == target] for _, target in combinations
@@ -92,10 +93,10 @@ def random_rows(
     for target in cycle(rng.sample(list(faults), len(faults))):
         fault = next(faults[target])
         yield replace(
-            base,
+            base_row,
             faults=Faults(fault),
             target=Target(target),
             lasting=timedelta(seconds=0 if is_instant(fault) else rng.randint(MIN_FAULT_SECONDS, MAX_FAULT_SECONDS)),
             when=Moment.after(round(rng.uniform(0, seconds), 1)),
-            upgrade=rng.choice(("", base.upgrade)),
+            upgrade=rng.choice(("", base_row.upgrade)),
         )

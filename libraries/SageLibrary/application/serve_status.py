@@ -58,8 +58,8 @@ class ServeStatus:
     @property
     def messages(self) -> str:
         """Serve's messages about applications and deployments that are not running."""
-        parts = [*self.applications.values(), *(deployment for _, deployment in self.deployments)]
-        return "\n".join(dict.fromkeys(part["message"].strip() for part in parts if part["message"]))
+        statuses = [*self.applications.values(), *(deployment for _, deployment in self.deployments)]
+        return "\n".join(dict.fromkeys(status["message"].strip() for status in statuses if status["message"]))
 
     def __str__(self) -> str:
         replicas = [

@@ -12,8 +12,8 @@ from sage_results.recording.findings import DECLARE_WORKER_HINT, append_advice
 from SageLibrary.waiting import scale_seconds
 
 ResourceShape = Mapping[str, float]
-INFEASIBLE_SECONDS = 4.0
-BLOCKED_SECONDS = 15.0
+INFEASIBLE_DEMAND_TIMEOUT_SECONDS = 4.0
+BLOCKED_DEMAND_TIMEOUT_SECONDS = 15.0
 """How long an idle application may wait for occupied resources before it is considered deadlocked."""
 REPLICA_LIMIT_RESOURCE_PREFIX = "node:__internal_implicit_resource_"
 """The name prefix of the internal resource that Serve uses to enforce ``max_replicas_per_node``."""
@@ -41,7 +41,11 @@ def describe_persistent_shortage(events: Sequence[Event], *, is_service: bool = 
         )
 
     stalled_samples = list(takewhile(is_stalled, reversed(demands)))
-    limit = INFEASIBLE_SECONDS if is_infeasible and (is_service or not latest_demand["running"]) else BLOCKED_SECONDS
+    limit = (
+        INFEASIBLE_DEMAND_TIMEOUT_SECONDS
+        if is_infeasible and (is_service or not latest_demand["running"])
+        else BLOCKED_DEMAND_TIMEOUT_SECONDS
+    )
     return problem if stalled_samples and stalled_samples[0].at - stalled_samples[-1].at >= scale_seconds(limit) else ""
 
 
@@ -55,7 +59,7 @@ def describe_shortage(demand: Mapping[str, Any]) -> str:
 
 def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
     nodes = demand["total"]
-    for shape in _pending_shapes(demand):
+    for shape in _list_pending_requests(demand):
         if _fits_on_any_node(shape, nodes):
             continue
         if HEAD_RESOURCE in shape and "CPU" in shape:
@@ -64,10 +68,10 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
         missing_resources = {
             name: amount for name, amount in shape.items() if not _fits_on_any_node({name: amount}, nodes)
         } or shape
-        node_maximum = {name: max(node.get(name, 0) for node in nodes) for name in missing_resources}
+        max_node_resources = {name: max(node.get(name, 0) for node in nodes) for name in missing_resources}
         problem = (
             f"it needs {_format_resources(missing_resources)} on one node, "
-            f"but the largest has {_format_resources(node_maximum)}"
+            f"but the largest has {_format_resources(max_node_resources)}"
         )
         needed_per_worker = _resources_per_worker(
             demand, [*demand["actors"], *max(demand["groups"], key=len, default=[])]
@@ -96,8 +100,8 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
 def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
     pending_shapes = [
         shape
-        for shape in _pending_shapes(demand)
-        if not _fits_on_any_node(shape, demand["free"]) and not _is_starting(shape, demand)
+        for shape in _list_pending_requests(demand)
+        if not _fits_on_any_node(shape, demand["free"]) and not _is_for_starting_actor(shape, demand)
     ]
     if pending_shapes := pending_shapes or [bundle for bundles in demand["groups"] for bundle in bundles]:
         required_resources = _resources_per_worker(demand, [*demand["actors"], *pending_shapes]) or {
@@ -132,7 +136,7 @@ def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
     return ""
 
 
-def _is_starting(shape: ResourceShape, demand: Mapping[str, Any]) -> bool:
+def _is_for_starting_actor(shape: ResourceShape, demand: Mapping[str, Any]) -> bool:
     """Return whether a resource request belongs to an actor that has enough resources and is merely starting.
 
     Ray lists such a request as pending until the actor's process is running.
@@ -153,8 +157,8 @@ def _is_starting(shape: ResourceShape, demand: Mapping[str, Any]) -> bool:
     )
 
 
-def _pending_shapes(demand: Mapping[str, Any]) -> list[ResourceShape]:
-    """Return the resource amounts of all pending requests and placement group bundles.
+def _list_pending_requests(demand: Mapping[str, Any]) -> list[ResourceShape]:
+    """Return the resources, such as ``{"CPU": 2}``, that each pending request or placement group bundle needs.
 
     Resources requested from within a placement group are left out, because the group's bundles already include them.
     """
@@ -175,20 +179,22 @@ def _fits_on_any_node(shape: ResourceShape, nodes: Iterable[ResourceShape]) -> b
 
 
 def _sum_resources(shapes: Sequence[ResourceShape]) -> ResourceShape:
-    return {name: round(sum(addend.get(name, 0) for addend in shapes), 4) for shape in shapes for name in shape}
+    return {name: round(sum(resources.get(name, 0) for resources in shapes), 4) for shape in shapes for name in shape}
 
 
 def _resources_per_worker(demand: Mapping[str, Any], shapes: Sequence[ResourceShape]) -> ResourceShape:
-    """Return the resources that each worker would need for all the given requests to fit.
+    """Return the resources that each worker would need in order to run all requests in ``shapes`` at once.
 
     A resource is left out if an existing node already has enough of it.
     """
     required_resources = {}
     for name in OPTION_BY_RESOURCE:
-        loads = [0.0] * max(len(demand["total"]) - 1, 1)
+        load_per_worker = [0.0] * max(len(demand["total"]) - 1, 1)
         for amount in sorted((shape.get(name, 0) for shape in shapes), reverse=True):
-            loads[loads.index(min(loads))] += amount
-        required_resources[name] = max(round(max(loads), 4), *(shape.get(name, 0) for shape in _pending_shapes(demand)))
+            load_per_worker[load_per_worker.index(min(load_per_worker))] += amount
+        required_resources[name] = max(
+            round(max(load_per_worker), 4), *(shape.get(name, 0) for shape in _list_pending_requests(demand))
+        )
     return {
         name: amount
         for name, amount in required_resources.items()

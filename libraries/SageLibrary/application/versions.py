@@ -45,9 +45,9 @@ def newest_matching_release(required_versions: SpecifierSet) -> str:
 
 
 def without_ray_versions(requirements: Requirements) -> Requirements:
-    """Return the requirements with Ray's version specifier and all constraints removed.
+    """Return a copy of the requirements that allows any Ray version.
 
-    The constraints are removed because the pins in a lock file are valid for only one Ray release.
+    All pip constraints are removed too, because the pins in a lock file are valid for only one Ray release.
     """
     parsed_requirements = list(map(Requirement, requirements.specifiers))
     for requirement in parsed_requirements:
@@ -69,9 +69,10 @@ def without_test_tool(requirements: Requirements) -> Requirements:
 
 
 def missing_bounds(requirements: Requirements, release: str) -> list[str]:
-    """Return the upper version bounds that a Ray release needs on its dependencies but does not declare.
+    """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
-    The list is empty unless the requirements include Ray Serve.
+    Some releases do not declare upper version bounds that their dependencies need. The list is empty unless the
+    requirements include Ray Serve.
     """
     uses_serve = any(
         requirement.name == "ray" and "serve" in requirement.extras
@@ -81,9 +82,9 @@ def missing_bounds(requirements: Requirements, release: str) -> list[str]:
 
 
 def tool_only_packages() -> set[str]:
-    """Return the names of the packages that are installed only for this test tool or its virtual environment.
+    """Return the names of the packages that this test tool depends on but Ray does not.
 
-    Packages that Ray also needs are excluded.
+    setuptools counts as one of them, because it may come with the tool's virtual environment.
     """
     return (
         {*_transitive_dependencies(DISTRIBUTION), "setuptools"}
