@@ -16,13 +16,13 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-SAMPLE_SECONDS = 0.05 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
+SAMPLE_INTERVAL_SECONDS = 0.05 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 MAX_LIFETIME_SECONDS = 6 * 3600
 """The sampler's maximum lifetime, so that it exits even if its controller is gone."""
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
 
 
-def working_processes(ignore_pattern: str) -> dict[str, str]:
+def find_busy_ray_processes(ignore_pattern: str) -> dict[str, str]:
     titles_by_pid = {}
     for name in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - it runs 20 times a second
         with suppress(OSError), open(f"/proc/{name}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123 - as above
@@ -49,20 +49,22 @@ def write(event: str, **details: object) -> None:
 
 
 def main(ignore_pattern: str) -> None:
-    unrelated_processes = working_processes(ignore_pattern)
+    unrelated_processes = find_busy_ray_processes(ignore_pattern)
     write("begun")
     previous_titles: dict[str, str] = {}
     deadline = time.monotonic() + MAX_LIFETIME_SECONDS
     while not Path("enough").exists() and time.monotonic() < deadline:
         titles = {
-            pid: title for pid, title in working_processes(ignore_pattern).items() if pid not in unrelated_processes
+            pid: title
+            for pid, title in find_busy_ray_processes(ignore_pattern).items()
+            if pid not in unrelated_processes
         }
         if bool(titles) != bool(previous_titles):
             write("busy" if titles else "idle")
         if titles != previous_titles:
             write("titles", titles=titles)
         previous_titles = titles
-        time.sleep(SAMPLE_SECONDS)
+        time.sleep(SAMPLE_INTERVAL_SECONDS)
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ INTERNAL_METHOD_PATTERN = re.compile(r".*\.__(init|ray_\w+)__$")
 CRASH_REASONS = {"WORKER_DIED", "NODE_DIED"}
 
 
-class Gcs:
+class GcsReader:
     """Reads the tables of Ray's GCS. Jobs that started before ``min_start_ms`` are ignored."""
 
     def __init__(self, ignore_pattern: str, min_start_ms: float) -> None:
@@ -51,54 +51,56 @@ class Gcs:
             job.job_id for job in self._parse_rows("JobTableData", rows) if job.start_time >= self._min_start_ms
         }
 
-    def placement(self) -> dict[str, Any]:
+    def read_placement(self) -> dict[str, Any]:
         """Return the live actors and placement groups, with the addresses of the nodes that they run on."""
         addresses = {node["NodeID"]: node["NodeManagerAddress"] for node in self._tables.get_node_table()}
         return {
             "actors": sorted(
-                (actor.class_name, actor.address.ip_address, actor.pid) for actor in self._actors("ALIVE")
+                (actor.class_name, actor.address.ip_address, actor.pid) for actor in self._list_actors("ALIVE")
             ),
             "groups": [
                 (group.name, dict(bundle.unit_resources), addresses.get(bundle.node_id.hex(), ""))
-                for group in self._groups("CREATED")
+                for group in self._list_placement_groups("CREATED")
                 for bundle in group.bundles
             ],
         }
 
-    def demand(self) -> dict[str, Any]:
+    def read_resource_demand(self) -> dict[str, Any]:
         """Return the pending resource requests, each node's resources, and the running and finished task counts."""
         usage = self._gcs_pb2.ResourceUsageBatchData.FromString(self._tables.get_all_resource_usage() or b"")
-        groups = self._groups("PENDING")
+        groups = self._list_placement_groups("PENDING")
         requests = [dict(entry.shape) for entry in usage.resource_load_by_shape.resource_demands]
         if not requests and not groups:
             return {}
         available_resources = self._parse_rows("AvailableResources", self._tables.get_all_available_resources())
-        states = [self._state_of(task) for task in self._tasks()]
+        states = [self._get_task_state(task) for task in self._list_tasks()]
         return {
             "requests": sorted(requests, key=lambda shape: sorted(shape.items())),
             "groups": [[dict(bundle.unit_resources) for bundle in group.bundles] for group in groups],
             "spread": max(
                 (len(entry.bundles) for entry in groups if entry.strategy == self._common_pb2.STRICT_SPREAD), default=0
             ),
-            "actors": [dict(entry.required_resources) for entry in self._actors(None) if entry.state != entry.DEAD],
-            "starting": [dict(entry.required_resources) for entry in self._actors("PENDING_CREATION")],
+            "actors": [
+                dict(entry.required_resources) for entry in self._list_actors(None) if entry.state != entry.DEAD
+            ],
+            "starting": [dict(entry.required_resources) for entry in self._list_actors("PENDING_CREATION")],
             "total": [node["Resources"] for node in self._tables.get_node_table() if node["Alive"]],
             "free": [dict(node.resources_available) for node in available_resources],
             "running": states.count("RUNNING"),
             "finished": states.count("FINISHED"),
         }
 
-    def tally(self) -> dict[str, Any]:
+    def count_outcomes(self) -> dict[str, Any]:
         """Count the outcomes of the application's own tasks and actors, by name."""
         actors = [
             actor_data
-            for actor_data in self._actors(None)
+            for actor_data in self._list_actors(None)
             if not RAY_LIBRARY_PATTERN.match(actor_data.function_descriptor.python_function_descriptor.module_name)
         ]
         actor_ids = {b"", *(actor_data.actor_id for actor_data in actors)}
         counts: dict[str, Counter[str]] = {key: Counter() for key in ("finished", "failed", "dead", "restarted")}
-        for task in self._tasks():
-            name, state = task.task_info.func_or_class_name, self._state_of(task).lower()
+        for task in self._list_tasks():
+            name, state = task.task_info.func_or_class_name, self._get_task_state(task).lower()
             is_cancelled = task.state_updates.error_info.error_type == self._common_pb2.TASK_CANCELLED
             if (
                 task.task_info.actor_id in actor_ids
@@ -113,18 +115,18 @@ class Gcs:
             counts["restarted"][actor.class_name] += bool(actor.num_restarts)
         return {key: dict(+count) for key, count in counts.items()}
 
-    def _actors(self, state: str | None) -> list[Any]:
+    def _list_actors(self, state: str | None) -> list[Any]:
         actors = self._parse_rows("ActorTableData", self._tables.get_actor_table(None, state))
         return [
             actor for actor in actors if actor.job_id in self._jobs and not self._ignore_pattern.match(actor.class_name)
         ]
 
-    def _groups(self, state: str) -> list[Any]:
+    def _list_placement_groups(self, state: str) -> list[Any]:
         groups = self._parse_rows("PlacementGroupTableData", self._tables.get_placement_group_table())
         application_groups = (group for group in groups if group.creator_job_id in self._jobs)
         return [group for group in application_groups if group.PlacementGroupState.Name(group.state) == state]
 
-    def _tasks(self) -> list[Any]:
+    def _list_tasks(self) -> list[Any]:
         """Return the most recent attempt of each of the application's tasks."""
         events = self._parse_rows("TaskEvents", self._tables.get_task_events())
         attempts = sorted(
@@ -136,12 +138,12 @@ class Gcs:
             if (name := task.task_info.func_or_class_name) and not self._ignore_pattern.match(name)
         ]
 
-    def _state_of(self, task: Any) -> str:  # noqa: ANN401 - a message of Ray's
+    def _get_task_state(self, task: Any) -> str:  # noqa: ANN401 - a message of Ray's
         reached_states = set(map(self._common_pb2.TaskStatus.Name, task.state_updates.state_ts_ns))
         return next((state for state in ("FINISHED", "FAILED", "RUNNING") if state in reached_states), "PENDING")
 
-    def _parse_rows(self, message: str, rows: list[bytes]) -> list[Any]:
-        return list(map(getattr(self._gcs_pb2, message).FromString, rows))
+    def _parse_rows(self, message_type: str, rows: list[bytes]) -> list[Any]:
+        return list(map(getattr(self._gcs_pb2, message_type).FromString, rows))
 
 
 def write(event: str, details: dict[str, Any]) -> None:
@@ -150,14 +152,14 @@ def write(event: str, details: dict[str, Any]) -> None:
 
 
 def main(ignore_pattern: str, scope: str) -> None:
-    gcs = Gcs(ignore_pattern, time.time() * 1000 if scope == "new" else 0)
+    gcs = GcsReader(ignore_pattern, time.time() * 1000 if scope == "new" else 0)
     last_written_state: dict[str, Any] = {}
     deadline, next_demand_poll_time = time.monotonic() + MAX_LIFETIME_SECONDS, 0.0
     while not Path("enough").exists() and (poll_start_time := time.monotonic()) < deadline:
         gcs.find_jobs()
-        current_state = {"placement": gcs.placement()}
+        current_state = {"placement": gcs.read_placement()}
         if poll_start_time > next_demand_poll_time:
-            current_state["demand"] = gcs.demand()
+            current_state["demand"] = gcs.read_resource_demand()
             next_demand_poll_time = poll_start_time + max(
                 DEMAND_POLL_SECONDS, 20 * (time.monotonic() - poll_start_time)
             )  # the task table can be large
@@ -167,7 +169,7 @@ def main(ignore_pattern: str, scope: str) -> None:
         last_written_state.update(current_state)
         time.sleep(POLL_SECONDS)
     gcs.find_jobs()
-    write("tally", gcs.tally())
+    write("tally", gcs.count_outcomes())
 
 
 if __name__ == "__main__":

@@ -1,8 +1,12 @@
 """Run an application's command on the head node like ``ray job submit``, but without needing the dashboard.
 
-The environment variable SAGE_LAUNCH holds the request as a JSON object. ``command`` is the shell command, and
-``environment`` holds its variables. ``archive`` is the zipped working directory. ``ray_directory`` identifies the
-cluster's raylet. ``shared``, if set, is a shared directory to empty first.
+The settings are read from the environment variable SAGE_LAUNCH, a JSON object with these keys:
+
+- ``command``: the shell command.
+- ``environment``: the command's environment variables.
+- ``archive``: the zipped working directory.
+- ``ray_directory``: Ray's directory on the node, which is used to find the cluster's raylet.
+- ``shared``: a shared directory to empty first, if any.
 
 If an archive is given on the command line, the script only unpacks that archive.
 """
@@ -21,8 +25,8 @@ from typing import Any
 INHERITED_VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH")
 
 
-def raylet_environment(ray_directory: str) -> dict[str, str]:
-    """Return the search path variables, such as PYTHONPATH, of the running raylet.
+def read_raylet_environment(ray_directory: str) -> dict[str, str]:
+    """Read PATH, PYTHONPATH and LD_LIBRARY_PATH from the environment of the running raylet.
 
     Ray's workers use these variables to find deployed packages, and a submitted job inherits them too.
     """
@@ -57,7 +61,7 @@ def launch(request: dict[str, Any]) -> None:
         shutil.rmtree(request["shared"], ignore_errors=True)
         Path(request["shared"]).mkdir()
     runtime_env = {"working_dir": Path(request["archive"]).as_uri(), "env_vars": request["environment"]}
-    raylet_environ = raylet_environment(request["ray_directory"])
+    raylet_environ = read_raylet_environment(request["ray_directory"])
     environ = {**os.environ, **raylet_environ, **request["environment"]}
     environ["PATH"] = f"{Path(sys.executable).parent}:{environ.get('PATH', '')}"
     application_paths = [

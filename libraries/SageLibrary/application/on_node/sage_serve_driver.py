@@ -29,7 +29,7 @@ SETTLE_SECONDS = 3.0
 SCRIPT_DIRECTORY = Path(__file__).absolute().parent
 
 
-def status_of(details: dict[str, Any]) -> dict[str, Any]:
+def extract_serve_status(details: dict[str, Any]) -> dict[str, Any]:
     """Extract the status of each application and deployment from Serve's instance details.
 
     Every status has a state and a message. A deployment's status also counts its replicas by state.
@@ -70,8 +70,8 @@ class ServeRunner:
     def run_config(self, text: str) -> None:
         (SCRIPT_DIRECTORY / "serve.json").write_text(text, encoding="utf-8")
         del os.environ["RAY_JOB_CONFIG_JSON_ENV_VAR"]  # each application has its own runtime environment
-        command_line = importlib.import_module("ray.serve.scripts")
-        command_line.cli(["run", "--non-blocking", str(SCRIPT_DIRECTORY / "serve.json")], standalone_mode=False)
+        serve_scripts = importlib.import_module("ray.serve.scripts")
+        serve_scripts.cli(["run", "--non-blocking", str(SCRIPT_DIRECTORY / "serve.json")], standalone_mode=False)
 
     def run_module(self, import_path: str) -> None:
         self._patch_serve_api()
@@ -87,13 +87,13 @@ class ServeRunner:
         if self.ready_at == math.inf:
             sys.exit(f"{argv[0]} ended without a successful serve.run")
 
-    def report(self, events: TextIO) -> None:
+    def report_status_changes(self, events: TextIO) -> None:
         """Write each status change to ``events``. Exit the process when the stop file ``enough`` appears."""
         last_status = None
         try:
             while not (SCRIPT_DIRECTORY / "enough").exists():
                 self._upgrade_if_requested()
-                if time.monotonic() >= self.ready_at and (status := self._status()) != last_status:
+                if time.monotonic() >= self.ready_at and (status := self._query_status()) != last_status:
                     with contextlib.suppress(OSError):  # on a full disk, the next round tries again
                         events.write(json.dumps({"monotonic": time.monotonic(), "event": "status", **status}) + "\n")
                         last_status = status
@@ -126,11 +126,11 @@ class ServeRunner:
         except Exception as error:  # noqa: BLE001 - the row reports it, and the old version keeps running
             self._upgrade_status["refusal"] = str(error)
 
-    def _status(self) -> dict[str, Any]:
+    def _query_status(self) -> dict[str, Any]:
         # serve.status() lacks the port and the autoscaling config.
         details = self._serve.context._get_global_client().get_serve_details()
         return {
-            "status": status_of(details),
+            "status": extract_serve_status(details),
             "port": (details.get("http_options") or {}).get("port"),
             **self._upgrade_status,
         }
@@ -171,20 +171,20 @@ def main(argv: list[str]) -> None:
     config = os.environ.pop("SAGE_SERVE_CONFIG")
     events = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)  # Ray prints the output of replicas here
-    host = ServeRunner()
-    reporter = threading.Thread(target=host.report, args=(events,), daemon=True)
+    runner = ServeRunner()
+    reporter = threading.Thread(target=runner.report_status_changes, args=(events,), daemon=True)
     reporter.start()
     try:
         if not argv:
-            host.run_config(config)
+            runner.run_config(config)
         elif argv[0].endswith(".py"):
-            host.run_script(argv)
+            runner.run_script(argv)
         else:
-            host.run_module(argv[0])
-        host.ready_at = 0.0
+            runner.run_module(argv[0])
+        runner.ready_at = 0.0
         reporter.join()
     finally:
-        host.end()
+        runner.end()
 
 
 if __name__ == "__main__":
