@@ -1,4 +1,7 @@
-"""Connect to Ray's dashboard through the lab's control link, which is separate from the cluster's network."""
+"""Connect to Ray's dashboard without using the cluster's network.
+
+The connection uses the lab's separate management network, which is called the control link.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from sage_cluster import ConfigManager
 from sage_lab import Lab
 from sage_lab.model import LOOPBACK_ADDRESS
 
-LOOPBACK_BY_WILDCARD = {"0.0.0.0": LOOPBACK_ADDRESS, "::": "::1"}  # noqa: S104 - nothing is bound here
+LOOPBACK_BY_WILDCARD_ADDRESS = {"0.0.0.0": LOOPBACK_ADDRESS, "::": "::1"}  # noqa: S104 - nothing is bound here
 
 
 def connect_to_dashboard(lab: Lab, config: ConfigManager, seconds: float) -> socket.socket:
@@ -18,4 +21,4 @@ def connect_to_dashboard(lab: Lab, config: ConfigManager, seconds: float) -> soc
     ConfigError on failure.
     """
     host, port = str(config.get("head.dashboard_host")), int(config.get("head.dashboard_port"))
-    return lab.node("head").connect(port, host=LOOPBACK_BY_WILDCARD.get(host, host), timeout=seconds)
+    return lab.node("head").connect(port, host=LOOPBACK_BY_WILDCARD_ADDRESS.get(host, host), timeout=seconds)

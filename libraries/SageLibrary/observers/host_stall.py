@@ -7,10 +7,10 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-INTERVAL_SECONDS = 0.1
-SAMPLE_SECONDS = 0.5
+WAKEUP_INTERVAL_SECONDS = 0.1
+SAMPLE_INTERVAL_SECONDS = 0.5
 MAX_SAMPLES = 20_000
-STALL_SECONDS = 0.5
+STALL_THRESHOLD_SECONDS = 0.5
 """If the monitor thread wakes up more than this many seconds late, the host is considered to have stalled."""
 
 
@@ -29,12 +29,12 @@ class StallMonitor(threading.Thread):
         self._samples = deque([(self._last_wakeup, starved_seconds(), 0.0)], maxlen=MAX_SAMPLES)
 
     def run(self) -> None:
-        while not self._stop_requested.wait(INTERVAL_SECONDS):
+        while not self._stop_requested.wait(WAKEUP_INTERVAL_SECONDS):
             now = time.monotonic()
-            delay, self._last_wakeup = now - self._last_wakeup - INTERVAL_SECONDS, now
+            delay, self._last_wakeup = now - self._last_wakeup - WAKEUP_INTERVAL_SECONDS, now
             self._longest_stall = max(self._longest_stall, delay)
-            self._stalled_seconds += delay if delay > STALL_SECONDS else 0.0
-            if now - self._samples[-1][0] >= SAMPLE_SECONDS:
+            self._stalled_seconds += delay if delay > STALL_THRESHOLD_SECONDS else 0.0
+            if now - self._samples[-1][0] >= SAMPLE_INTERVAL_SECONDS:
                 self._samples.append((now, self._starved_seconds(), self._stalled_seconds))
 
     def stop(self) -> None:
@@ -50,11 +50,11 @@ class StallMonitor(threading.Thread):
         return self._longest_stall
 
     def usable_seconds(self, start_time: float, seconds: float) -> float:
-        """Return how many seconds of an interval the lab ran without being stalled or starved of CPU.
+        """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.
 
         The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. The result is a lower bound.
         """
-        end_time = start_time + seconds + 2 * SAMPLE_SECONDS
+        end_time = start_time + seconds + 2 * SAMPLE_INTERVAL_SECONDS
         return (
             seconds - self.lost_since(start_time) + (self.lost_since(end_time) if end_time < time.monotonic() else 0.0)
         )
@@ -71,6 +71,6 @@ class StallMonitor(threading.Thread):
         stall_seconds = (
             self._stalled_seconds
             - initial_stalled_seconds
-            + (seconds_since_wakeup if seconds_since_wakeup > STALL_SECONDS else 0.0)
+            + (seconds_since_wakeup if seconds_since_wakeup > STALL_THRESHOLD_SECONDS else 0.0)
         )
         return max(self._starved_seconds() - initial_starved_seconds, stall_seconds)

@@ -46,7 +46,7 @@ class LogOffsets:
         self.sizes[node.name] = self._query(node, ray_directory, "")["sizes"]
 
     def find(self, node: Machine, ray_directory: str, text: str) -> str:
-        """Search the log lines written since `mark` was called for ``text``.
+        """Search a node's logs for ``text``, skipping the lines that were written before `mark` was called.
 
         Return the first matching line prefixed with its file name, or an empty string if no line matches.
         """

@@ -26,20 +26,20 @@ The head starts first and stops last, because the workers depend on it.
 TIMING_TOLERANCE_SECONDS = 0.5  # the tolerance between two measurements of one operation
 SETTLE_SECONDS = 5.0  # for a supervisor to end, and a file to be written completely
 MIN_START_SECONDS = 1.0  # Ray never starts faster than this
-IS_SUPERVISED_BY_PHASE = {"running": True, "stopped": False, "removed": False}
+EXPECTED_SUPERVISION_BY_PHASE = {"running": True, "stopped": False, "removed": False}
 """Maps a node's final phase in an operation to whether the node should be supervised afterwards."""
-WORK_PREFIXES = ("job ", "application ")
+WORKLOAD_NAME_PREFIXES = ("job ", "application ")
 """The name prefixes of result entries that describe a configured job or application instead of a node."""
 SCALING_OPERATIONS = ("add worker", "remove worker")
 """Operations that must not add a node to the supervised set if they fail on that node."""
 STATE_CHECKS: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
     NodeState.RUNNING: lambda node: len(node.raylets) == 1,
-    NodeState.STOPPED: lambda node: not node.runs,
+    NodeState.STOPPED: lambda node: not node.is_running,
     NodeState.UNREACHABLE: lambda _: True,  # the control link does not show the state of its cluster link
     NodeState.CUT_OFF: lambda _: True,
     NodeState.UNREGISTERED: lambda node: bool(node.raylets),
-    NodeState.HUNG: lambda node: node.runs,
-    NodeState.INCOMPLETE: lambda node: node.runs,
+    NodeState.HUNG: lambda node: node.is_running,
+    NodeState.INCOMPLETE: lambda node: node.is_running,
 }
 """Maps each node state to a function that checks whether the node's processes are consistent with that state."""
 
@@ -62,7 +62,7 @@ def node_mismatches(
             f"should have the head at place {HEAD_INDEX_BY_OPERATION[result.operation]}"
         )
     # Each job process makes the directory world-writable again (Ray 2.60). A new head has no jobs but declared work.
-    head_is_new = not any(name.startswith(WORK_PREFIXES) for name in names) and any(
+    head_is_new = not any(name.startswith(WORKLOAD_NAME_PREFIXES) for name in names) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
     )
@@ -77,7 +77,7 @@ def node_mismatches(
                 yield f"{node.name} was not restarted, though the operation succeeded there"
             if node.details.get("restart_needed") and not ray_state.raylets:
                 yield f"{node.name} was said to need a restart, though no Ray runs there"
-            if _is_outdated(node) and ray_state.raylets and not node.details.get("restart_needed"):
+            if _received_new_release(node) and ray_state.raylets and not node.details.get("restart_needed"):
                 yield f"{node.name} was not said to need a restart, though Ray runs there without the new release"
             if ray_state.is_writable_by_others and head_is_new:
                 yield f"every user of {node.name} could write into Ray's directory, should be its owner alone"
@@ -93,13 +93,13 @@ def node_mismatches(
             )
 
 
-def _is_outdated(node: NodeResult) -> bool:
-    """Return whether a new release was just deployed to the node. A running Ray uses it only after a restart."""
+def _received_new_release(node: NodeResult) -> bool:
+    """Return whether an operation deployed new code to a node, so that Ray needs a restart to use it."""
     return node.phase == "deployed" and not node.details.get("unchanged")
 
 
 def _single_node_mismatches(node: NodeResult, old_state: NodeRayState | None, ray_state: NodeRayState) -> Iterator[str]:
-    has_leftovers = ray_state.runs or ray_state.directories or ray_state.files
+    has_leftovers = ray_state.is_running or ray_state.directories or ray_state.files
     if node.phase in {"stopped", "removed"} and has_leftovers and "note" not in node.details:
         yield f"{node.name} had {ray_state}, should have nothing of Ray"
     if node.phase != "running":
@@ -160,10 +160,10 @@ def status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterator[str
 
 
 def local_state_mismatches(result: OperationResult, config: ConfigManager, initial_nodes: frozenset[str]) -> list[str]:
-    """Return a message for each mismatch between an operation's result and the state on the local machine.
+    """Compare an operation's result with the state on the local machine, and return a message for each mismatch.
 
-    The check covers the set of nodes that are meant to be running, the supervisor processes and leftover files.
-    ``initial_nodes`` holds the nodes that were meant to be running when the operation began.
+    Three things are checked: the stored list of nodes that should be running, the supervisor processes, and leftover
+    files. ``initial_nodes`` is the content of that list before the operation.
     """
     return wait_while(
         lambda: list(_local_state_mismatches(result, config, initial_nodes)),
@@ -178,7 +178,7 @@ def _local_state_mismatches(
     supervised_nodes = Membership(config.path).wanted()
     if result.operation.startswith("restart") and (dropped_nodes := sorted(initial_nodes - supervised_nodes)):
         yield f"{dropped_nodes} were no longer wanted, though they were only to restart"
-    for node in (entry for entry in result.nodes if not entry.name.startswith(WORK_PREFIXES)):
+    for node in (entry for entry in result.nodes if not entry.name.startswith(WORKLOAD_NAME_PREFIXES)):
         if (
             not node.success
             and result.operation.startswith("remove worker")
@@ -195,8 +195,8 @@ def _local_state_mismatches(
             yield f"{node.name} was still wanted, though it was to stop"
         if (
             node.success
-            and node.phase in IS_SUPERVISED_BY_PHASE
-            and (node.name in supervised_nodes) is not IS_SUPERVISED_BY_PHASE[node.phase]
+            and node.phase in EXPECTED_SUPERVISION_BY_PHASE
+            and (node.name in supervised_nodes) is not EXPECTED_SUPERVISION_BY_PHASE[node.phase]
         ):
             yield f"{node.name} was {'' if node.name in supervised_nodes else 'not '}wanted, though it was {node.phase}"
     min_supervisors = int(result.success and result.operation == "start cluster" and config.load().recovery.enabled)

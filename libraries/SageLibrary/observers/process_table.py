@@ -47,7 +47,7 @@ class NodeRayState:
     files: frozenset[str] = frozenset()
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         return bool(self.raylets or self.gcs_servers or self.sessions)
 
     @classmethod

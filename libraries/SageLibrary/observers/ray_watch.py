@@ -1,6 +1,6 @@
-"""Query Ray for the state of its nodes, so that Ray's failure detection can be compared with the supervisor's.
+"""Query Ray for the state of its nodes, to compare how quickly Ray and the cluster's supervisor detect failures.
 
-The queries use the lab's control link, which is separate from the cluster's network.
+The queries use the lab's management network, which is separate from the cluster's network.
 """
 
 from __future__ import annotations
@@ -48,9 +48,9 @@ def query_nodes(
 
 
 def query_dashboard(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
-    """Fetch the list of nodes from the dashboard of a lab's cluster, using the configured address and token.
+    """Fetch the list of nodes from Ray's dashboard, using the configured address and token.
 
-    Unlike `query_nodes`, this connects through the lab's control link and not through the cluster's network.
+    Unlike `query_nodes`, this connects over the lab's management network and not over the cluster's network.
     """
     path = config.get("cluster.auth_token_path")
     token = read(Path(path).expanduser()) if path else ""
@@ -90,7 +90,8 @@ def _query_gcs(address: str, port: int, seconds: float) -> list[dict[str, Any]]:
 def alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_SECONDS) -> frozenset[str]:
     """Return the names of the nodes that Ray reports as ALIVE.
 
-    The query uses the lab's control link. Raises one of the errors in `QUERY_ERRORS` on failure.
+    The dashboard is queried over the lab's management network. If the dashboard is disabled, the GCS is queried
+    directly. Raises one of the errors in `QUERY_ERRORS` on failure.
     """
     head = lab.node("head")
     if config.get("head.dashboard") is False:
@@ -132,9 +133,6 @@ class RayWatch(threading.Thread):
 
         ``previous_time`` and ``response_time`` are the monotonic times of the previous and the current response.
         ``wall_time`` is the current time in seconds since the epoch.
-
-        For a dead node, Ray's ``end_time_ms`` is used because it is more precise than polling. That timestamp comes
-        from the head's clock, so it is clamped to the interval between the two responses to guard against clock skew.
         """
         for row in rows:
             node_id, state = str(row["node_id"]), str(row["state"])
@@ -143,6 +141,8 @@ class RayWatch(threading.Thread):
             self._states[node_id] = state
             changed_at = response_time
             if state == DEAD and row.get("end_time_ms"):
+                # Ray's timestamp is more precise than polling, but it comes from the head's clock. To guard against
+                # clock skew, it is clamped to the interval between the two responses.
                 changed_at = min(
                     max(response_time - wall_time + float(row["end_time_ms"]) / 1000, previous_time), response_time
                 )

@@ -92,9 +92,10 @@ class Timeline:
         self._limits[fault] = time.monotonic(), Limits(noticed, repaired)
 
     def row_failed(self, begin: float) -> None:
-        """Record that the test row which started at the monotonic time ``begin`` has failed.
+        """Record that one row of a table-driven test has failed.
 
-        All fault time limits and application output recorded since then are flagged as failed.
+        ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every `Output` and
+        `Limits` object recorded since then.
         """
         for index, output in enumerate(self._outputs):
             if output.at >= begin:
