@@ -61,20 +61,21 @@ class ConcurrentRound:
     wait: float
 
     @classmethod
-    def of(cls, callers: int, model: ClusterModel, rng: random.Random, wait: float) -> ConcurrentRound:
+    def of(cls, caller_count: int, model: ClusterModel, rng: random.Random, wait: float) -> ConcurrentRound:
         """Choose a random operation for each of the concurrent callers.
 
         Each thread gets a different kind of operation, so that the threads can be told apart in the journal.
         """
-        kinds = rng.sample(list(COMMANDS_BY_ACTION), k=min((callers + 1) // 2, len(COMMANDS_BY_ACTION)))
+        kinds = rng.sample(list(COMMANDS_BY_ACTION), k=min((caller_count + 1) // 2, len(COMMANDS_BY_ACTION)))
         threads = tuple(_random_operation(kind, model, rng) for kind in kinds)
-        process_kinds = rng.choices(list(COMMANDS_BY_ACTION), k=callers - len(threads))
+        process_kinds = rng.choices(list(COMMANDS_BY_ACTION), k=caller_count - len(threads))
         return cls(threads, tuple(_random_operation(kind, model, rng) for kind in process_kinds), wait)
 
     def settle(self, model: ClusterModel, results: Sequence[CallResult], operations: Operations) -> list[str]:
-        """Update the cluster model with the successful operations, in the order that the journal records.
+        """Apply the successful operations to the cluster model, in the order in which they finished.
 
-        Return a message for each unexpected failure and for each operation that is missing from the journal.
+        The order is read from the cluster's operation journal. Return a message for each unexpected failure and for
+        each operation that is missing from the journal.
         """
         problems = [line for result in results if (line := self._describe_failure(result, results))]
         successes = {result.key: result.operation for result in results if result.success}
@@ -136,4 +137,4 @@ def _run_in_process(config_path: Path, operation: Operation, wait: float) -> Cal
 def _random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:
     if action is Action.START_ALL:
         return Operation(action)
-    return Operation(action, rng.choice(model.pool if action is Action.ADD else model.configured))
+    return Operation(action, rng.choice(model.pool if action is Action.ADD else model.configured_workers))

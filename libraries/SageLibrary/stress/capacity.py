@@ -16,11 +16,11 @@ from sage_lab.providers.registry import DEFAULT_PROVIDER
 from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, InfraError, Outcome
 
 MIB = 1024**2
-CONTAINER_WORKER_BYTES = 400 * MIB
+CONTAINER_WORKER_MEMORY_BYTES = 400 * MIB
 """Memory per container worker: Ray (about 200 MiB), one busy worker process and an 80 MB object store."""
-VM_WORKER_BYTES = 768 * MIB
+VM_WORKER_MEMORY_BYTES = 768 * MIB
 """The memory needed by a worker that runs its own kernel, which caches files and never returns memory to the host."""
-HEAD_BYTES = 1024 * MIB
+HEAD_MEMORY_BYTES = 1024 * MIB
 USABLE_MEMORY_FRACTION = 0.5
 """The fraction of free memory that the lab may use. The rest is left for files, the tests and other programs."""
 MIN_WORKERS = 10
@@ -35,10 +35,10 @@ def workers_that_fit() -> int:
     """Return how many workers fit in this machine's free memory. Raises InfraError if fewer than ten fit."""
     free_bytes = psutil.virtual_memory().available
     is_container = (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) in {CONTAINER_PROVIDER, "compose"}
-    worker_bytes = CONTAINER_WORKER_BYTES if is_container else VM_WORKER_BYTES
-    capacity = int((free_bytes * USABLE_MEMORY_FRACTION - HEAD_BYTES) // worker_bytes)
+    worker_memory_bytes = CONTAINER_WORKER_MEMORY_BYTES if is_container else VM_WORKER_MEMORY_BYTES
+    capacity = int((free_bytes * USABLE_MEMORY_FRACTION - HEAD_MEMORY_BYTES) // worker_memory_bytes)
     if capacity < MIN_WORKERS:
-        needed_mib = int((MIN_WORKERS * worker_bytes + HEAD_BYTES) / USABLE_MEMORY_FRACTION / MIB)
+        needed_mib = int((MIN_WORKERS * worker_memory_bytes + HEAD_MEMORY_BYTES) / USABLE_MEMORY_FRACTION / MIB)
         raise InfraError(
             f"{free_bytes // MIB} MiB of memory are free, "
             f"{MIN_WORKERS} workers need {needed_mib} MiB; end other programs"

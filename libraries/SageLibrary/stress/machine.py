@@ -22,7 +22,7 @@ class DifferenceError(AssertionError):
 
 
 def run_random_operations(
-    system: RealCluster, model: ClusterModel, count: int, seed: int, report: ReportCallback
+    cluster: RealCluster, model: ClusterModel, count: int, seed: int, report: ReportCallback
 ) -> None:
     """Run ``count`` random operations on the cluster, chosen reproducibly from ``seed``.
 
@@ -33,13 +33,13 @@ def run_random_operations(
         operation = rng.choice(model.operations())
         start_time = time.monotonic()
         should_succeed = model.apply(operation, start_time)
-        outcome = system.perform(operation)
+        outcome = cluster.perform(operation)
         problems = []
         if outcome.success != should_succeed:
             problems.append(
                 f"it {_outcome_text(outcome.success)}, should have {_outcome_text(should_succeed)}: {outcome.error}"
             )
-        problems += system.differences(model)
+        problems += cluster.differences(model)
         report(number, operation, outcome, time.monotonic() - start_time, problems)
         if problems:
             raise DifferenceError(f"after operation {number}, {operation}:\n" + "\n".join(problems))

@@ -42,13 +42,14 @@ class Operation:
 class ClusterModel:
     """The expected state of a cluster. Initially, no node is running.
 
-    ``pool`` lists all nodes that can become workers. ``configured`` lists the workers in the configuration file, in
-    order. ``failed`` holds the workers whose raylet was killed, until they are started, stopped or removed.
-    ``detection_deadlines`` maps each killed worker to the time by which Ray must report it dead, on the caller's clock.
+    ``pool`` lists all nodes that can become workers. ``configured_workers`` lists the workers in the configuration
+    file, in order. A worker is added to ``failed`` when its raylet is killed, and stays there until it is started,
+    stopped or removed. ``detection_deadlines`` maps each killed worker to the time by which Ray must report it dead.
+    The deadlines use the same clock as the ``now`` argument of `apply`.
     """
 
     pool: tuple[str, ...]
-    configured: list[str]
+    configured_workers: list[str]
     interval: int
     head: bool = False
     running: set[str] = field(default_factory=set)
@@ -56,9 +57,9 @@ class ClusterModel:
     detection_deadlines: dict[str, float] = field(default_factory=dict)
 
     def operations(self) -> list[Operation]:
-        """Return the operations from which to choose the next random step.
+        """Return the candidates for a stress test's next random operation.
 
-        The list includes operations that make no sense in the current state. Most of them affect a single worker.
+        Most candidates affect a single worker. Operations that are invalid in the current state are included too.
         """
         frequent_operations = [Operation(Action.STATUS)] * len(self.pool) + [Operation(Action.START_ALL)]
         if not self.head:  # favour a start, since little can happen to a stopped cluster
@@ -105,7 +106,7 @@ class ClusterModel:
 
     def _start_all(self) -> None:
         self.head = True
-        self.running |= set(self.configured)
+        self.running |= set(self.configured_workers)
         self.failed -= self.running
 
     def _stop_all(self) -> None:
@@ -115,9 +116,9 @@ class ClusterModel:
         self.detection_deadlines.clear()
 
     def _add_to_config(self, worker: str) -> bool:
-        if worker in self.configured:
+        if worker in self.configured_workers:
             return False
-        self.configured.append(worker)
+        self.configured_workers.append(worker)
         return True
 
     def _kill(self, worker: str, now: float) -> bool:
@@ -133,21 +134,21 @@ class ClusterModel:
             return False
         self.running.add(worker)
         self.failed.discard(worker)
-        if worker not in self.configured:
-            self.configured.append(worker)
+        if worker not in self.configured_workers:
+            self.configured_workers.append(worker)
         return True
 
     def _remove(self, worker: str) -> bool:
         if not self._stop(worker):  # a running worker is always configured
             return False
-        self.configured.remove(worker)
+        self.configured_workers.remove(worker)
         return True
 
     def _start(self, worker: str) -> bool:
-        return worker in self.configured and self._add(worker)
+        return worker in self.configured_workers and self._add(worker)
 
     def _stop(self, worker: str) -> bool:
-        if worker not in self.configured:
+        if worker not in self.configured_workers:
             return False
         self.running.discard(worker)
         self.failed.discard(worker)

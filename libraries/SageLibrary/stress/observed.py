@@ -21,12 +21,12 @@ RAY_SERVER_PROGRAMS = ("gcs_server", "raylet")
 class ClusterSnapshot:
     """A snapshot of the actual state of a cluster.
 
-    ``configured`` and ``interval`` come from the configuration file. ``states`` comes from the cluster status.
+    ``configured_workers`` and ``interval`` come from the configuration file. ``states`` comes from the cluster status.
     ``alive`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the cluster's
     processes on each node by program name.
     """
 
-    configured: tuple[str, ...]
+    configured_workers: tuple[str, ...]
     interval: int
     states: Mapping[str, NodeState]
     unknown_nodes: tuple[str, ...] = ()
@@ -45,7 +45,7 @@ def observe(lab: Lab, cluster: ClusterManager, pool: Sequence[str], alive_nodes:
     with ThreadPoolExecutor(max_workers=len(nodes)) as threads:
         process_tables = list(threads.map(lambda node: cluster_processes(lab, node), nodes))
     return ClusterSnapshot(
-        configured=tuple(host for host, _ in cluster.config.get_workers_ssh_hosts()),
+        configured_workers=tuple(host for host, _ in cluster.config.get_workers_ssh_hosts()),
         interval=int(cluster.config.get(REFRESH_INTERVAL_KEY)),
         states={node.name: node.state for node in status.nodes},
         unknown_nodes=status.unknown_nodes,
@@ -71,15 +71,15 @@ def differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> l
 
 
 def _config_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
-    if list(snapshot.configured) != model.configured:
-        yield f"the configured workers were {list(snapshot.configured)}, should be {model.configured}"
+    if list(snapshot.configured_workers) != model.configured_workers:
+        yield f"the configured workers were {list(snapshot.configured_workers)}, should be {model.configured_workers}"
     if snapshot.interval != model.interval:
         yield f"{REFRESH_INTERVAL_KEY} was {snapshot.interval}, should be {model.interval}"
 
 
 def _status_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
     yield from (f"the status warns: {warning}" for warning in snapshot.warnings)
-    for node in (HEAD, *model.configured):
+    for node in (HEAD, *model.configured_workers):
         expected = _expected_states(model, node)
         state = snapshot.states.get(node)
         if state not in expected:

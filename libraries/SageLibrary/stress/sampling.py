@@ -36,10 +36,10 @@ class GrowthLimit:
     """
 
     amount: float
-    share: float = 0.0
+    fraction: float = 0.0
 
     def of(self, initial_value: float) -> float:
-        return max(self.amount, self.share * initial_value)
+        return max(self.amount, self.fraction * initial_value)
 
 
 PROCESS_GROWTH_LIMITS = {
@@ -55,7 +55,7 @@ NODE_GROWTH_LIMITS = {
 }
 """The growth limits for the node metrics. Old session logs count only if they exceed a node's retention limit."""
 COUNT_TIMEOUT_SECONDS = 30.0
-COUNT_SCRIPT = """
+COUNT_RESOURCES_SCRIPT = """
 ls -d /proc/[0-9]* | wc -l
 find /tmp $(mountpoint -q /tmp/ray && echo /tmp/ray) /var/tmp /dev/shm /run /home /var/lib \\
     -xdev -type f -not -path '*/logs/*' 2>/dev/null | wc -l
@@ -74,9 +74,9 @@ It must run as the cluster's user, because ``log_dir`` may start with ``~``.
 def allowances(processes: Iterable[str]) -> dict[str, GrowthLimit]:
     """Return the growth limit of each metric, for the nodes and for the named local processes."""
     return {
-        f"{metric} of the {name}": allowance
+        f"{metric} of the {name}": growth_limit
         for name in processes
-        for metric, allowance in PROCESS_GROWTH_LIMITS.items()
+        for metric, growth_limit in PROCESS_GROWTH_LIMITS.items()
     } | NODE_GROWTH_LIMITS
 
 
@@ -108,7 +108,7 @@ def _sample_process(process: psutil.Process) -> tuple[float, ...]:
 
 
 def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
-    counts = lab.run(node, ["sh", "-c", COUNT_SCRIPT], timeout=COUNT_TIMEOUT_SECONDS)
+    counts = lab.run(node, ["sh", "-c", COUNT_RESOURCES_SCRIPT], timeout=COUNT_TIMEOUT_SECONDS)
     quoted_log_dir = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # lets the shell expand the tilde
     log_count = lab.run(
         node,
@@ -140,8 +140,8 @@ class Growth:
         return self.rise > self.allowed_rise
 
 
-def compute_growth(samples: Samples, allowances: Mapping[str, GrowthLimit]) -> list[Growth]:
-    """Return the growth of each metric that ``allowances`` names, in the same order.
+def compute_growth(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -> list[Growth]:
+    """Return the growth of each metric that ``growth_limits`` names, in the same order.
 
     Raises InconclusiveError if there are too few samples, and KeyError if a sample lacks a metric.
     """
@@ -151,17 +151,17 @@ def compute_growth(samples: Samples, allowances: Mapping[str, GrowthLimit]) -> l
             f"the samples after the warm-up were {len(samples_after_warm_up)}, "
             f"should be {MIN_SAMPLES} or more: soak longer"
         )
-    growths = []
-    for name, allowance in allowances.items():
+    trends = []
+    for name, growth_limit in growth_limits.items():
         points = [(timestamp, values[name]) for timestamp, values in samples_after_warm_up]
         values = [value for _, value in points]
-        rise = slope(points) * (points[-1][0] - points[0][0])
-        allowed_rise = allowance.of(values[0])
-        growths.append(Growth(name, values[0], values[-1], min(values), max(values), rise, allowed_rise))
-    return growths
+        rise = estimate_slope(points) * (points[-1][0] - points[0][0])
+        allowed_rise = growth_limit.of(values[0])
+        trends.append(Growth(name, values[0], values[-1], min(values), max(values), rise, allowed_rise))
+    return trends
 
 
-def slope(points: Sequence[tuple[float, float]]) -> float:
+def estimate_slope(points: Sequence[tuple[float, float]]) -> float:
     """Estimate the slope of a series with the Theil-Sen method, which is robust against outliers.
 
     The result is the median of the slopes between all pairs of points.

@@ -111,9 +111,9 @@ def random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
 
 
 def simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield every schedule that is one step simpler than the given one.
+    """Yield simplified copies of a fault schedule, each with a single change.
 
-    A step removes a fault, removes a workload, shortens a fault, or removes a fault's start delay.
+    The possible changes are to remove a fault, remove a workload, shorten a fault, or start a fault without delay.
     """
     for index in range(len(schedule.faults)) if len(schedule.faults) > 1 else ():
         yield replace(schedule, faults=(*schedule.faults[:index], *schedule.faults[index + 1 :]))

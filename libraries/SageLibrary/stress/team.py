@@ -69,11 +69,11 @@ class MultiControllerRun:
         Raises AssertionError if a stopped node restarts, a configuration change is reverted, or two heads keep running.
         """
         controller, other_controller = self._rng.sample(list(self._controllers), 2)
-        if not self._nodes_running("gcs_server"):
+        if not self._find_nodes_running("gcs_server"):
             self._run_operation(controller, "start")
         steps: list[Callable[[Controller, Controller], str]] = [self._take_over_from_failed_controller] * 3
         steps += [self._stop_during_repair] * 2 + [self._stop_during_partition, self._replace_unreachable_head]
-        steps += [self._scale, self._change_job] * 2
+        steps += [self._add_or_remove_worker, self._change_job] * 2
         return f"{self._rng.choice(steps)(controller, other_controller)}; {self._heal_and_verify()}"
 
     def finish(self) -> None:
@@ -85,14 +85,14 @@ class MultiControllerRun:
             outcome = self._run_operation(self._controllers[0], command)
             if (
                 not self._controllers[0].result().get("success")
-                or self._nodes_running("raylet") - {*HEAD_NODES} != expected_workers
+                or self._find_nodes_running("raylet") - {*HEAD_NODES} != expected_workers
             ):
                 raise AssertionError(f"the last {outcome}, should succeed: {self._controllers[0].result()}")
 
-    def _scale(self, controller: Controller, other_controller: Controller) -> str:
-        """Add or remove a worker from one controller, and then run an operation from the other controller.
+    def _add_or_remove_worker(self, controller: Controller, other_controller: Controller) -> str:
+        """Use one controller to add or remove a worker, and then run an operation on the other controller.
 
-        The second controller's configuration file does not contain the change.
+        This tests an operation that starts with an outdated configuration file.
         """
         self._run_operation(controller, "start")
         worker = self._rng.choice(WORKER_NODES)
@@ -106,9 +106,9 @@ class MultiControllerRun:
         return f"{summary}; {self._run_with_stale_config(other_controller)}"
 
     def _change_job(self, controller: Controller, other_controller: Controller) -> str:
-        """Add, change or remove a job from one controller, and then run an operation from the other controller.
+        """Use one controller to add, change or remove a job, and then run an operation on the other controller.
 
-        The second controller's configuration file does not contain the change.
+        This tests an operation that starts with an outdated configuration file.
         """
         if self._model.jobs.pop(controller.node, "") and self._rng.choice([True, False]):
             controller.configure("unset", f"work.jobs.{controller.node}")
@@ -132,7 +132,7 @@ class MultiControllerRun:
     def _await_expected_workers_and_jobs(self) -> None:
         def read_workers_and_jobs() -> tuple[list[str], list[str]]:
             sleep_commands = self._lab.run(self._model.head, ["ps", "-C", "sleep", "-o", "args="]).stdout.splitlines()
-            return sorted(self._nodes_running("raylet") - {*HEAD_NODES}), sorted(
+            return sorted(self._find_nodes_running("raylet") - {*HEAD_NODES}), sorted(
                 line for line in sleep_commands if line.startswith(JOB_COMMAND_PREFIX)
             )
 
@@ -216,11 +216,11 @@ class MultiControllerRun:
         """
         for _ in range(len(HEAD_NODES) + 1):
             self._start_operation(controller, command)
-            self._await_end(controller)
+            self._wait_until_idle(controller)
             if not (match := re.search(r"head move (\S+)$", controller.result().get("fix", ""))):
                 break
             controller.begin(f"head move {match[1]}", scale_seconds(OPERATION_TIMEOUT) / 2)
-            self._await_end(controller)
+            self._wait_until_idle(controller)
         result = controller.result()
         if not result.get("nodes"):
             raise AssertionError(f"'{command}' on {controller.node} reached no node, should reach some: {result}")
@@ -228,7 +228,7 @@ class MultiControllerRun:
         self._model.head = controller.head
         return f"{controller.node}: {command} {'succeeded' if result.get('success') else 'failed'}"
 
-    def _await_end(self, controller: Controller) -> None:
+    def _wait_until_idle(self, controller: Controller) -> None:
         wait_until(
             f"{controller.node} busy",
             controller.is_busy,
@@ -242,7 +242,7 @@ class MultiControllerRun:
             self._lab.node(name).plug()
 
         def restarted_nodes() -> list[str]:
-            return sorted(self._model.stopped & self._nodes_running("raylet,gcs_server"))
+            return sorted(self._model.stopped & self._find_nodes_running("raylet,gcs_server"))
 
         def are_controllers_idle() -> bool:
             assert_value_stays("the stopped nodes that run Ray", restarted_nodes, [], timedelta(0))
@@ -258,14 +258,14 @@ class MultiControllerRun:
             )
         heads = wait_until(
             "the heads",
-            lambda: sorted(self._nodes_running("gcs_server")),
+            lambda: sorted(self._find_nodes_running("gcs_server")),
             lambda running_heads: len(running_heads) <= 1,
             SETTLE_TIMEOUT,
             "one at most",
         )
         return f"heads up: {', '.join(heads) or 'none'}"
 
-    def _nodes_running(self, programs: str) -> set[str]:
+    def _find_nodes_running(self, programs: str) -> set[str]:
         """Return the cluster nodes that are running any of the comma-separated ``programs``."""
         states = {
             name: self._lab.run(name, ["ps", "-C", programs, "-o", "state="]).stdout
