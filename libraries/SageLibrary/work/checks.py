@@ -77,12 +77,15 @@ def find_duplicate_executions(history: History) -> Iterator[Violation]:
 def has_counter_answer(request: Request) -> bool:
     """Return whether a request was answered by an `executions.Counter` actor."""
     answer = request.answer
-    has_incarnation = isinstance(answer, dict) and isinstance(answer.get("incarnation"), str)
-    return request.end is RequestOutcome.ANSWERED and has_incarnation and isinstance(answer.get("count"), int)
+    has_incarnation_id = isinstance(answer, dict) and isinstance(answer.get("incarnation"), str)
+    return request.end is RequestOutcome.ANSWERED and has_incarnation_id and isinstance(answer.get("count"), int)
 
 
 def find_lost_increments(history: History) -> Iterator[Violation]:
-    """Check that no counter process returned a value twice, which would mean a lost increment."""
+    """Check that a counter actor never returned the same count twice without being restarted.
+
+    A repeated count means that an increment was lost.
+    """
     requests_by_value: dict[tuple[str, int], Request] = {}
     for request in history.requests:
         if has_counter_answer(request):
@@ -140,7 +143,7 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
 
 def find_missing_replicas(history: History) -> Iterator[Violation]:
     """Check that a service got all of its replicas back."""
-    if history.replicas_returned == math.inf:
+    if history.replicas_restored_at == math.inf:
         yield Violation(f"the replicas did not return in time: {history.output}", is_late=True)
 
 

@@ -23,28 +23,25 @@ def measure(history: History, work: str) -> WorkloadStatistics:
     )
     # The medians leave out the time after the last whole second of requests; the chart has every answer.
     sending_seconds = max((request.asked for request in requests), default=start_time) - start_time
-    rates = tuple(answers_per_second[second_index] for second_index in range(int(sending_seconds)))
+    rates = tuple(answers_per_second[bucket] for bucket in range(int(sending_seconds)))
     injected_at = min((fault.injected for fault in history.faults), default=None)
     healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
     outcomes = Counter(request.end for request in requests)
     stall_start, stall_seconds = _find_longest_stall(
-        requests, _warm_up_end(history, work), end_time, is_service=work in history.services
+        requests, _find_warm_up_end(history, work), end_time, is_service=work in history.services
     )
     rate_before = rate_during = rate_after = recovery_seconds = None
     if injected_at is not None and healed_at is not None:
-        fault_second = max(0, int(injected_at - start_time))
-        rate_before = _median(rates[:fault_second])
-        recovery_seconds = _recovery_seconds(rates, fault_second, rate_before, injected_at - start_time)
-        recovered_second = max(int(healed_at - start_time), fault_second + int(recovery_seconds or 0)) + 1
-        rate_during, rate_after = _median(rates[fault_second:recovered_second]), _median(rates[recovered_second:])
+        fault_bucket = max(0, int(injected_at - start_time))
+        rate_before = _median(rates[:fault_bucket])
+        recovery_seconds = _compute_recovery_seconds(rates, fault_bucket, rate_before, injected_at - start_time)
+        recovery_bucket = max(int(healed_at - start_time), fault_bucket + int(recovery_seconds or 0)) + 1
+        rate_during, rate_after = _median(rates[fault_bucket:recovery_bucket]), _median(rates[recovery_bucket:])
     return WorkloadStatistics(
         work,
         start_time,
         end_time,
-        tuple(
-            answers_per_second[second_index]
-            for second_index in range(max(len(rates), max(answers_per_second, default=-1) + 1))
-        ),
+        tuple(answers_per_second[bucket] for bucket in range(max(len(rates), max(answers_per_second, default=-1) + 1))),
         len(requests),
         outcomes[RequestOutcome.ANSWERED],
         outcomes[RequestOutcome.FAILED],
@@ -60,7 +57,7 @@ def measure(history: History, work: str) -> WorkloadStatistics:
     )
 
 
-def _warm_up_end(history: History, work: str) -> float:
+def _find_warm_up_end(history: History, work: str) -> float:
     """Return the time at which a workload finished warming up.
 
     This is the time of the first answer or of the recorded warm-up event, whichever is later. The result is capped at
@@ -77,10 +74,10 @@ def _warm_up_end(history: History, work: str) -> float:
 def _find_longest_stall(
     requests: Sequence[Request], warm_up_end: float, end_time: float, *, is_service: bool
 ) -> tuple[float, float]:
-    """Return the start time and the duration of the longest wait for an answer after the warm-up.
+    """Return the start time and the duration of a workload's longest wait for an answer, ignoring the warm-up.
 
-    Normally, a wait ends when the request itself is answered. For a failed request or a request to a service, the wait
-    ends when any request with the same key is answered.
+    A wait normally lasts from sending a request until its answer arrives. For failed requests and HTTP requests, it
+    lasts until the same recipient (``request.key``) answers any request.
     """
     answers: dict[str, list[float]] = defaultdict(list)
     for request in sorted(requests, key=lambda request: request.ended):
@@ -98,8 +95,8 @@ def _find_longest_stall(
     return longest_wait
 
 
-def _recovery_seconds(
-    rates: Sequence[int], fault_second: int, baseline_rate: float | None, fault_time: float
+def _compute_recovery_seconds(
+    rates: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_time: float
 ) -> float | None:
     """Return the number of seconds from the fault until the throughput recovered permanently.
 
@@ -107,14 +104,12 @@ def _recovery_seconds(
     """
     if baseline_rate is None:
         return None
-    slow_seconds = [
-        second_index
-        for second_index in range(fault_second, len(rates))
-        if rates[second_index] < RECOVERED_FRACTION * baseline_rate
+    slow_buckets = [
+        bucket for bucket in range(fault_bucket, len(rates)) if rates[bucket] < RECOVERED_FRACTION * baseline_rate
     ]
-    if not slow_seconds:
+    if not slow_buckets:
         return 0.0
-    return slow_seconds[-1] + 1 - fault_time if slow_seconds[-1] + 1 < len(rates) else None
+    return slow_buckets[-1] + 1 - fault_time if slow_buckets[-1] + 1 < len(rates) else None
 
 
 def _median(rates: Sequence[int]) -> float | None:

@@ -82,7 +82,7 @@ class Write:
     """
 
     request: Request
-    unique: str
+    unique_value: str
     copies: int | None
     error: str = ""
 
@@ -123,7 +123,7 @@ class History:
     """The ``(node, time)`` pairs that record when a node was found to have run tasks or actors."""
     services: frozenset[str] = frozenset()
     """The names of the workloads that send HTTP requests. For these, an answer to any request ends a stall."""
-    replicas_returned: float | None = None
+    replicas_restored_at: float | None = None
     """When the service had all replicas again. Infinite if they never returned; None if there is no service."""
     warm_up_end: float | None = None
     """The time at which the warm-up period ended."""
@@ -158,7 +158,7 @@ def promises_event(timestamp: float, promises: Iterable[object]) -> Event:
 
 
 def replay_event(timestamp: float, row: Iterable[object]) -> Event:
-    """Create a history event that stores the test row needed to reproduce the run."""
+    """Create an event that stores the Robot test arguments needed to reproduce this run."""
     return Event(timestamp, "row", "", {"cells": [str(cell) for cell in row]})
 
 
@@ -217,7 +217,7 @@ def build_history(events: Sequence[Event]) -> History:
         services=frozenset(
             event.details["work"] for event in events if event.name == "begun" and event.details.get("is_service")
         ),
-        replicas_returned=math.inf if REPLICAS_MISSING in event_times else event_times.get(REPLICAS_RETURNED),
+        replicas_restored_at=math.inf if REPLICAS_MISSING in event_times else event_times.get(REPLICAS_RETURNED),
         warm_up_end=event_times.get(WARM_UP_ENDED_EVENT),
         test_began=event_times.get(TEST_BEGAN_EVENT),
         writes=tuple(
@@ -236,8 +236,8 @@ def _build_request(
 ) -> Request:
     """Build a request from its start and end events.
 
-    A request that ended before the workload called ``request.ask`` has no start event. Its end event is then passed as
-    ``start_event`` too.
+    A request has no start event if it ended before the workload logged it as sent. In that case, pass the end event for
+    both arguments.
     """
     start_details, end_details = start_event.details, end_event.details if end_event else {}
     return Request(

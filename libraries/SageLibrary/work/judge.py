@@ -99,7 +99,10 @@ def _describe_unanswered_workload(history: History) -> str:
 
 
 def _describe_missed_fault(history: History) -> str:
-    """Return a message if some fault missed the workload and so tested nothing, or else an empty string."""
+    """Return a message if an injected fault could not have affected the workload, or else an empty string.
+
+    For example, the fault may have hit a node that the workload had not used.
+    """
     for fault in history.faults:
         fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_FAULT_EFFECT_SECONDS)
         if not any(request.asked <= fault_end_time and request.ended >= fault.injected for request in history.requests):

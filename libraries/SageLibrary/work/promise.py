@@ -26,8 +26,8 @@ PERCENT_PATTERN = r"(100|\d\d?(?:\.\d+)?)"
 HistoryCheck = Callable[[History], Iterable[Violation]]
 
 
-def no_extra_check(_: History) -> Iterable[Violation]:
-    """Return no violations. This is used for a requirement that the built-in invariants already cover."""
+def noop_check(_: History) -> Iterable[Violation]:
+    """Return no violations. This is a placeholder for a requirement that is always checked elsewhere."""
     return ()
 
 
@@ -43,7 +43,7 @@ def find_lost_requests(history: History) -> Iterable[Violation]:
 
 
 def find_undocumented_failures(history: History) -> Iterable[Violation]:
-    """Check that every request ended, and that each failure was one of Ray's own errors."""
+    """Check that every request either was answered or failed with an exception raised by Ray itself."""
     for request in history.requests:
         if request.end is RequestOutcome.UNANSWERED:
             yield Violation(
@@ -58,11 +58,11 @@ def find_undocumented_failures(history: History) -> Iterable[Violation]:
 
 
 CHECK_BY_PHRASE: dict[str, HistoryCheck] = {
-    "be right": no_extra_check,
+    "be right": noop_check,
     "lose nothing": find_lost_requests,
     "fail as documented": find_undocumented_failures,
-    writes.LOSE_NO_WRITE: writes.lost_writes,
-    writes.DUPLICATE_NO_WRITE: writes.duplicated_writes,
+    writes.LOSE_NO_WRITE: writes.find_lost_writes,
+    writes.DUPLICATE_NO_WRITE: writes.find_duplicate_writes,
 }
 
 
@@ -140,7 +140,7 @@ class Promise:
             request.expects is not None or has_counter_answer(request) for request in requests
         ):
             return f"'{self}' has nothing to compare: no request names its right answer"
-        if self.replicas is not None and history.replicas_returned is None:
+        if self.replicas is not None and history.replicas_restored_at is None:
             return f"'{self}' applies only to a Ray Serve application"
         return ""
 
@@ -204,10 +204,10 @@ def _check_latency(history: History, percent: float, limit: float) -> Iterator[V
 def _check_replica_recovery(history: History, limit: float) -> Iterator[Violation]:
     """Check that a service's replicas were restored within ``limit`` seconds after the last fault ended.
 
-    Replicas that are never restored are reported by the built-in invariants instead.
+    Replicas that are never restored are ignored here, because `checks.find_missing_replicas` reports them.
     """
-    returned_at = history.replicas_returned
+    restored_at = history.replicas_restored_at
     healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
-    if returned_at is not None and healed_at is not None and limit < returned_at - healed_at < math.inf:
-        message = f"the replicas returned {returned_at - healed_at:.1f} s after the fault, should be within {limit:g} s"
+    if restored_at is not None and healed_at is not None and limit < restored_at - healed_at < math.inf:
+        message = f"the replicas returned {restored_at - healed_at:.1f} s after the fault, should be within {limit:g} s"
         yield Violation(message, is_late=True)

@@ -16,7 +16,7 @@ IDEMPOTENCY_ADVICE = (
 )
 
 
-def lost_writes(history: History) -> Iterator[Violation]:
+def find_lost_writes(history: History) -> Iterator[Violation]:
     """Check that every acknowledged write can be read back. A failed or timed-out write may or may not be stored."""
     acknowledged_writes = [write for write in history.writes if write.is_acknowledged]
     if missing_writes := [write for write in acknowledged_writes if write.copies == 0]:
@@ -30,7 +30,7 @@ def lost_writes(history: History) -> Iterator[Violation]:
         yield Violation(_format_writes(heading, unreadable_writes, history))
 
 
-def duplicated_writes(history: History) -> Iterator[Violation]:
+def find_duplicate_writes(history: History) -> Iterator[Violation]:
     """Check that no write is stored twice, whether or not it was acknowledged."""
     if duplicates := [write for write in history.writes if (write.copies or 0) > 1]:
         heading = f"duplicated {len(duplicates)} of {len(history.writes)} writes"
@@ -84,6 +84,6 @@ def _describe_write(write: Write, history: History) -> str:
     outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error}"
     copies_note = f", stored {write.copies} times" if write.copies else ""
     return (
-        f"{request.id}, value {write.unique}: sent {send_time_text}, "
+        f"{request.id}, value {write.unique_value}: sent {send_time_text}, "
         f"{outcome} in {request.ended - request.asked:.2f} s{copies_note}"
     )
