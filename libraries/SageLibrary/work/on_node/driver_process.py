@@ -1,17 +1,26 @@
 """Start, watch or stop a program on a node.
 
-The script reads a JSON request from standard input and prints a JSON response. In every request, ``directory`` is the
-location of the program's files.
+The script reads a JSON request from standard input and prints a JSON response. Every request has a ``directory`` key,
+which is the location of the program's files. The other keys depend on the action.
 
-A start request gives the program's ``files``, ``argv`` and ``environ``. Its base64-encoded ``wheels`` are unpacked into
-``packages``. ``works`` is the number of workloads to wait for. The response reports any error in ``problem``.
+To start the program:
 
-A watch request waits up to ``watch`` seconds for the program to exit or to print more than ``seen`` characters. The
-response contains ``is_running``, ``output`` and ``errors``.
+- ``files``, ``argv``, ``environ``: its files, arguments and environment variables.
+- ``wheels``: base64-encoded wheels to unpack into the subdirectory ``packages``.
+- ``works``: the number of workloads to wait for.
+- Response: ``problem``, which is the error message, if any.
 
-A stop request waits up to ``seconds`` for the program to exit. The response contains ``status`` (null if the program
-was killed), ``output``, ``errors`` and ``seconds``. It also contains the base64-encoded files that match the patterns
-in ``results``.
+To watch it:
+
+- ``watch``: the maximum number of seconds to wait for it to exit.
+- ``seen``: return early once its output is longer than this many characters.
+- Response: ``is_running``, ``output`` and ``errors``.
+
+To stop it:
+
+- ``seconds``: how long to wait for it to exit.
+- ``results``: glob patterns for the files to return.
+- Response: ``status`` (null if it was killed), ``output``, ``errors``, ``seconds`` and the base64-encoded files.
 """
 
 from __future__ import annotations
