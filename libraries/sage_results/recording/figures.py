@@ -36,8 +36,8 @@ class BudgetVerdict(StrEnum):
 class NodeTimings:
     """The times at which a fault on one node was detected and handled.
 
-    Each time is in seconds after the fault reached the node, or None if the event was not recorded. ``before`` is the
-    node's state at injection according to the supervisor. It is empty if the supervisor had not reported one.
+    Each time is in seconds after the fault was injected on the node, or None if the event was not recorded. ``before``
+    is the last node state that the supervisor reported before the fault, or an empty string if there was none.
     """
 
     before: str = UNSUPERVISED_STATE
@@ -127,8 +127,9 @@ class Figures:
     def to_dict(self) -> dict[str, Any]:
         """Return the fault and its timings as a JSON-serializable dict.
 
-        The values of ``noticed_kept`` and ``repaired_kept`` are "within", "over budget", "open" or "no budget".
-        ``injected_at``, ``effective`` and ``healed`` are in seconds after the injection began.
+        The keys ``noticed_kept`` and ``repaired_kept`` say whether detection and repair met their time limits. Their
+        values are "within", "over budget", "no budget", or "open" if the recording ended too early to tell. The times
+        in ``injected_at``, ``effective`` and ``healed`` are in seconds after the injection began.
         """
         fault = self.fault
         injected_at = {
@@ -195,9 +196,11 @@ def measure(recording: Recording) -> list[Figures]:
 
 
 def _find_state_before_fault(node: str, fault: Fault, recording: Recording) -> str:
-    injection_time = fault.injected_on(node)
+    injection_time = fault.get_injection_time(node)
     earlier_states = [
-        view.state for view in recording.supervisor_view if view.node == node and view.at <= injection_time
+        observation.state
+        for observation in recording.supervisor_view
+        if observation.node == node and observation.at <= injection_time
     ]
     return earlier_states[-1] if earlier_states else UNSUPERVISED_STATE
 
@@ -206,7 +209,7 @@ def _measure_supervised_node(
     node: str, initial_state: str, fault: Fault, journal: Iterable[Event], end_time: float
 ) -> NodeTimings:
     detection_time = decision_time = repair_time = quarantine_time = None
-    state, injection_time = initial_state, fault.injected_on(node)
+    state, injection_time = initial_state, fault.get_injection_time(node)
     for event in journal:
         if event.node != node or not injection_time <= event.at < end_time:
             continue
@@ -235,8 +238,8 @@ def _measure_unsupervised_node(
 ) -> NodeTimings:
     """Compute how long a node took to recover from a fault in a cluster that has no supervisor.
 
-    The test starts polling the node when the fault ends. The node counts as repaired at its last change to the running
-    state.
+    The node is considered recovered when it last entered the running state. This time is never earlier than the end of
+    the fault, because the test only starts polling the node then.
     """
     poll_start = fault.injected if fault.healed is None else fault.healed
     node_states = [
@@ -244,7 +247,7 @@ def _measure_unsupervised_node(
     ]
     if not node_states or node_states[-1].state != RUNNING_STATE:
         return NodeTimings()
-    return NodeTimings(repaired=round(max(node_states[-1].at, poll_start) - fault.injected_on(node), 3))
+    return NodeTimings(repaired=round(max(node_states[-1].at, poll_start) - fault.get_injection_time(node), 3))
 
 
 def _seconds_since_injection(timestamp: float | None, fault: Fault) -> float | None:
@@ -254,11 +257,12 @@ def _seconds_since_injection(timestamp: float | None, fault: Fault) -> float | N
 def measure_ray_detection(
     fault: Fault, faults: Iterable[Fault], observations: Sequence[RayObservation]
 ) -> float | None:
-    """Return the seconds from injection until Ray declared the first target DEAD, or None if that was not observed.
+    """Return how many seconds Ray took to declare any of a fault's target nodes DEAD, or None if it never did.
 
-    If a raylet survives this fault and dies during a later fault, its death is attributed to the later fault.
-    ``observations`` must cover the whole run, oldest first, because Ray may notice a death long after the managers have
-    repaired the node.
+    A raylet that dies during a later fault does not count for this one.
+
+    ``observations`` must cover the whole test run, oldest first, because Ray may report a dead raylet long after its
+    node has been repaired.
     """
     if fault.ineffective:
         return None
@@ -270,7 +274,7 @@ def measure_ray_detection(
 def _measure_ray_detection_on(
     fault: Fault, node: str, other_faults: Iterable[Fault], observations: Sequence[RayObservation]
 ) -> float | None:
-    injection_time = fault.injected_on(node)
+    injection_time = fault.get_injection_time(node)
     node_reports = [report for report in observations if report.node == node]
     earlier_reports = [report for report in node_reports if report.at <= injection_time]
     dead_ids = {report.ident for report in earlier_reports if report.state == DEAD}
@@ -284,14 +288,14 @@ def _measure_ray_detection_on(
     intervening_faults = (
         other_fault
         for other_fault in other_faults
-        if node in other_fault.targets and injection_time < other_fault.injected_on(node) <= death_times[0]
+        if node in other_fault.targets and injection_time < other_fault.get_injection_time(node) <= death_times[0]
     )
     # A raylet that was already replaced cannot die of a later fault.
     replacement_times = [
         report.at for report in node_reports if report.ident != alive_ids[-1] and report.at > injection_time
     ]
     if any(
-        not replacement_times or other_fault.injected_on(node) < replacement_times[0]
+        not replacement_times or other_fault.get_injection_time(node) < replacement_times[0]
         for other_fault in intervening_faults
     ):
         return None

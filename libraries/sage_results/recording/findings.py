@@ -1,7 +1,7 @@
-"""Extracts the result of each fault that `sage-test try` tested.
+"""Parses the messages of the tests that `sage-test try` ran, and returns one result per fault.
 
-A result consists of a verdict, the fault's effect, the components that it hit, and advice. These are stored as lines in
-the test's message, because only the message is preserved when Robot reruns tests and merges results.
+A result consists of a verdict, the fault's effect, the affected components, and advice. It is stored in the test's
+message because Robot preserves nothing else when it reruns tests and merges results.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def append_advice(message: str, *advice: str) -> str:
 
 @dataclass(frozen=True)
 class Finding:
-    """The result of one fault, as readable text. ``number`` is the index of the fault's test in the run."""
+    """A readable summary of how an application handled one fault. ``number`` is the index of the test in the run."""
 
     number: int
     name: str

@@ -100,8 +100,8 @@ class Fault:
         """Return whether the fault was tested without a supervisor. Such a fault has no time limit for detection."""
         return self.limits is not None and self.limits.noticed is None
 
-    def injected_on(self, node: str) -> float:
-        """Return the time at which the fault reached a node. If that is unknown, return when the injection began."""
+    def get_injection_time(self, node: str) -> float:
+        """Return the time at which the fault was injected on ``node``, defaulting to the fault's overall start time."""
         return self.injected_at.get(node, self.injected)
 
 
@@ -204,22 +204,24 @@ def _select_state_changes(observations: Iterable[Observation], begin: float, end
 
 
 def _extract_supervisor_states(journal: Iterable[Event]) -> list[Observation]:
-    views: list[Observation] = []
+    observations: list[Observation] = []
     for event in journal:
         if event.name == "observed":
-            views.append(Observation(event.node, event.details["state"], event.at))
+            observations.append(Observation(event.node, event.details["state"], event.at))
         elif event.name in {"supervisor started", "supervisor stopped"}:
             # A killed supervisor logs no stop event, so the node states are also reset when a new supervisor starts.
-            views += [
-                Observation(node, UNSUPERVISED_STATE, event.at) for node in dict.fromkeys(view.node for view in views)
+            observations += [
+                Observation(node, UNSUPERVISED_STATE, event.at)
+                for node in dict.fromkeys(observation.node for observation in observations)
             ]
-    return views
+    return observations
 
 
 def _convert_ray_observations(observations: Iterable[RayObservation]) -> list[Observation]:
-    """Convert Ray's reports to node states, considering only the newest raylet of each node.
+    """Convert Ray's ALIVE and DEAD reports to "running" and "dead" observations.
 
-    Older raylets are ignored because Ray may declare a raylet dead long after it has been replaced.
+    Only the newest raylet of each node is considered, because Ray may declare an old raylet dead long after it has been
+    replaced.
     """
     newest_ids: dict[str, str] = {}
     states: list[Observation] = []

@@ -104,12 +104,10 @@ def explain_verdict(verdict: Outcome, failure_messages: Iterable[str]) -> str:
 def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome:
     """Determine a test's outcome from its Robot ``status`` (PASS, FAIL or SKIP), message and tags.
 
-    The error type is read from the start of each failure message. No other information about the error is preserved
-    through test templates, setups, teardowns, merged results and `rebot`.
+    Every error except InfraError, InconclusiveError and Ctrl-C is blamed on the cluster, and gives the outcome FAILED.
+    If a test has several errors, the most severe one decides. An additional error in the teardown is ignored.
 
-    Any failure other than an InfraError, an InconclusiveError or Ctrl-C counts as a failure of the cluster. One such
-    failure decides the outcome, even if other table rows ended differently. An additional failure in the teardown is
-    ignored. A test that passed is flaky if it has the tag ``flaky``, which marks a pass on a rerun.
+    A test that passed is FLAKY if it has the tag ``flaky``, which means that it passed only on a rerun.
     """
     if status == "PASS":
         return Outcome.FLAKY if FLAKY_TAG in tags else Outcome.PASSED
@@ -117,6 +115,8 @@ def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome
         return Outcome.SKIPPED
     if NOT_RUN_MESSAGE.match(message):
         return Outcome.INCONCLUSIVE
+    # The error type is read from the start of each failure message, because nothing else about an error is preserved
+    # through test templates, setups, teardowns, merged results and `rebot`.
     return verdict_of(map(_classify_failure, split_failures(message)))
 
 

@@ -7,17 +7,18 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class WorkloadStatistics:
-    """Request statistics for one run of a workload. ``begin`` and ``end`` are in seconds on the monotonic clock.
+    """Request statistics for one run of a workload.
 
-    ``rates`` holds the number of answers in each second. ``before`` is the median rate before the first fault,
-    ``during`` is the median from then until recovery, and ``after`` is the median after recovery. A median is None if
-    its period did not occur.
-
-    ``stall`` is the longest wait for an answer, and ``stalled`` is when that wait began. If a request fails, its wait
-    lasts until another request with the same key is answered.
-
-    ``back`` is the number of seconds from the fault until the rate stayed at 90 % of its earlier level. ``lost`` counts
-    unanswered requests that Ray could have retried. ``met`` describes the faults that occurred while the workload ran.
+    - ``begin``, ``end``: when the workload started and stopped, in seconds on the monotonic clock.
+    - ``rates``: the number of answers in each second.
+    - ``lost``: the number of unanswered requests that Ray could have retried.
+    - ``stall``: the longest wait for an answer. After a failed request, the wait lasts until the same recipient answers
+      another request.
+    - ``stalled``: when the longest wait began.
+    - ``before``, ``during``, ``after``: the median rate before the first fault, from then until recovery, and after
+      recovery. Each is None if there was no such period.
+    - ``back``: the seconds from the fault until the rate permanently returned to 90 % of its earlier level.
+    - ``met``: descriptions of the faults that occurred while the workload ran.
     """
 
     name: str
