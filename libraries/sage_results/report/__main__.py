@@ -30,10 +30,10 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     from sage_results.report.summary import (
         FinishedTest,
         as_annotations,
-        as_json,
         as_markdown,
         explain_results,
-        outcome_counts,
+        format_as_json,
+        format_outcome_counts,
         read_robot_output,
     )
 
@@ -41,7 +41,7 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     tests = [FinishedTest.of(test) for test in result.suite.all_tests]
     verdict = verdict_of(test.outcome for test in tests)
     explanation = explain_results(tests) if tests else "no test was run"
-    click.echo(f"verdict: {verdict.value.upper()}: {explanation} ({outcome_counts(tests)})")
+    click.echo(f"verdict: {verdict.value.upper()}: {explanation} ({format_outcome_counts(tests)})")
     for test in tests:
         if test.outcome in UNSUCCESSFUL_OUTCOMES:
             _print_test(test.outcome.value, test.name, test.reason)
@@ -52,7 +52,7 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     if markdown:
         markdown.write_text(as_markdown(tests, result.suite.name), encoding="utf-8")
     if json_file:
-        json_file.write_text(as_json(tests), encoding="utf-8")
+        json_file.write_text(format_as_json(tests), encoding="utf-8")
     sys.exit(EXIT_STATUS_BY_OUTCOME[verdict])
 
 

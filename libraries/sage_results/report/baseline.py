@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from sage_results.report.failures import NON_WORD
+from sage_results.report.failures import NON_WORD_PATTERN
 from sage_results.report.moments import LogMessage
 
 BASELINES_DIRECTORY = "baselines"
@@ -53,7 +53,7 @@ def get_run_directory(results: Path) -> Path:
 
 
 def _get_baseline_path(results: Path, test: str) -> Path:
-    return get_run_directory(results) / BASELINES_DIRECTORY / f"{NON_WORD.sub('_', test)}.txt"
+    return get_run_directory(results) / BASELINES_DIRECTORY / f"{NON_WORD_PATTERN.sub('_', test)}.txt"
 
 
 def _compute_checksum(message: LogMessage) -> str:

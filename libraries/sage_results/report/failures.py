@@ -24,7 +24,7 @@ from sage_results.report.tracebacks import TRACEBACK_HEADER, exception_lines
 if TYPE_CHECKING:
     from sage_results.report.moments import LogMessage
 
-NON_WORD = re.compile(r"\W+")
+NON_WORD_PATTERN = re.compile(r"\W+")
 EVIDENCE_DIRECTORY = "evidence"
 EVIDENCE_PAGE = "index.html"
 RAY_LOGS_FILE_NAME = "ray_logs.txt"
@@ -36,8 +36,8 @@ A header line gives either the test's start time or the modification time of a l
 TEST_START_MARKER = "the test began"
 TIMESTAMP_PATTERN = re.compile(r"\[?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:[,.](\d{3}))?")
 STATE_DUMP_MARKER = "[state-dump]"
-MAX_CHARACTERS = 300
-GENERATED_TEST_NAME = re.compile(r": | #\d+$")
+MAX_ERROR_CHARACTERS = 300
+GENERATED_TEST_NAME_PATTERN = re.compile(r": | #\d+$")
 """Matches the test names that `sage-test run` generates for table rows and repetitions.
 
 The plain ``robot`` command does not know these names.
@@ -56,7 +56,7 @@ RERUN_ENVIRONMENT_VARIABLES = (
 
 def get_evidence_path(full_name: str) -> str:
     """Return the path of a failed test's evidence directory, relative to the results directory."""
-    return f"{EVIDENCE_DIRECTORY}/{NON_WORD.sub('_', full_name)}"
+    return f"{EVIDENCE_DIRECTORY}/{NON_WORD_PATTERN.sub('_', full_name)}"
 
 
 def find_first_errors(directory: Path) -> dict[str, str]:
@@ -66,8 +66,8 @@ def find_first_errors(directory: Path) -> dict[str, str]:
     """
     errors = {}
     for file in sorted(directory.glob(f"*/{RAY_LOGS_FILE_NAME}")):
-        if error := _find_first_error(logs_since_test_start(file)):
-            errors[file.parent.name] = error[:MAX_CHARACTERS]
+        if error := _find_first_error(read_logs_since_test_start(file)):
+            errors[file.parent.name] = error[:MAX_ERROR_CHARACTERS]
     return errors
 
 
@@ -84,11 +84,11 @@ def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
     exceptions = exception_lines(lines)
     if not exceptions:
         return f"{log}: {lines[0].strip()}"
-    message_start = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_CHARACTERS // 2].strip()
+    message_start = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_ERROR_CHARACTERS // 2].strip()
     return " ".join(filter(None, (f"{log}:", message_start, lines[exceptions[0]].strip())))
 
 
-def logs_since_test_start(ray_logs: Path) -> Iterator[tuple[str, str]]:
+def read_logs_since_test_start(ray_logs: Path) -> Iterator[tuple[str, str]]:
     """Yield (log name, line) for each line that Ray logged on a node after the test began.
 
     Ray's state dumps are skipped. Times are compared on the node's clock. A line without a timestamp takes the time of
@@ -110,7 +110,7 @@ def logs_since_test_start(ray_logs: Path) -> Iterator[tuple[str, str]]:
 def write_evidence(
     directory: Path,
     test: str,
-    moments: Sequence[LogMessage] = (),
+    log_messages: Sequence[LogMessage] = (),
     *,
     failed: RecordedTest | None = None,
     began: datetime | None = None,
@@ -118,9 +118,10 @@ def write_evidence(
 ) -> None:
     """Write an HTML page with the diagnostics of a failed test into ``directory``.
 
-    The page shows the failure message and application output from ``failed``, the log messages in ``moments``, and the
-    files in the directory. Times are shown relative to ``began``. The page links back to the test's entry in the main
-    report, ``run_page``.
+    The page shows the test's failure message and application output, the log messages, and the files in the directory.
+
+    ``failed`` is the record of the test. ``began`` is its start time, from which all displayed times are measured.
+    ``run_page`` is the path of the main report, which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
     timed_messages = [
@@ -129,7 +130,7 @@ def write_evidence(
             level_of(message.text),
             wording.format_elapsed(message.time.timestamp(), began.timestamp()) if began else "",
         )
-        for message in (message._replace(text="\n".join(to_plain_lines(message.text))) for message in moments)
+        for message in (message._replace(text="\n".join(to_plain_lines(message.text))) for message in log_messages)
     ]
     page = render(
         "evidence",
@@ -157,7 +158,7 @@ def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str,
     for file in sorted(files, key=lambda file: (file.parent != directory, file)):
         if file.name == RAY_LOGS_FILE_NAME:
             lines: dict[str, list[str]] = {}
-            for log, line in logs_since_test_start(file):
+            for log, line in read_logs_since_test_start(file):
                 lines.setdefault(log or "Ray's logs", []).append(line)
             texts = {log: "\n".join(content) for log, content in lines.items()}
         else:
@@ -174,7 +175,7 @@ def replay_command(test: RecordedTest) -> str:
     environ = [
         f"{name}={shlex.quote(os.environ[name])}" for name in RERUN_ENVIRONMENT_VARIABLES if os.environ.get(name)
     ]
-    program = ["sage-test", "run"] if GENERATED_TEST_NAME.search(test.name) else ["robot"]
+    program = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
     assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
     variables = [
         argument for value in assignments for argument in ("--variable", CREDENTIAL_PATTERN.sub(r"\1...", value))

@@ -14,10 +14,10 @@ from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, verdict_of
 
 LAST_GREEN_FILE_NAME = "last-green.json"
-SLOWER_FACTOR = 1.5
-SLOWER_SECONDS = 5.0
-"""A test is reported as slower only if its duration grew by both SLOWER_FACTOR and SLOWER_SECONDS."""
-MAX_NAMES = 8
+MIN_SLOWDOWN_FACTOR = 1.5
+MIN_SLOWDOWN_SECONDS = 5.0
+"""A test is reported as slower only if its duration grew by both MIN_SLOWDOWN_FACTOR and MIN_SLOWDOWN_SECONDS."""
+MAX_LISTED_TESTS = 8
 log = logging.getLogger(__name__)
 
 PassingRun = dict[str, Any]
@@ -77,7 +77,11 @@ def describe_differences(run: Run, passing_run: PassingRun) -> list[str]:
     changes += _format_test_list("not run now", [key for key in old_durations if key not in current_tests])
     for key, test in current_tests.items():
         old_seconds = old_durations.get(key, 0.0)
-        if old_seconds and test.seconds > SLOWER_FACTOR * old_seconds and test.seconds - old_seconds > SLOWER_SECONDS:
+        if (
+            old_seconds
+            and test.seconds > MIN_SLOWDOWN_FACTOR * old_seconds
+            and test.seconds - old_seconds > MIN_SLOWDOWN_SECONDS
+        ):
             changes.append(f"{_shorten_test_key(key)}: took {test.seconds:.0f} s, {old_seconds:.0f} s then")
     return changes
 
@@ -96,8 +100,8 @@ def seconds_saved(run: Run, passing_run: PassingRun) -> float:
 
 
 def _format_test_list(label: str, keys: list[str]) -> list[str]:
-    overflow_note = f" and {len(keys) - MAX_NAMES} more" if len(keys) > MAX_NAMES else ""
-    return [f"{label}: {', '.join(map(_shorten_test_key, keys[:MAX_NAMES]))}{overflow_note}"] if keys else []
+    overflow_note = f" and {len(keys) - MAX_LISTED_TESTS} more" if len(keys) > MAX_LISTED_TESTS else ""
+    return [f"{label}: {', '.join(map(_shorten_test_key, keys[:MAX_LISTED_TESTS]))}{overflow_note}"] if keys else []
 
 
 def _make_test_key(test: RecordedTest) -> str:

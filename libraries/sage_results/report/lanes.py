@@ -73,10 +73,10 @@ class Lane:
 
 
 @dataclass(frozen=True)
-class Curve:
+class ThroughputChart:
     """An area chart of a workload's answers per second.
 
-    ``areas`` has one polygon for each run of the workload. Its coordinates are percentages of the lane's width and
+    ``areas`` has one polygon for each run of the workload, with coordinates as percentages of the chart's width and
     height. ``most`` is the highest rate. ``stalls`` marks the longest wait for an answer in each run.
     """
 
@@ -97,7 +97,7 @@ class TimelineLayout:
     marks: list[tuple[float, str]]
     states: dict[str, str]
     faults: Sequence[Figures]
-    curves: list[Curve]
+    curves: list[ThroughputChart]
 
     @property
     def moments(self) -> list[str]:
@@ -120,7 +120,7 @@ def compute_layout(
     axis = Axis(recording.begin, recording.end)
     fault_timings = measure(recording) if fault_timings is None else fault_timings
     all_lanes = (_build_lane(node, recording, fault_timings, axis) for node in recording.nodes)
-    lanes = [lane for lane in all_lanes if lane.steps or lane.faults or not _is_absent(lane)]
+    lanes = [lane for lane in all_lanes if lane.steps or lane.faults or not _is_node_absent(lane)]
     if not lanes and not recording.work:
         return None
     operations = [
@@ -136,7 +136,14 @@ def compute_layout(
     states = {bar.label: bar.kind for lane in lanes for bar in lane.states}
     event_markers = [(axis.at(mark.at), f"{mark.text}, at {axis.text(mark.at)}") for mark in recording.marks]
     return TimelineLayout(
-        title, axis, operations, lanes, event_markers, states, fault_timings, _build_curves(recording.work, axis)
+        title,
+        axis,
+        operations,
+        lanes,
+        event_markers,
+        states,
+        fault_timings,
+        _build_throughput_charts(recording.work, axis),
     )
 
 
@@ -162,7 +169,7 @@ def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures
     return Lane(node, states, [_build_fault_bar(timings, axis) for timings in node_faults], event_markers, steps)
 
 
-def _is_absent(lane: Lane) -> bool:
+def _is_node_absent(lane: Lane) -> bool:
     """Return whether a lane's node was never observed, or had left the cluster before the recording began."""
     return all(bar.label in REMOVED_STATES for bar in lane.states)
 
@@ -196,14 +203,16 @@ def _find_operation_end(timestamp: float, recording: Recording) -> float | None:
     return next((end_time for start_time, end_time in spans if start_time <= timestamp <= end_time), None)
 
 
-def _build_curves(workloads: Sequence[WorkloadStatistics], axis: Axis) -> list[Curve]:
+def _build_throughput_charts(workloads: Sequence[WorkloadStatistics], axis: Axis) -> list[ThroughputChart]:
     curves = []
     for name in dict.fromkeys(work.name for work in workloads):
         runs = [work for work in workloads if work.name == name]
         max_rate = max((rate for work in runs for rate in work.rates), default=0)
         stalls = [_build_stall_bar(work, axis) for work in runs if work.stall]
         curves.append(
-            Curve(name, [_compute_area_corners(work, max(max_rate, 1), axis) for work in runs], max_rate, stalls)
+            ThroughputChart(
+                name, [_compute_area_corners(work, max(max_rate, 1), axis) for work in runs], max_rate, stalls
+            )
         )
     return curves
 
@@ -277,7 +286,7 @@ def _build_fault_bar(timings: Figures, axis: Axis) -> Bar:
 
 
 def _build_event_markers(timings: Figures, node: str, axis: Axis) -> list[tuple[str, float, str]]:
-    injection_time, times = timings.fault.injected_on(node), timings.nodes[node]
+    injection_time, times = timings.fault.get_injection_time(node), timings.nodes[node]
     events = (
         ("detected", times.noticed),
         ("decided", times.decided),

@@ -8,7 +8,7 @@ from enum import StrEnum
 
 ERROR_PATTERN = re.compile(r"^(?:\[[^\]]* )?[EF] \d+ \d+\]|\b(?:ERROR|FATAL|CRITICAL)\b|^Traceback ", re.MULTILINE)
 WARNING_PATTERN = re.compile(r"^(?:\[[^\]]* )?W \d+ \d+\]|\bWARN(?:ING)?\b")
-FAILED_EVENT = re.compile(r"  (?:success: False|error: )")
+FAILED_EVENT_PATTERN = re.compile(r"  (?:success: False|error: )")
 """Matches the text of a journal event that reports a failure. The `moments` module produces that text."""
 HEALTH_POLL_PATTERN = (
     "GET /api/[^ ]* HTTP/1[.][01]. 200 .* .sage-cluster.$"
@@ -30,7 +30,7 @@ class Level(StrEnum):
 
 def level_of(message: str) -> Level:
     """Return the level of a message, which may have several lines. The default is INFO."""
-    if ERROR_PATTERN.search(message) or FAILED_EVENT.search(message):
+    if ERROR_PATTERN.search(message) or FAILED_EVENT_PATTERN.search(message):
         return Level.ERROR
     if WARNING_PATTERN.search(message):
         return Level.WARNING

@@ -34,7 +34,8 @@ def write_attempts(output: Path, attempts: Sequence[Path]) -> None:
     """Write one HTML report for a test run and its reruns.
 
     ``output`` is the merged output.xml, and the report is written next to it. ``attempts`` lists the output.xml of each
-    attempt, oldest first. The other files of the first attempt are read from the directory of ``output``.
+    attempt, oldest first. The first attempt's recordings are expected next to ``output``, and each rerun's next to its
+    own output.xml.
     """
     directories = [output.parent, *(attempt.parent for attempt in attempts[1:])]
     runs = [

@@ -14,7 +14,7 @@ from sage_results.report.failures import (
     RAY_LOGS_FILE_NAME,
     TEST_START_MARKER,
     TIMESTAMP_PATTERN,
-    logs_since_test_start,
+    read_logs_since_test_start,
 )
 
 CLOCK_TOLERANCE = timedelta(seconds=1.5)
@@ -74,7 +74,7 @@ def _read_log_messages(log_path: Path, start_time: datetime) -> Iterator[LogMess
     """Yield the messages in a node's log. A line without a timestamp is appended to the previous message."""
     offset = _compute_clock_offset(log_path, start_time)
     message: LogMessage | None = None
-    for log, line in logs_since_test_start(log_path):
+    for log, line in read_logs_since_test_start(log_path):
         if match := TIMESTAMP_PATTERN.match(line):
             if message:
                 yield message

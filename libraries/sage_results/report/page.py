@@ -34,8 +34,8 @@ SUITE_FAILURE_PREFIX = "Parent suite "
 class Attempt:
     """The report data for one execution of a test.
 
-    Besides the timeline chart, a failed execution has the first error of each node and the path of its evidence
-    directory.
+    ``picture`` is the timeline chart. If the test failed, ``errors`` maps each node to the first error that it logged,
+    and ``evidence`` is the directory with the collected logs.
     """
 
     test: RecordedTest
@@ -98,7 +98,7 @@ def rewrite(run: Run, directory: Path) -> Path:
 
 
 def render_report(
-    run: Run, past_runs: list[dict[str, Any]], results: Path, last_green: green.PassingRun | None = None
+    run: Run, past_runs: list[dict[str, Any]], results: Path, last_passing_run: green.PassingRun | None = None
 ) -> str:
     """Render the HTML report of a test run.
 
@@ -122,7 +122,7 @@ def render_report(
         run=run,
         verdict=(verdict := verdict_of(test.outcome for test in run.tests)),
         meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
-        headline="no fault was injected" if has_baseline_failed else format_headline(run, last_green),
+        headline="no fault was injected" if has_baseline_failed else format_headline(run, last_passing_run),
         application=application,
         findings=findings,
         never_started=has_baseline_failed,
@@ -135,23 +135,23 @@ def render_report(
         speeds=summarise_fault_timings(run),
         faults=sorted(faults, key=lambda fault: wording.describe_verdict(fault[0])[1]),
         works=[(work, entry) for entry in entries for work in entry.test.recording.work],
-        green=last_green,
-        differences=green.describe_differences(run, last_green) if last_green else [],
+        green=last_passing_run,
+        differences=green.describe_differences(run, last_passing_run) if last_passing_run else [],
         charts=trend.build_charts(past_runs),
         past=len(past_runs),
     )
 
 
-def format_headline(run: Run, last_green: green.PassingRun | None = None) -> str:
+def format_headline(run: Run, last_passing_run: green.PassingRun | None = None) -> str:
     """Return a one-line summary of a test run, with its test counts and duration.
 
-    If ``last_green`` is given, the duration is compared with that earlier successful run.
+    If ``last_passing_run`` is given, the duration is compared with that earlier successful run.
     """
     outcomes = [outcome for outcome in (*OUTCOMES_BY_SEVERITY, Outcome.SKIPPED) if run.count(outcome)]
     if set(outcomes) <= {Outcome.SKIPPED}:
         return "no test was run"
     counts = ", ".join(f"{run.count(outcome)} {outcome.value}" for outcome in outcomes)
-    seconds_saved = green.seconds_saved(run, last_green) if last_green else 0.0
+    seconds_saved = green.seconds_saved(run, last_passing_run) if last_passing_run else 0.0
     comparison = (
         f", {wording.format_duration(abs(seconds_saved))} "
         f"{'faster' if seconds_saved > 0 else 'slower'} than the last green run"

@@ -81,7 +81,7 @@ def read_robot_output(output: Path) -> Result:
         raise click.UsageError(f"{output} is not a result of a run: {str(error).splitlines()[0]}") from error
 
 
-def outcome_counts(tests: Sequence[FinishedTest]) -> str:
+def format_outcome_counts(tests: Sequence[FinishedTest]) -> str:
     """Format the number of tests with each outcome, such as "12 passed, 1 failed"."""
     counts = Counter(test.outcome for test in tests)
     return ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
@@ -93,7 +93,7 @@ def explain_results(tests: Sequence[FinishedTest]) -> str:
     return explain_verdict(verdict_of(test.outcome for test in tests), failure_messages)
 
 
-def as_json(tests: Sequence[FinishedTest]) -> str:
+def format_as_json(tests: Sequence[FinishedTest]) -> str:
     """Format test results as a JSON object.
 
     The object has the keys ``verdict``, ``status`` (the exit status), ``counts`` (tests per outcome) and ``tests``.
@@ -118,7 +118,7 @@ def as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
     lines = [
         f"## {escape_markdown(title)}: {verdict.value}",
         "",
-        f"{explain_results(tests).capitalize()}. {outcome_counts(tests)}.",
+        f"{explain_results(tests).capitalize()}. {format_outcome_counts(tests)}.",
     ]
     rows = [test for test in tests if test.outcome in UNSUCCESSFUL_OUTCOMES or test.flaky]
     if rows:
@@ -133,7 +133,9 @@ def as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
 
 
 def as_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
-    """Yield a GitHub Actions error annotation for each failure. It points to the line of the test or table row.
+    """Yield a GitHub Actions error annotation for each failure, with the file and line where it occurred.
+
+    In a table-driven test, this is the line of the failed row. Otherwise, it is the first line of the test.
 
     See https://docs.github.com/actions/reference/workflow-commands-for-github-actions
     """
