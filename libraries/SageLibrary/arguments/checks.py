@@ -44,5 +44,5 @@ def check_arguments(method: Callable[..., Any], args: Sequence[Any], kwargs: Map
 def check_fault_arguments(arguments: Mapping[str, Any]) -> None:
     """Validate the ``kind``, ``target`` and ``**options`` arguments of a keyword. Raises ValueError."""
     faults = Faults.parse(arguments["kind"])
-    faults.paired_with(Target(arguments["target"]))
+    faults.pair_with_targets(Target(arguments["target"]))
     group_options_by_fault(faults.names, arguments["options"], [name for name in arguments if name != "options"])

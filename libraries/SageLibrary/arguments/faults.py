@@ -16,7 +16,7 @@ ROLLING_RESTART = "rolling restart"
 NO_FAULT = "no fault"
 NON_FAULT_NAMES = (ROLLING_RESTART, NO_FAULT)
 """Values that a suite may give instead of a fault. They are not in the lab's fault catalogue."""
-_read_kind = make_enum_converter(FaultKind, "fault")
+_parse_fault_kind = make_enum_converter(FaultKind, "fault")
 
 
 class Faults(str):
@@ -35,7 +35,7 @@ class Faults(str):
             elif any(name in hint for name in NON_FAULT_NAMES):
                 raise ValueError(f"unknown fault '{part}'{hint}")
             else:
-                names.append(_read_kind(part).value)
+                names.append(_parse_fault_kind(part).value)
         if NO_FAULT in names and len(names) > 1:
             raise ValueError(f"'{NO_FAULT}' cannot be combined with a fault; remove it from '{text}'")
         return cls(AND.join(names))
@@ -44,7 +44,7 @@ class Faults(str):
     def names(self) -> list[str]:
         return self.split(AND)
 
-    def paired_with(self, target: Target) -> list[tuple[str, Target]]:
+    def pair_with_targets(self, target: Target) -> list[tuple[str, Target]]:
         """Pair each fault with its target.
 
         Raises ValueError if there are several faults and several targets, and their numbers differ.
@@ -60,10 +60,10 @@ class Faults(str):
 def group_options_by_fault(
     faults: Sequence[str], options: Mapping[str, object], arguments: Sequence[str] = ()
 ) -> dict[str, dict[str, object]]:
-    """Group the options by fault. An option that several faults accept is passed to each of them.
+    """Map each fault's name to the options that it accepts. One option can apply to several faults.
 
-    Raises ValueError for an invalid value or an unknown name. For an unknown name, the error suggests the most similar
-    name among the options and the keyword's other ``arguments``.
+    Raises ValueError if an option has an invalid value or an unknown name. For an unknown name, the error suggests a
+    similar one. ``arguments`` lists the keyword's other argument names, which may be suggested too.
     """
     kinds = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
     option_names = {name: [option.name for option in kind.options] for name, kind in kinds.items()}

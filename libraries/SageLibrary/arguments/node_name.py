@@ -24,8 +24,8 @@ MIN_SIMILARITY = 0.75  # minimum similarity, from 0 to 1, for a host to count as
 class NodeName(str):
     """A node's name: ``head``, ``worker-1``, ``worker-2`` and so on, or ``new-worker``.
 
-    Also valid are the spares in ``resources/topologies`` and ``SAGE_LAB_TOPOLOGY``, and the machines in
-    ``SAGE_LAB_INVENTORY``.
+    Topology files (``resources/topologies``, ``SAGE_LAB_TOPOLOGY``) can define spare nodes with other names. The
+    machine names in the ``SAGE_LAB_INVENTORY`` file are valid too.
     """
 
     __slots__ = ()

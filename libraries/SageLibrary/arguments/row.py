@@ -1,4 +1,4 @@
-"""The arguments that the fault tests of workloads, jobs and services have in common."""
+"""One row of a table-driven fault test. Tests of workloads, jobs and services all use this type."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class Row:
     def cells(self, *extra_cells: object) -> list[str]:
         """Format the row as a list of escaped cells for a Robot suite.
 
-        ``extra_cells`` are inserted after the fault's duration. They name the workload and the conditions that it must
-        meet.
+        For example: ``["power cut", "worker-1", "5 s", *extra_cells, "when=2 s"]``. Use ``extra_cells`` for the
+        workload and the conditions that it must meet.
         """
         trigger = self.when if self.during or self.when != Moment() else ""
         named_arguments: dict[str, object] = {

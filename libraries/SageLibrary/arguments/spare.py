@@ -17,17 +17,18 @@ __all__ = ["SPARE", "need_nodes", "need_spare", "skip_without"]
 
 
 def need_spare(lab: Lab, given: Iterable[object]) -> None:
-    """Skip the test if one of the ``given`` arguments names the spare node and the lab has no such node.
+    """Skip the test if it uses the spare node, ``new-worker``, and the lab does not have one.
 
-    An argument may name the node as ``host`` or ``host:port``.
+    ``given`` holds the arguments of a keyword. They may refer to the node as ``host`` or ``host:port``.
     """
     need_nodes(lab, [SPARE], given)
 
 
 def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> None:
-    """Skip the test if one of the ``given`` arguments names a node that is missing from the lab.
+    """Skip the test if it uses a node that the lab does not have.
 
-    Only the nodes in ``expected`` are considered. An argument may name a node as ``host`` or ``host:port``.
+    ``given`` holds the arguments of a keyword, and ``expected`` holds the node names to look for among them. An
+    argument may refer to a node as ``host`` or ``host:port``.
     """
     unknown_names = {str(argument).partition(":")[0] for argument in given} - {node.name for node in lab.nodes}
     if missing_nodes := [name for name in expected if name in unknown_names]:

@@ -55,15 +55,16 @@ class NoSuchNodeError(AssertionError):
 
 
 def _find_node_with(
-    nodes: Sequence[Machine], required_name: str, description: str, names_on: Callable[[Machine], set[str]]
+    nodes: Sequence[Machine], required_name: str, description: str, list_names: Callable[[Machine], set[str]]
 ) -> Machine:
-    """Return the first node for which ``names_on(node)`` contains ``required_name``.
+    """Return the first node that has the actor, label or other item called ``required_name``.
 
-    An empty ``required_name`` matches any name. Raises NoSuchNodeError if no node matches.
+    ``list_names(node)`` returns the names of a node's items. If ``required_name`` is empty, any item matches. Raises
+    NoSuchNodeError if no node matches.
     """
     all_names: set[str] = set()
     for node in nodes:
-        names_on_node = names_on(node)
+        names_on_node = list_names(node)
         if required_name in names_on_node or (names_on_node and not required_name):
             return node
         all_names |= names_on_node
@@ -98,7 +99,7 @@ def _list_dependencies(node: Machine) -> set[str]:
     return set(node.run(["ls", DEPENDENCY_HOME]).stdout.split())
 
 
-def _reject_each_component(_: list[Machine]) -> list[Machine]:
+def _raise_target_not_allowed(_: list[Machine]) -> list[Machine]:
     raise ValueError(
         f"'{EACH_COMPONENT}' has to be the only target of 'Job Should Survive' or 'Service Should Survive'"
     )
@@ -113,7 +114,7 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "the busiest worker": lambda nodes: [max(nodes[1:], key=lambda node: len(list_tasks_and_actors(node)))],
     "a node with a replica": lambda nodes: [_find_node_with(_move_head_to_end(nodes), "", "replica", _list_replicas)],
     "a node with a gpu": lambda nodes: [_find_node_with(_move_head_to_end(nodes), "GPU", "GPU", _list_resources)],
-    EACH_COMPONENT: _reject_each_component,
+    EACH_COMPONENT: _raise_target_not_allowed,
 }
 
 

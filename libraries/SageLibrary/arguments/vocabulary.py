@@ -20,9 +20,10 @@ def normalise_name(text: str) -> str:
 
 
 def format_suggestion(text: str, candidates: Iterable[str], *, joined: bool = False) -> str:
-    """Return a "did you mean" suffix for an error message, or a full stop if no candidate resembles ``text``.
+    """Return the ending of an error message about a misspelt word.
 
-    Set ``joined`` if the candidates are names such as ``worker-1``, whose separators must not be normalised.
+    The ending is "; did you mean 'X'?" if a candidate resembles ``text``, and "." otherwise. Set ``joined`` to preserve
+    hyphens and underscores when comparing names such as ``worker-1``.
     """
     similar_words = difflib.get_close_matches(
         text.strip().lower() if joined else normalise_name(text), list(candidates), n=1
