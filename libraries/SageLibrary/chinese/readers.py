@@ -44,14 +44,14 @@ def make_enum_converter(members: type[Word], translations: dict[str, str], type_
     members_by_term = {format_enum_member(member): member for member in members}
     members_by_term |= {normalise_name(term): member for term, member in zip(names, members, strict=True)}
 
-    def read(text: str) -> Word:
+    def parse_member(text: str) -> Word:
         match = members_by_term.get(normalise_name(load_translations().former_values.get(text.strip(), text)))
         if match is None:
             raise _unknown_value_error(text, type_name, names)
         return match
 
-    read.__doc__ = f"{type_name}：{'、'.join(names)}。"
-    return read
+    parse_member.__doc__ = f"{type_name}：{'、'.join(names)}。"
+    return parse_member
 
 
 def read_faults(text: str) -> Faults:
@@ -107,9 +107,9 @@ def read_promise(text: str) -> Promise:
     副本恢复不超过 60 秒、写入不丢失、写入不重复。
     """
     translations = load_translations().promises
-    at_most_term = translations[LATENCY_PHRASE].removeprefix("p99")
+    chinese_at_most = translations[LATENCY_PHRASE].removeprefix("p99")
     english_text = re.sub(
-        rf"^(p[\d.]+) ?{at_most_term}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
+        rf"^(p[\d.]+) ?{chinese_at_most}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
     )
     try:
         return Promise.parse(_translate_units(english_text))
