@@ -61,8 +61,8 @@ def _describe_repeated_argument(data: running.Keyword, keyword: running.LibraryK
     names = [match[1] for cell in data.args if (match := re.match(r"(\w+)=", str(cell)))]
     for name in names:
         if names.count(name) > 1 and (spec.var_named or name in spec.named):
-            fix = "list several requests in a file, and name it in requests=" if name == "ask" else "remove one"
-            return f"the argument '{name}' is given twice; {fix}"
+            advice = "list several requests in a file, and name it in requests=" if name == "ask" else "remove one"
+            return f"the argument '{name}' is given twice; {advice}"
     return ""
 
 

@@ -14,16 +14,16 @@ from sage_cli.characters import NON_ASCII_SPACES, ZERO_WIDTH_CHARACTERS, describ
 
 ROBOT_FILE_SUFFIXES = (".robot", ".resource")
 
-_SINGLE_SPACE = rf"(?<!\s)([{NON_ASCII_SPACES}])(?!\s)"
+_LONE_NON_ASCII_SPACE = rf"(?<!\s)([{NON_ASCII_SPACES}])(?!\s)"
 """Matches a single non-ASCII space. It may look wide enough to separate cells, but Robot requires two spaces."""
 _SUSPICIOUS_CHARACTER_PATTERN = re.compile(
-    rf"{_SINGLE_SPACE}|([{ZERO_WIDTH_CHARACTERS}\uff1d\uff03\uff04\uff5b\uff5d\uff3b\uff3d\u3010\u3011\u201c\u201d\uff0d\u2013\u2014])"
+    rf"{_LONE_NON_ASCII_SPACE}|([{ZERO_WIDTH_CHARACTERS}\uff1d\uff03\uff04\uff5b\uff5d\uff3b\uff3d\u3010\u3011\u201c\u201d\uff0d\u2013\u2014])"
 )
 _INVALID_CHARACTER_PATTERN = re.compile(
-    rf"^{_SINGLE_SPACE}(?!#)"
+    rf"^{_LONE_NON_ASCII_SPACE}(?!#)"
     rf"|^\s*([{ZERO_WIDTH_CHARACTERS}\uff0a\uff03\u2026\u3002])(?<!\s[\uff0a])"
     rf"|^\s+([\u3010\uff3b])\w+[\]\u3011\uff3d]"
-    rf"|^(?:Resource|Library|Variables|(?:Suite|Test) (?:Setup|Teardown|Template|Tags|Timeout)){_SINGLE_SPACE}"
+    rf"|^(?:Resource|Library|Variables|(?:Suite|Test) (?:Setup|Teardown|Template|Tags|Timeout)){_LONE_NON_ASCII_SPACE}"
     rf"|([\uff04\uffe5])[{{\uff5b]|[$@&%](\uff5b)|[$@&%]\{{[^}}]*(\uff5d)(?![^{{]*\}})"
 )
 _COMMENT_PATTERN = re.compile(r"(?:^|\s\s|\t)\s*#.*")
@@ -34,9 +34,9 @@ _DOCUMENTATION_PATTERN = re.compile(r"\s*\[?(?:Documentation|说明|用例集说
 
 
 def describe_suspicious_character(source: Path | None, line: int | None) -> str:
-    """Return a message about a look-alike character that may have made Robot reject the step at this line.
+    """Check a Robot step for a character that only looks like ASCII, such as a full-width equals sign.
 
-    Return an empty string if the step contains no such character.
+    Such a character may be why Robot rejected the step. Return a message about it, or an empty string if there is none.
     """
     try:
         lines = source.read_text(encoding="utf-8-sig").splitlines()[line - 1 :] if source and line else []
@@ -57,7 +57,7 @@ def find_character_errors(paths: Iterable[Path]) -> list[tuple[Path, int, str]]:
     """
     pending_files = [file for path in paths for file in _find_suite_files(path)]
     visited_files: set[Path] = set()
-    mistakes = []
+    character_errors = []
     while pending_files:
         file = pending_files.pop(0)
         if file.resolve() in visited_files:
@@ -68,12 +68,12 @@ def find_character_errors(paths: Iterable[Path]) -> list[tuple[Path, int, str]]:
         except OSError:  # Robot reports it
             continue
         if encoding_error := _find_encoding_error(file_bytes):
-            mistakes.append((file, *encoding_error))
+            character_errors.append((file, *encoding_error))
             continue
         lines = file_bytes.decode("utf-8-sig").splitlines()
-        mistakes += [(file, *mistake) for mistake in _find_invalid_characters(lines)]
+        character_errors += [(file, *character_error) for character_error in _find_invalid_characters(lines)]
         pending_files += _find_imported_files(file, lines)
-    return mistakes
+    return character_errors
 
 
 def _find_suite_files(path: Path) -> list[Path]:
@@ -110,16 +110,16 @@ def _find_encoding_error(file_bytes: bytes) -> tuple[int, str] | None:
 
 
 def _find_invalid_characters(lines: list[str]) -> Iterator[tuple[int, str]]:
-    is_code, is_documentation = False, False
+    in_code_section, is_documentation = False, False
     for number, line in enumerate(lines, 1):
         if section := _SECTION_HEADER_PATTERN.match(line):
-            is_code = not section[1].lower().startswith(_COMMENT_SECTIONS)
+            in_code_section = not section[1].lower().startswith(_COMMENT_SECTIONS)
         if not line.lstrip().startswith("..."):
             is_documentation = bool(_DOCUMENTATION_PATTERN.match(line))
         # Robot treats everything before the first section as a comment, even a mistyped header.
         is_header = bool(re.match(rf"[\s{ZERO_WIDTH_CHARACTERS}]*[\uff0a*]{{3}}", line))
         if (
-            (is_code or is_header)
+            (in_code_section or is_header)
             and not is_documentation
             and (match := _INVALID_CHARACTER_PATTERN.search(_COMMENT_PATTERN.sub("", line)))
         ):
@@ -128,5 +128,5 @@ def _find_invalid_characters(lines: list[str]) -> Iterator[tuple[int, str]]:
 
 def _describe_character(match: re.Match[str]) -> str:
     character = match[match.lastindex or 0]
-    fix = "type one ordinary space between words, two or more between cells" if character.isspace() else ""
-    return f"has the character {describe_character(character)}; {fix or suggest_correction(character)}"
+    advice = "type one ordinary space between words, two or more between cells" if character.isspace() else ""
+    return f"has the character {describe_character(character)}; {advice or suggest_correction(character)}"

@@ -12,16 +12,19 @@ from SageLibrary.listeners import dry_run_arguments
 from SageLibrary.listeners.dry_run_characters import describe_suspicious_character
 from SageLibrary.listeners.keyword_suggestions import add_keyword_suggestions
 
-CONVERSION_ERROR = re.compile(r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: ")
+CONVERSION_ERROR_PATTERN = re.compile(
+    r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: "
+)
 ARGUMENT_NAME_REPLACEMENT = r"\1: "  # what is wrong with its value follows
-INVALID_STEP_ERROR = re.compile(r"No keyword with name |Keyword '.*' expected |ValueError: Argument ")
+INVALID_STEP_ERROR_PATTERN = re.compile(r"No keyword with name |Keyword '.*' expected |ValueError: Argument ")
 """Matches the start of Robot's errors for a line that it cannot run."""
 
 
 class ErrorLocationListener:
-    """Adds the file and line to each error in a dry run. In a real run, the log already shows them.
+    """Adds the file name and line number to each error message in a dry run.
 
-    If a look-alike character probably caused an error, its location and cause are added in a real run too.
+    A real run shows the location in its log, so most of its messages are left unchanged. The exception is an error that
+    was probably caused by a non-ASCII character, such as a full-width space. It gets the location and an explanation.
     """
 
     ROBOT_LISTENER_API_VERSION = 3
@@ -31,7 +34,7 @@ class ErrorLocationListener:
         self._errors: list[str] = []
 
     def start_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
-        """Start a new error list for the suite's setup. Errors are added to that list until a test starts."""
+        """Start collecting the errors of this suite's setup."""
         self._setup_errors.append([])
         self._errors = self._setup_errors[-1]
 
@@ -58,10 +61,11 @@ class ErrorLocationListener:
         if BuiltIn().dry_run_active:
             self._errors.append(
                 _add_location(
-                    data, CONVERSION_ERROR.sub(ARGUMENT_NAME_REPLACEMENT, add_keyword_suggestions(result.message))
+                    data,
+                    CONVERSION_ERROR_PATTERN.sub(ARGUMENT_NAME_REPLACEMENT, add_keyword_suggestions(result.message)),
                 )
             )
-        elif INVALID_STEP_ERROR.match(result.message) and (
+        elif INVALID_STEP_ERROR_PATTERN.match(result.message) and (
             cause := describe_suspicious_character(data.source, data.lineno)
         ):
             self._errors.append(f"{format_location(data.source, data.lineno)}: {cause}")
@@ -69,7 +73,7 @@ class ErrorLocationListener:
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         if not result.failed:
             return
-        setup_errors = [mistake for suite in self._setup_errors for mistake in suite]
+        setup_errors = [setup_error for suite in self._setup_errors for setup_error in suite]
         if not BuiltIn().dry_run_active:
             result.message = "\n".join([result.message, *setup_errors, *self._errors])
         elif setup_errors or self._errors:

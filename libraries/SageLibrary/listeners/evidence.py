@@ -128,7 +128,7 @@ class EvidenceListener:
         log = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
             *(name, test.parent.full_name, test.status, test.message, files),
-            failed_setup=self._find_failed_setup_time(test),
+            failed_setup_time=self._find_failed_setup_time(test),
             source=os.path.relpath(test.source) if test.source else "robot",
             line=test.lineno or 0,
             step=step,

@@ -1,6 +1,6 @@
-"""A listener that checks whether tests can fail, by disabling cluster operations during their `When` steps.
+"""A listener that finds tests that pass even when the action under test does nothing.
 
-A disabled operation does nothing but still reports success. This serves as a negative control for a suite.
+During each `When` step, cluster operations do nothing but still report success. A good test should then fail.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class IdleAtWhen:
     ROBOT_LISTENER_API_VERSION = 3
 
     def start_test(self, data: running.TestCase, _result: result.TestCase) -> None:
-        """Skip a test that is idempotent or has no `When` step."""
+        """Skip the test if it is tagged ``idempotent`` or has no `When` step."""
         if IDEMPOTENT_TAG in data.tags:
             reason = "nothing has to happen in it"
         elif not any(_get_step_prefix(step) == "when" for step in data.body):
@@ -42,14 +42,14 @@ class IdleAtWhen:
         if isinstance(data.parent, running.TestCase):
             prefix = "then" if data.type == data.TEARDOWN else _get_step_prefix(data)
             if prefix in {"given", "when", "then"}:
-                self._set_idle(prefix == "when")
+                self._set_operations_disabled(prefix == "when")
 
     def end_test(self, _data: running.TestCase, _result: result.TestCase) -> None:
         """Enable cluster operations again for the next test."""
-        self._set_idle(False)
+        self._set_operations_disabled(False)
 
-    def _set_idle(self, is_idle: bool) -> None:
-        if is_idle:
+    def _set_operations_disabled(self, are_disabled: bool) -> None:
+        if are_disabled:
             os.environ[IDLE_MODE_VARIABLE] = "yes"
         else:
             os.environ.pop(IDLE_MODE_VARIABLE, None)

@@ -11,7 +11,10 @@ PHRASE_WITH_EQUALS_PATTERN = re.compile(r"^([^=\\{]*[\s][^=\\{]*)=")
 
 
 class LiteralEqualsListener:
-    """Escapes the ``=`` in a phrase, which Robot would otherwise read as a named argument."""
+    """Escapes the ``=`` in text such as ``a node with label zone=east``.
+
+    Robot would otherwise read the text as a named argument.
+    """
 
     ROBOT_LISTENER_API_VERSION = 3
 

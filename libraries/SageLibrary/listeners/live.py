@@ -48,8 +48,8 @@ class LiveListener:
 
     def end_test(self, _: running.TestCase, result: result.TestCase) -> None:
         self._progress |= {"test": "", "step": ""}
-        for counter, has_outcome in (("passed", result.passed), ("failed", result.failed), ("skipped", result.skipped)):
-            self._progress[counter] += has_outcome
+        for outcome, has_outcome in (("passed", result.passed), ("failed", result.failed), ("skipped", result.skipped)):
+            self._progress[outcome] += has_outcome
         self._write_progress_file()
 
     def close(self) -> None:

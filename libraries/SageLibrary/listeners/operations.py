@@ -24,8 +24,8 @@ EXTERNAL_CHANGE_EVENTS = {"decided", "repairing", "repaired", "simulated failure
 """The journal events that show that a repair or a simulated failure, rather than an operation, changed a node."""
 
 
-class OperationCheck:
-    """Inspects all nodes after each operation, and collects the problems until the test ends."""
+class OperationVerifier:
+    """Verifies each cluster operation by inspecting all nodes. Mismatches are reported when the test ends."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -44,13 +44,13 @@ class OperationCheck:
         self._start_time = time.monotonic()
 
     def after_keyword(self, *, injects_fault: bool = False, may_change_nodes: bool) -> None:
-        """Verify any operation result or cluster status that the last keyword produced.
+        """If the last keyword ran an operation or queried the cluster status, verify its result against the nodes.
 
-        Set ``may_change_nodes`` if the keyword may have modified the nodes outside an operation. The cached snapshot
-        of the nodes is then discarded.
+        ``may_change_nodes`` means that the keyword may have modified the nodes directly, so their cached state is
+        discarded.
 
-        Set ``injects_fault`` if the keyword injected a fault after the operation. The result is then not compared with
-        the nodes, because they no longer show what the operation did.
+        ``injects_fault`` means that a fault followed the operation. The comparison with the nodes is then skipped,
+        because the fault has changed them.
         """
         result, status = self._context.last_result, self._context.last_status
         try:
@@ -100,10 +100,10 @@ class OperationCheck:
         self._problems += [f"after '{result.operation}' {problem}" for problem in problems]
 
     def _verify_status(self, status: ClusterStatus) -> None:
-        """Compare a status with the nodes, and retry once because the nodes may be changing.
+        """Check that a reported cluster status matches the actual state of the nodes.
 
-        If the status contradicts both the cached snapshot and a fresh one, it is queried again. Only the mismatches of
-        that second status are reported.
+        A node may be changing state during the check. After a mismatch, the status is therefore queried once more, and
+        only the mismatches in the new status are recorded.
         """
         if self._snapshot is not None and not list(status_mismatches(status, self._snapshot)):
             return

@@ -17,8 +17,8 @@ from SageLibrary.observers.evidence import EventLogPaths
 from SageLibrary.observers.timeline import Timeline
 
 
-class Location(TypedDict, total=False):
-    """The fields of `RecordedTest` that locate a test and its failure."""
+class LocationFields(TypedDict, total=False):
+    """Optional fields of a `RecordedTest`, such as its source file, line number and failed step."""
 
     source: str
     line: int
@@ -57,13 +57,13 @@ class Recorder:
         message: str,
         files: EventLogPaths | None,
         *,
-        failed_setup: float | None = None,
-        **location: Unpack[Location],
+        failed_setup_time: float | None = None,
+        **location: Unpack[LocationFields],
     ) -> RecordedTest:
-        """Stop recording a test, add it to the run, and return its record.
+        """Stop recording the current test, and return its record. The record is also added to ``self.run``.
 
-        ``status`` is the test's Robot status. ``files`` locates the lab's event files, and is None if the test used no
-        lab. If a suite setup made the test fail, ``failed_setup`` is the monotonic start time of that setup.
+        ``status`` is the Robot status, such as "PASS". ``files`` holds the paths of the lab's event logs, or is None if
+        the test used no lab. If a suite setup failed, pass its monotonic start time as ``failed_setup_time``.
 
         Raises RuntimeError if no test was started.
         """
@@ -73,7 +73,7 @@ class Recorder:
         recording = self._timeline.recording(
             start_time, files.journal if files else None, files.faults if files else None
         )
-        outputs = self._timeline.outputs(failed_setup or start_time) if status == "FAIL" else ()
+        outputs = self._timeline.outputs(failed_setup_time or start_time) if status == "FAIL" else ()
         self._timeline.end_test()
         test = RecordedTest.of(name, suite, outcome_of(status, message), message, recording)
         test = replace(test, outputs=outputs, **location)

@@ -28,7 +28,7 @@ class TimeoutListener:
         self._original_arguments: list[Any] = []
 
     def start_suite(self, data: running.TestSuite, _: result.TestSuite) -> None:
-        """Push the suite onto the stack of running suites. The outermost suite is used later to find all tests."""
+        """Push the suite onto the stack of running suites, so that the timeouts of its tests can be scaled later."""
         self._suites.append(data)
 
     def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
@@ -51,10 +51,10 @@ class TimeoutListener:
             data.args = (_scale_time_string(str(BuiltIn().replace_variables(str(data.args[0])))), *data.args[1:])
 
     def end_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        """Restore the original arguments of `Wait Until Keyword Succeeds` after it has run.
+        """Restore the unscaled timeout of `Wait Until Keyword Succeeds` after that keyword has run.
 
-        The first call after a lab has come up also multiplies the timeouts of the remaining tests by the lab's slowdown
-        factor.
+        As soon as a lab is up, this hook also multiplies every test's timeout by the lab's slowdown factor. This is
+        done only once.
         """
         if keyword.full_name == RETRY_KEYWORD:  # the same step may run again
             data.args = self._original_arguments.pop()

@@ -19,7 +19,7 @@ from sage_lab.faults import Origin
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, outcome_of
 from SageLibrary.blame import blame_lab
-from SageLibrary.listeners.operations import OperationCheck
+from SageLibrary.listeners.operations import OperationVerifier
 from SageLibrary.tags import INJECTS_FAULT_TAG, OPERATION_TAG
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ ROBOT_TIMEOUT_PATTERN = re.compile(
     r"((Test|Keyword) timeout .* exceeded\.|Keyword '.*' failed after retrying for \d.*(\n.+)*)"
 )
 """Matches a timeout of a test, a keyword or `Wait Until Keyword Succeeds`, unless another failure follows it."""
-RESIDUE_ERRORS = {
+ERROR_BY_LEAK_ORIGIN = {
     Origin.TEST: (AssertionError, "the test left behind"),
     Origin.LAB: (InfraError, "a fault was healed, and the lab left behind"),
     Origin.UNKNOWN: (InconclusiveError, "it is unknown who left behind"),
@@ -49,7 +49,7 @@ class VerdictListener:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._residue = context.residue
-        self._operations = OperationCheck(context)
+        self._operations = OperationVerifier(context)
         self._began_with_lab = False
         self._start_time = 0.0
         self._cleanup_count = 0
@@ -60,7 +60,7 @@ class VerdictListener:
             self._operations.before_operation()
 
     def end_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
-        """Compare the result of the keyword's cluster operation, if it ran one, with the actual state of the nodes."""
+        """If the keyword ran a cluster operation, check that its result matches the actual state of the nodes."""
         if not self._context.has_lab:
             return
         injects_fault = INJECTS_FAULT_TAG in keyword.tags
@@ -91,7 +91,7 @@ class VerdictListener:
             _label_failed_rows(data, result)
         if self._began_with_lab and self._context.has_lab:
             self._reclassify_timeout(result)
-            self._check_residue(self._context.lab, result)
+            self._check_for_leaks(self._context.lab, result)
             if problems := self._operations.pop_problems():
                 _add_failure(result, AssertionError("\n".join(problems)))
         outcome = outcome_of(result.status, result.message)
@@ -99,7 +99,7 @@ class VerdictListener:
             result.tags.add(f"verdict-{outcome.value}")
 
     def _reclassify_timeout(self, result: result.TestCase) -> None:
-        """Report a Robot timeout as an infrastructure error if the lab's removal or CPU starvation explains it.
+        """Report a Robot timeout as an infrastructure error if the lab was removed or starved of CPU.
 
         `SageLibrary.run_keyword` does this for other errors, but it never sees Robot's own timeouts.
         """
@@ -107,7 +107,7 @@ class VerdictListener:
             error = AssertionError(result.message)
             result.message = _format_robot_message(blame_lab(error, self._context, self._start_time))
 
-    def _check_residue(self, lab: Lab, result: result.TestCase) -> None:
+    def _check_for_leaks(self, lab: Lab, result: result.TestCase) -> None:
         try:
             leaks = self._residue.end(lab)
         except LabError as error:
@@ -116,7 +116,9 @@ class VerdictListener:
             if not leaks:
                 return
             error_type, prefix = next(
-                RESIDUE_ERRORS[origin] for origin in RESIDUE_ERRORS if origin in {leak.origin for leak in leaks}
+                ERROR_BY_LEAK_ORIGIN[origin]
+                for origin in ERROR_BY_LEAK_ORIGIN
+                if origin in {leak.origin for leak in leaks}
             )
             problem = error_type(f"{prefix}: {'; '.join(map(str, leaks))}")
         _add_failure(result, problem)
