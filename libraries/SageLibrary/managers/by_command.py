@@ -78,8 +78,10 @@ class ManagerDefinition(BaseModel):
         except ValidationError as error:
             problems = "; ".join(f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors())
             raise ManagersError(f"{path}: {problems}; docs/other-managers.md says what it needs") from error
-        if missing_verbs := [verb for verb in REQUIRED_OPERATIONS if verb not in description.commands]:
-            raise ManagersError(f"{path}: commands has no {' and no '.join(missing_verbs)}")
+        if missing_operations := [
+            operation_name for operation_name in REQUIRED_OPERATIONS if operation_name not in description.commands
+        ]:
+            raise ManagersError(f"{path}: commands has no {' and no '.join(missing_operations)}")
         description.commands.setdefault(
             "restart", "\n".join([description.commands["stop"], description.commands["start"]])
         )
@@ -169,15 +171,19 @@ class CommandBasedManager:
         return [host for host, _ in self.config.get_workers_ssh_hosts()]
 
     def _run_worker_operation(
-        self, verb: OperationName, expected_state: NodeState, names: Iterable[str] | None = None
+        self, operation_name: OperationName, expected_state: NodeState, names: Iterable[str] | None = None
     ) -> OperationResult:
-        return self._operate(verb, list(self._list_worker_hosts() if names is None else names), expected_state)
+        return self._operate(
+            operation_name, list(self._list_worker_hosts() if names is None else names), expected_state
+        )
 
-    def _operate(self, verb: OperationName, names: Sequence[str], expected_state: NodeState) -> OperationResult:
-        self._skip_unless_defined(verb)
+    def _operate(
+        self, operation_name: OperationName, names: Sequence[str], expected_state: NodeState
+    ) -> OperationResult:
+        self._skip_unless_defined(operation_name)
         states_before = self._query_states(names)
         start_time = time.monotonic()
-        error = self._run_command(verb, names)
+        error = self._run_command(operation_name, names)
         states_after: dict[str, tuple[NodeState, str]] = {}
 
         def has_pending_nodes() -> bool:
@@ -201,23 +207,23 @@ class CommandBasedManager:
             )
             for name, (state, node_id) in states_after.items()
         )
-        return OperationResult(verb, tuple(nodes), seconds, error)
+        return OperationResult(operation_name, tuple(nodes), seconds, error)
 
-    def _skip_unless_defined(self, verb: OperationName) -> None:
-        if verb not in self._description.commands:
-            raise SkipExecution(f"the managers {self._path.stem} have no command for '{verb}'")
+    def _skip_unless_defined(self, operation_name: OperationName) -> None:
+        if operation_name not in self._description.commands:
+            raise SkipExecution(f"the managers {self._path.stem} have no command for '{operation_name}'")
 
     def _query_states(self, names: Sequence[str]) -> dict[str, tuple[NodeState, str]]:
         """Return the state and Ray node ID of each named node. A node that is not configured counts as stopped."""
         states = {node.name: (node.state, node.node_id) for node in self._observer.status_cluster().nodes}
         return {name: states.get(name, (NodeState.STOPPED, "")) for name in names}
 
-    def _run_command(self, verb: OperationName, names: Sequence[str]) -> str:
+    def _run_command(self, operation_name: OperationName, names: Sequence[str]) -> str:
         """Run the shell command for an operation such as "start" or "stop".
 
         Return an empty string on success. On failure, return an error message that ends with the last lines of output.
         """
-        command = self._prepare_command(verb, names)
+        command = self._prepare_command(operation_name, names)
         output = self._directory / "output.txt"
         with output.open("wb") as file:
             process = subprocess.Popen(
@@ -240,15 +246,17 @@ class CommandBasedManager:
         if process.returncode == 0:
             return ""
         lines = output.read_text(encoding="utf-8", errors="replace").splitlines()
-        return "\n".join([f"the command for '{verb}' {outcome}; its last output:", *lines[-MAX_OUTPUT_LINES:]])
+        return "\n".join(
+            [f"the command for '{operation_name}' {outcome}; its last output:", *lines[-MAX_OUTPUT_LINES:]]
+        )
 
-    def _prepare_command(self, verb: OperationName, names: Sequence[str]) -> str:
+    def _prepare_command(self, operation_name: OperationName, names: Sequence[str]) -> str:
         """Write the input files for an operation's shell command, and return the command.
 
         Both the files and the command are rendered from templates, using the current configuration.
         """
         remaining_workers = [
-            host for host, _ in self.config.get_workers_ssh_hosts() if verb != "remove" or host not in names
+            host for host, _ in self.config.get_workers_ssh_hosts() if operation_name != "remove" or host not in names
         ]
         values = {
             **self.config.load().model_dump(),
@@ -263,7 +271,7 @@ class CommandBasedManager:
                 (self._directory / name).write_text(
                     FILE_TEMPLATE_ENVIRONMENT.from_string(text).render(values), encoding="utf-8"
                 )
-            return SHELL_TEMPLATE_ENVIRONMENT.from_string(self._description.commands[verb]).render(values)
+            return SHELL_TEMPLATE_ENVIRONMENT.from_string(self._description.commands[operation_name]).render(values)
         except TemplateError as error:
             raise ManagersError(f"{self._path}: {error}; docs/other-managers.md says what can be filled in") from error
 

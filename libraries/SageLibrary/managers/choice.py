@@ -19,7 +19,7 @@ from sage_cluster.progress import Report
 from SageLibrary.managers.by_command import CommandBasedManager, ManagersError
 
 DEFAULT_MANAGER_MODULE = "sage_cluster"
-FILE_SUFFIXES = (".yaml", ".yml")
+YAML_SUFFIXES = (".yaml", ".yml")
 """The file name suffixes that identify a cluster manager as a YAML file rather than a Python module."""
 REQUIRED_CONFIG_METHODS = (
     "path",
@@ -61,7 +61,7 @@ def create_config_manager(path: Path) -> ConfigManager:
 
     Raises ManagersError if the implementation lacks a required class or method.
     """
-    if get_selected_manager().endswith(FILE_SUFFIXES):
+    if get_selected_manager().endswith(YAML_SUFFIXES):
         return ConfigManager(path)
     manager: ConfigManager = _import_class("ConfigManager")(path)
     _require_methods(manager, "ConfigManager", REQUIRED_CONFIG_METHODS)
@@ -74,7 +74,7 @@ def create_cluster_manager(path: Path, report: Report) -> ClusterManager:
     During an operation, ``report`` is called with a node's name and its new state. Raises ManagersError if the
     implementation lacks a required class or method.
     """
-    if get_selected_manager().endswith(FILE_SUFFIXES):
+    if get_selected_manager().endswith(YAML_SUFFIXES):
         return cast(ClusterManager, CommandBasedManager(Path(get_selected_manager()), ConfigManager(path), report))
     manager: ClusterManager = _import_class("ClusterManager")(create_config_manager(path), report=report)
     _require_methods(manager, "ClusterManager", (*REQUIRED_CLUSTER_METHODS, *REQUIRED_SUBMANAGER_METHODS))
