@@ -16,9 +16,9 @@ from SageLibrary.context import Context
 
 QUERY_COMMANDS = {"status", "wait", "setup-ssh"}
 """Commands that may exit with a non-zero status and explain the reason on standard output instead of standard error."""
-DECOY_CONFIG = "/dev/null/config.yaml"
+NONEXISTENT_CONFIG_PATH = "/dev/null/config.yaml"
 """An invalid path for SAGE_CONFIG, to check that ``--config`` takes precedence."""
-COMMAND_ENVIRON = {"SAGE_CONFIG": DECOY_CONFIG, "VISUAL": "true", "EDITOR": "true"}
+COMMAND_ENVIRON = {"SAGE_CONFIG": NONEXISTENT_CONFIG_PATH, "VISUAL": "true", "EDITOR": "true"}
 """The environment variables for `sage-cluster` commands. The editor is set to a program that does nothing."""
 
 
@@ -53,8 +53,8 @@ def check_command_result(context: Context, config: Path, status: int, command: s
     if missing_parts or "Traceback" in output:
         raise AssertionError(f"'{command}' printed '{output}', should contain {missing_parts} and no traceback")
     # An operation's result goes to standard output even if it failed.
-    may_use_stdout = not status or "FAILED" in result.stdout or QUERY_COMMANDS & {*shlex.split(command)}
-    if not may_use_stdout and not result.stderr.strip():
+    stderr_may_be_empty = not status or "FAILED" in result.stdout or QUERY_COMMANDS & {*shlex.split(command)}
+    if not stderr_may_be_empty and not result.stderr.strip():
         raise AssertionError(f"'{command}' printed its error on standard output, should be on standard error")
 
 

@@ -82,15 +82,15 @@ def make_traffic_detector(servers: Sequence[DependencyServer]) -> Callable[[], b
     """
     latest_sample: list[Connections] | None = None
 
-    def is_used() -> bool:
+    def has_new_traffic() -> bool:
         nonlocal latest_sample
         previous_sample, latest_sample = latest_sample, [server.connections() for server in servers]
         return previous_sample is not None and any(map(has_traffic, previous_sample, latest_sample))
 
-    return is_used
+    return has_new_traffic
 
 
-def unused_dependency_error(server: DependencyServer) -> InconclusiveError:
+def make_unused_dependency_error(server: DependencyServer) -> InconclusiveError:
     variables = ", ".join(server.dependency.variables(""))
     advice = f"let it read the address from {variables}, and give it work that needs the dependency"
     return InconclusiveError(append_advice(f"the application was not using {server}, so no fault was injected", advice))

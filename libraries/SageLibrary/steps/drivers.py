@@ -20,9 +20,10 @@ def driver_python(context: Context) -> str:
 
 
 def driver_environ(context: Context) -> dict[str, str]:
-    """Return the environment variables of a Ray driver: its authentication, and the lab's slowdown.
+    """Return the environment variables for running a Ray driver.
 
-    If the cluster has no token, the variables disable authentication.
+    They hold the authentication settings and the factor by which timeouts are multiplied in a slow lab. Authentication
+    is disabled if the cluster has no token.
     """
     has_token = context.cluster.config.get("cluster.auth_token_path")
     auth_environ = context.cluster.head.client_environ() if has_token else NO_AUTH_ENVIRON

@@ -49,7 +49,7 @@ def announce_and_inject(
     nodes = target.nodes(context.lab.nodes)
     context.announce_fault(nodes)
     return inject_on_nodes(
-        context, kind, nodes, duration, {**_dependency_options(context, kind, target), **(options or {})}
+        context, kind, nodes, duration, {**_get_dependency_fault_options(context, kind, target), **(options or {})}
     )
 
 
@@ -81,19 +81,22 @@ def inject_and_heal(
     skip_unless_faults_supported(context, faults)
     fault_options = group_options_by_fault(faults.names, options)
     injections = [
-        (name, fault_target.nodes(context.lab.nodes), fault_target) for name, fault_target in faults.paired_with(target)
+        (name, fault_target.nodes(context.lab.nodes), fault_target)
+        for name, fault_target in faults.pair_with_targets(target)
     ]
     for _, nodes, _ in injections:
         context.announce_fault(nodes)
     injected_faults: list[Fault] = []
 
     def inject_fault(name: str, nodes: list[str], fault_target: Target) -> None:
-        values = _dependency_options(context, name, fault_target) | fault_options[name]
+        values = _get_dependency_fault_options(context, name, fault_target) | fault_options[name]
         injected_faults.append(inject_on_nodes(context, FaultKind(name), nodes, duration, values))
 
     with ThreadPoolExecutor() as pool:
         restarts = [
-            pool.submit(_restart_rolling, context, nodes) for name, nodes, _ in injections if name not in fault_options
+            pool.submit(_run_rolling_restart, context, nodes)
+            for name, nodes, _ in injections
+            if name not in fault_options
         ]
         try:
             # Faults on the same node are injected in turn, because each must verify its own effect.
@@ -137,7 +140,7 @@ def inject_on_nodes(
     return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **values)
 
 
-def _dependency_options(context: Context, fault: str, target: Target) -> dict[str, object]:
+def _get_dependency_fault_options(context: Context, fault: str, target: Target) -> dict[str, object]:
     """Return the fault options that select the process or port of the targeted dependency server.
 
     The options are needed because one node can run several servers.
@@ -150,7 +153,7 @@ def _dependency_options(context: Context, fault: str, target: Target) -> dict[st
     return {"name": servers[0].dependency.name} if kind_of(fault) in dependency.KINDS else {}
 
 
-def _restart_rolling(context: Context, nodes: list[str]) -> recording.Fault:
+def _run_rolling_restart(context: Context, nodes: list[str]) -> recording.Fault:
     workers = [node for node in nodes if context.lab.node(node).role != "head"]
     if not workers:
         raise ValueError(f"a {ROLLING_RESTART} restarts only workers; target 'all workers', or one of them")

@@ -31,17 +31,17 @@ def query_status(context: Context) -> ClusterStatus:
     return status
 
 
-def state_of(context: Context, node: str) -> str:
+def query_node_state(context: Context, node: str) -> str:
     """Query the cluster status, and return the state of one node."""
     return query_status(context).node(node).state.value
 
 
 def await_state(context: Context, node: str, state: NodeState, timeout: timedelta) -> None:
     """Wait until the node is in this state. Raises AssertionError on timeout."""
-    wait_for_value(f"the state of {node}", lambda: state_of(context, node), state.value, timeout)
+    wait_for_value(f"the state of {node}", lambda: query_node_state(context, node), state.value, timeout)
 
 
-def await_state_of_all(context: Context, state: NodeState, timeout: timedelta) -> None:
+def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timedelta) -> None:
     """Wait until the head and every configured worker are in this state. Raises AssertionError on timeout."""
     wait_until(
         "the state of every node",
@@ -63,7 +63,7 @@ def await_all_reported_running(context: Context, timeout: timedelta = HEALTH_TIM
     If there is no supervisor, the cluster status is polled instead.
     """
     if not context.is_supervised:
-        await_state_of_all(context, NodeState.RUNNING, timeout)
+        await_all_nodes_in_state(context, NodeState.RUNNING, timeout)
         return
     config = context.cluster.config.load()
     names = {node.name for node in (head_node(config), *worker_nodes(config))}

@@ -33,8 +33,8 @@ from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import (
     dependency_variables,
     make_traffic_detector,
+    make_unused_dependency_error,
     targeted_dependencies,
-    unused_dependency_error,
 )
 from SageLibrary.steps.faults import inject_and_heal, skip_unless_faults_supported
 from SageLibrary.steps.health import await_healthy
@@ -50,7 +50,7 @@ ACTIVITY_WINDOW_SECONDS = 0.2
 """Work that was observed at most this many seconds before a fault counts as hit by the fault."""
 POLL_SECONDS = 0.2
 SHORTAGE_POLL_SECONDS = 2.0
-DELAY_FRACTIONS = (0.33, 0.15, 0.0)
+FAULT_DELAY_FRACTIONS = (0.33, 0.15, 0.0)
 """How long to delay the fault on each successive attempt, as a fraction of the targeted component's lifetime."""
 REPEATABILITY_ADVICE = (
     "the job has to be repeatable: look for random failures, and for files that an earlier run left on the nodes"
@@ -59,10 +59,11 @@ BUSIEST_WORKER = Target("the busiest worker")
 
 
 @dataclass
-class _Injection:
-    """The plan and the outcome of the fault injection in one run of a job.
+class _FaultInjection:
+    """Specifies where and when to inject faults during one run of a job, and records what was injected.
 
-    ``find_target`` is polled until it returns a busy target. The fault is injected ``delay`` seconds later.
+    ``find_target`` returns the target once the job is running work on it, and None before that. The faults are injected
+    ``delay`` seconds after the target is found.
     """
 
     find_target: Callable[[RunningJob], Target | None]
@@ -98,10 +99,10 @@ class SubmittedJob:
         context.cleanups.add(context.applications.pop)
 
     def search_space(self) -> SearchSpace:
-        """Return the targets and the time window that a fault search can use for this job.
+        """Return where and when random faults can be injected into this job.
 
-        The targets are the busiest worker and the actors that run on workers. The time window is as long as the
-        fault-free run.
+        A fault can target the busiest worker or any actor on a worker. It can start at any time within the job's normal
+        duration.
         """
         actors = sorted(component.name for component in self._coverage.seconds if component.kind == ACTOR_KIND)
         targets = [BUSIEST_WORKER, *(Target.parse(f"{NODE_OF_ACTOR} {name}") for name in actors)]
@@ -121,7 +122,7 @@ class SubmittedJob:
             raise InconclusiveError(append_advice(problem, advice))
         checker = JobRunChecker(self._job, should, self._baseline_run, self._control_run)
         if row.faults == NO_FAULT:
-            return checker.describe(self._run(row, checker, _Injection(lambda _: row.target, 0.0)))
+            return checker.describe(self._run_and_check(row, checker, _FaultInjection(lambda _: row.target, 0.0)))
         if row.target != EACH_COMPONENT:
             return checker.describe(self._run_with_fault_on_target(row, checker))
         if not self._baseline_run.tally.is_complete:
@@ -158,19 +159,20 @@ class SubmittedJob:
             and job.driver.watch(min(deadline.left(), scale_seconds(SHORTAGE_POLL_SECONDS))).is_running
         ):
             events = job.gcs.events()
-            if shortage := describe_persistent_shortage(events):
-                raise InconclusiveError(f"the job '{self._job.command}' does not fit this lab: {shortage}")
-            demands = [event.details for event in events if event.name == "demand"]
-            self._hints = list(filter(None, map(describe_shortage, demands[-1:])))
+            if resource_shortage := describe_persistent_shortage(events):
+                raise InconclusiveError(f"the job '{self._job.command}' does not fit this lab: {resource_shortage}")
+            resource_demands = [event.details for event in events if event.name == "demand"]
+            self._hints = list(filter(None, map(describe_shortage, resource_demands[-1:])))
 
     def _run_with_fault_on_target(self, row: Row, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         for delay in (self._baseline_run.activity.longest_stretch(self._baseline_run.end) / 3, 0.0):
             servers = targeted_dependencies(self._context, row.target)
-            injection = _Injection(
-                partial(self._busy_target, row, make_traffic_detector(servers) if servers else lambda: True), delay
+            injection = _FaultInjection(
+                partial(self._get_target_if_busy, row, make_traffic_detector(servers) if servers else lambda: True),
+                delay,
             )
-            run = self._run(row, checker, injection)
+            run = self._run_and_check(row, checker, injection)
             if self._faults_hit_busy_nodes(injection, run) or not injection.was_delayed:
                 break
             logger.info(f"the job's work ended while the fault waited {delay:.1f} s; the next run does not wait")
@@ -184,9 +186,9 @@ class SubmittedJob:
         return run
 
     def _run_with_fault_on_component(self, row: Row, checker: JobRunChecker, component: Component) -> list[JobRun]:
-        """Run the job once, injecting a fault on a worker that runs ``component``.
+        """Run the job once, and inject a fault on a worker that runs the given task or actor.
 
-        Return a list that contains the run, or an empty list if no fault was injected.
+        Return ``[run]``, or an empty list if no fault was injected.
         """
         coverage = self._coverage
 
@@ -194,10 +196,10 @@ class SubmittedJob:
             worker = find_worker_running(job.placement(component.kind), component, coverage.remaining_targets)
             return Target(worker) if worker else None
 
-        injection = _Injection(
-            find_target, coverage.seconds[component] * DELAY_FRACTIONS[coverage.attempts[component] - 1]
+        injection = _FaultInjection(
+            find_target, coverage.seconds[component] * FAULT_DELAY_FRACTIONS[coverage.attempts[component] - 1]
         )
-        run = self._run(row, checker, injection)
+        run = self._run_and_check(row, checker, injection)
         seconds = run.placements.seconds_on_workers(run.end)
         if not injection.faults:
             coverage.record_missed_run(component, seconds)
@@ -205,7 +207,7 @@ class SubmittedJob:
         coverage.record_faulted_run(seconds, self.baseline.seconds)
         return [run]
 
-    def _run(self, row: Row, checker: JobRunChecker, injection: _Injection) -> JobRun:
+    def _run_and_check(self, row: Row, checker: JobRunChecker, injection: _FaultInjection) -> JobRun:
         limit = max(
             (scale_seconds(promise.within) for promise in checker.should if promise.within is not None),
             default=self._timeout,
@@ -222,7 +224,7 @@ class SubmittedJob:
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
             )
-        checker.judge(run, limit, self._conditions(row))
+        checker.judge(run, limit, self._get_run_conditions(row))
         if injection.faults or row.faults == NO_FAULT:
             if problem := injection.failed_check or run_check(
                 row.check, dependency_variables(self._context), AFTER_RECOVERY_LABEL
@@ -234,16 +236,16 @@ class SubmittedJob:
         } - previously_hit_components
         return run
 
-    def _conditions(self, row: Row) -> RunConditions:
+    def _get_run_conditions(self, row: Row) -> RunConditions:
         if any(name in STORAGE_FAULTS for name in row.faults.names):
             return RunConditions.STORAGE_FAULT
-        is_slow = self._keepalive_ms == DEFAULT_KEEPALIVE_MS and "power cut" in row.faults.names
-        return RunConditions.SLOW_FAILOVER if is_slow else RunConditions.FAULT
+        has_slow_failover = self._keepalive_ms == DEFAULT_KEEPALIVE_MS and "power cut" in row.faults.names
+        return RunConditions.SLOW_FAILOVER if has_slow_failover else RunConditions.FAULT
 
-    def _inject_when_busy(self, row: Row, injection: _Injection, job: RunningJob) -> None:
-        """Inject the faults into a running job once the target nodes are busy.
+    def _inject_when_busy(self, row: Row, injection: _FaultInjection, job: RunningJob) -> None:
+        """Wait until the job is running work on the target nodes, and then inject the faults.
 
-        If ``row`` specifies a start time, wait for that time first. Otherwise, wait for ``injection.delay`` seconds.
+        The injection is postponed until ``row.when`` if that is set, or by ``injection.delay`` seconds otherwise.
         """
 
         def check() -> None:
@@ -260,7 +262,7 @@ class SubmittedJob:
                 logger.info(f"{STEP_PREFIX}running the job, with the fault on {target}")
                 injection.faults += inject_and_heal(self._context, row.faults, target, row.lasting, row.options, check)
 
-    def _await_busy_target(self, job: RunningJob, injection: _Injection) -> Target | None:
+    def _await_busy_target(self, job: RunningJob, injection: _FaultInjection) -> Target | None:
         """Wait until the job is busy on a fault target, and return that target. Return None if the job ends first."""
         target = poll(
             lambda: injection.find_target(job) or bool(job.driver.read("status")),
@@ -269,37 +271,45 @@ class SubmittedJob:
         )
         return target if isinstance(target, Target) else None
 
-    def _busy_target(self, row: Row, uses_dependency: Callable[[], bool], job: RunningJob) -> Target | None:
-        """Return the target of the row's faults if the job is currently busy there, or None if it is not."""
+    def _get_target_if_busy(self, row: Row, uses_dependency: Callable[[], bool], job: RunningJob) -> Target | None:
+        """Return the fault target in ``row`` if the job is running work on it now. Otherwise, return None."""
         nodes = self._context.lab.nodes
         try:
             target = row.target.resolved(nodes)
         except NoSuchNodeError:  # an actor that has not started yet
             return None
-        node_groups = [self._affected_nodes(part.nodes(nodes)) for _, part in row.faults.paired_with(target)]
-        return target if uses_dependency() and all(any(map(job.titles_on, part)) for part in node_groups) else None
+        node_groups = [self._find_affected_nodes(part.nodes(nodes)) for _, part in row.faults.pair_with_targets(target)]
+        return (
+            target
+            if uses_dependency() and all(any(map(job.read_process_titles, part)) for part in node_groups)
+            else None
+        )
 
-    def _affected_nodes(self, targets: Sequence[str]) -> Sequence[str]:
+    def _find_affected_nodes(self, targets: Sequence[str]) -> Sequence[str]:
         """Return the nodes that a fault on ``targets`` affects.
 
         A fault on the head or on a dependency server affects every node of the cluster.
         """
-        central_nodes = {"head", *(server.node.name for server in self._context.dependencies.values())}
-        return [node.name for node in cluster_nodes(self._context)] if central_nodes.intersection(targets) else targets
+        head_and_dependency_nodes = {"head", *(server.node.name for server in self._context.dependencies.values())}
+        return (
+            [node.name for node in cluster_nodes(self._context)]
+            if head_and_dependency_nodes.intersection(targets)
+            else targets
+        )
 
-    def _faults_hit_busy_nodes(self, injection: _Injection, run: JobRun) -> bool:
+    def _faults_hit_busy_nodes(self, injection: _FaultInjection, run: JobRun) -> bool:
         return bool(injection.faults) and all(
             run.activity.was_busy(
-                self._affected_nodes(fault.targets),
+                self._find_affected_nodes(fault.targets),
                 fault.injected - scale_seconds(ACTIVITY_WINDOW_SECONDS),
                 fault.injected,
             )
             for fault in injection.faults
         )
 
-    def _check_targets_were_busy(self, row: Row, injection: _Injection, run: JobRun) -> None:
+    def _check_targets_were_busy(self, row: Row, injection: _FaultInjection, run: JobRun) -> None:
         if not injection.faults and (servers := targeted_dependencies(self._context, row.target)):
-            raise unused_dependency_error(servers[0])
+            raise make_unused_dependency_error(servers[0])
         if not injection.faults:
             raise InconclusiveError(
                 f"the job ended before it had work on {row.target}, so '{row.faults}' was not injected; "

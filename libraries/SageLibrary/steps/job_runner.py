@@ -31,8 +31,8 @@ from SageLibrary.steps.packages import SITE_PACKAGES_DIRECTORY
 from SageLibrary.steps.staging import (
     NODE_SCRIPTS_DIRECTORY,
     StagedApplication,
-    await_cluster,
     cluster_nodes,
+    ensure_cluster_ready,
     names_by_address,
     watch_gcs,
 )
@@ -54,22 +54,22 @@ class RunningJob:
     gcs: GcsWatch
     unrelated_pids: dict[str, set[str]]
 
-    def titles_on(self, node: str) -> dict[str, str]:
+    def read_process_titles(self, node: str) -> dict[str, str]:
         """Return the process titles of the job's busy Ray workers on a node, keyed by PID."""
         titles = find_application_processes(self.context.lab.node(node))
         return {pid: title for pid, title in titles.items() if pid not in self.unrelated_pids.get(node, ())}
 
     def placement(self, kind: str) -> Placement:
-        """Return the nodes on which the job's components of the given kind are running now.
+        """Return the nodes on which the job's tasks or actors are running now. ``kind`` selects which to look up.
 
-        Tasks are looked up in the process tables, and all other kinds in the GCS. Querying both would delay the fault
-        injection.
+        Tasks are read from the nodes' process tables, and everything else from the GCS. Only one source is queried,
+        because the caller is about to inject a fault and must not be delayed.
         """
         if kind != TASK_KIND:
             return PlacementHistory.of(self.gcs.events(), {}, names_by_address(self.context)).latest
         workers = [node for node in self.unrelated_pids if node != HEAD_NODE_NAME]
         with ThreadPoolExecutor() as pool:
-            titles = zip(workers, pool.map(self.titles_on, workers), strict=True)
+            titles = zip(workers, pool.map(self.read_process_titles, workers), strict=True)
             samples = {node: [Event(0.0, "titles", node, {"titles": node_titles})] for node, node_titles in titles}
         return PlacementHistory.of([], samples, {}).latest
 
@@ -88,21 +88,21 @@ class JobRunner:
         The job's output is saved even if the run is interrupted.
         """
         context = self._context
-        await_cluster(context)
+        ensure_cluster_ready(context)
         unrelated_pids = {node.name: set(find_application_processes(node)) for node in cluster_nodes(context)}
         logger.info(f"{STEP_PREFIX}running the job")
-        samplers, gcs = ActivityWatch(context.lab, list(unrelated_pids)), watch_gcs(context)
+        activity_watch, gcs_watch = ActivityWatch(context.lab, list(unrelated_pids)), watch_gcs(context)
         try:
             driver = self.stage.launch(self._job.command)
             try:
-                on_started(RunningJob(context, driver, gcs, unrelated_pids))
+                on_started(RunningJob(context, driver, gcs_watch, unrelated_pids))
                 deadline = Deadline(seconds)
                 while not deadline.passed() and driver.watch(min(deadline.left(), WATCH_SECONDS)).is_running:
                     pass
             finally:
                 end_time, result = time.monotonic(), self._collect_results(driver)
         finally:
-            samples, events = samplers.end(), gcs.end()
+            samples, events = activity_watch.end(), gcs_watch.end()
         return JobRun(
             result,
             Activity.of(samples),

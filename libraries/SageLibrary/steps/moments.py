@@ -17,7 +17,7 @@ from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
 TRIGGER_TIMEOUT_SECONDS = 60.0
 OPERATION_TIMEOUT = timedelta(minutes=3)
-COUNT_COMMAND = "cat {directory}/session_latest/logs/*.* 2>/dev/null | grep -cF -- {text} || true"
+COUNT_LOG_LINES_COMMAND = "cat {directory}/session_latest/logs/*.* 2>/dev/null | grep -cF -- {text} || true"
 
 
 class TriggerWaiter:
@@ -29,16 +29,16 @@ class TriggerWaiter:
 
     @contextmanager
     def during(self, operation: str, trigger: Moment, extra_seconds: float = 0.0) -> Iterator[float]:
-        """Enter the ``with`` block once ``trigger`` occurs, and yield the number of seconds waited.
+        """Wait for ``trigger``, and then run the ``with`` block. Yield the number of seconds waited.
 
-        If ``operation`` is given, that ``sage-cluster`` command is started first, and is awaited after the block.
-        Raises InconclusiveError if the trigger does not occur in time.
+        ``operation`` is an optional ``sage-cluster`` command. It is started in the background before the wait, and
+        awaited after the block. Raises InconclusiveError if the trigger does not occur in time.
         """
         line_count = self._count_log_lines(trigger.log)
         limit = scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_seconds
         start_time, deadline = time.monotonic(), Deadline(limit)
 
-        def is_due() -> bool:
+        def has_trigger_occurred() -> bool:
             nonlocal line_count
             if trigger.progress:
                 return trigger.progress in self._operations.messages()
@@ -50,7 +50,7 @@ class TriggerWaiter:
         if operation:
             self._operations.begin(*shlex.split(operation))
         try:
-            if not poll(is_due, deadline, every=POLL_SECONDS):
+            if not poll(has_trigger_occurred, deadline, every=POLL_SECONDS):
                 raise InconclusiveError(f"'{trigger}' did not come within {limit:.0f} s")
             yield time.monotonic() - start_time
             if operation:
@@ -65,6 +65,6 @@ class TriggerWaiter:
         count = 0
         for node in self.context.lab.nodes:
             directory = shlex.quote(self.context.ray_directory(node.name))
-            command = COUNT_COMMAND.format(directory=directory, text=shlex.quote(text))
+            command = COUNT_LOG_LINES_COMMAND.format(directory=directory, text=shlex.quote(text))
             count += int(self.context.lab.run(node.name, ["sh", "-c", command]).stdout or 0)
         return count

@@ -125,7 +125,8 @@ def _write_requirements_file(context: Context, requirements: Requirements) -> st
 def _resolve_and_fetch(context: Context, specifiers: list[str], platforms: Sequence[NodePlatform]) -> None:
     """Resolve the requirements, and download their wheels.
 
-    If resolution fails, try again while allowing Ray's dependencies to change to other versions that Ray accepts.
+    The first attempt keeps the installed versions of Ray's dependencies. If it fails, a second attempt allows any
+    versions that are compatible with Ray.
     """
     installed_packages = {name for platform in platforms for name, _ in platform.installed}
     for requirements, replaceable_packages in (
@@ -152,9 +153,9 @@ def _resolve_and_fetch(context: Context, specifiers: list[str], platforms: Seque
 
 
 def unresolvable_error(problem: str, python: str) -> ApplicationError:
-    """Build an ApplicationError with advice from the package resolver's error message.
+    """Convert the package resolver's error message to an ApplicationError that suggests a fix.
 
-    A version conflict is stated on the first line, because uv mentions it only after a long explanation.
+    If two requirements conflict, the first line names them. uv's own message does so only after a long explanation.
     """
     if conflict := CONFLICT_PATTERN.search(" ".join(problem.split())):
         problem = f"{conflict[1]} conflicts with {conflict[2]}\n{problem}"

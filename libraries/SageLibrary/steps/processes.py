@@ -11,7 +11,7 @@ from SageLibrary.waiting import wait_for_value
 EXIT_TIMEOUT = timedelta(seconds=5)
 
 
-def no_process_should_be_left(lab: Lab, node: str) -> None:
+def assert_no_cluster_processes(lab: Lab, node: str) -> None:
     """Check that the cluster's user account has no processes left on a node.
 
     The check is retried for a few seconds, because killed processes take a moment to exit.

@@ -33,28 +33,32 @@ The file holds the ``seed`` and the ``attempts``. Its key ``found`` holds the ar
 
 
 class FaultSearch:
-    """Searches for a fault that breaks one application.
+    """Injects random faults into an application to find one that breaks it.
 
-    ``base`` is a test row without faults. Every generated row takes its checks and its upgrade setting from ``base``.
+    ``template_row`` holds the settings that all attempts share: the check commands and the version to upgrade to. It
+    specifies no fault.
     """
 
-    def __init__(self, context: Context, application: Searchable, base: Row, should: Sequence[object]) -> None:
-        self._context, self._application, self._base, self._should = context, application, base, should
+    def __init__(self, context: Context, application: Searchable, template_row: Row, should: Sequence[object]) -> None:
+        self._context, self._application, self._template_row, self._should = context, application, template_row, should
 
-    def run(self, budget: timedelta, seed: int, faults: Sequence[str]) -> str:
+    def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
         """Run the search, and return a report if the application survived every fault.
 
         Raises WrongResultError if a fault broke the application, or InconclusiveError if the runs gave no verdict.
         """
-        search, space = Search(self._attempt, Deadline(budget.total_seconds())), self._application.search_space()
+        search, space = (
+            Search(self._run_attempt, Deadline(time_limit.total_seconds())),
+            self._application.search_space(),
+        )
         combinations = space.combinations(faults)
         if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
-        if self._base.check or self._base.upgrade:  # their own failure must not be blamed on a fault
-            self._application.survive(replace(self._base, check_during=""), self._should)
+        if self._template_row.check or self._template_row.upgrade:  # their own failure must not be blamed on a fault
+            self._application.survive(replace(self._template_row, check_during=""), self._should)
         rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
         try:
-            if failure := search.find(random_rows(rng, supported_pairs, space.seconds, self._base)):
+            if failure := search.find(random_rows(rng, supported_pairs, space.seconds, self._template_row)):
                 logger.info("shrinking and replaying the failure", also_console=True)
                 failure = search.shrink(failure)
         finally:  # also after Ctrl-C
@@ -80,7 +84,7 @@ class FaultSearch:
             return False
         return True
 
-    def _attempt(self, row: Row) -> Attempt:
+    def _run_attempt(self, row: Row) -> Attempt:
         start_time, attempt = time.monotonic(), Attempt(row, None)
         try:
             self._application.survive(row, self._should)

@@ -54,8 +54,8 @@ from SageLibrary.steps.packages import REQUIREMENTS_KEY
 from SageLibrary.steps.staging import (
     NODE_SCRIPTS_DIRECTORY,
     StagedApplication,
-    await_cluster,
     cluster_nodes,
+    ensure_cluster_ready,
     names_by_address,
     watch_gcs,
 )
@@ -72,19 +72,19 @@ from SageLibrary.work.writes import DUPLICATE_NO_WRITE
 SERVE_DRIVER = NODE_SCRIPTS_DIRECTORY / "sage_serve_driver.py"
 REPLICA_TIMEOUT_SECONDS = 120.0
 """How long to wait for lost replicas to be replaced, unless the test sets a longer limit."""
-SHUTDOWN_SECONDS = 45.0
-FIRST_ANSWER_SECONDS = 10.0
-RECONNECT_SECONDS = 60.0
+SHUTDOWN_TIMEOUT_SECONDS = 45.0
+FIRST_RESPONSE_TIMEOUT_SECONDS = 10.0
+RECONNECT_TIMEOUT_SECONDS = 60.0
 VERIFICATION_ROUNDS = 6
 """How many times each request is sent after a recovery or an upgrade, so that it reaches several replicas."""
-AFTER_RECOVERY_SECONDS = 2.0
+TRAFFIC_AFTER_RECOVERY_SECONDS = 2.0
 """How long requests continue after the service has recovered."""
 POLL_SECONDS = 1.0
 SEARCH_WINDOW_SECONDS = 5.0
 MAX_MESSAGE_LINES = 12
 BASELINE_SECONDS = 4.0
-BASELINE_REQUESTS = 6
-WARM_UP_SECONDS, UPSCALE_SECONDS = 10.0, 60.0
+MIN_BASELINE_REQUESTS = 6
+WARM_UP_SECONDS, SCALE_UP_TIMEOUT_SECONDS = 10.0, 60.0
 """How long a service may take to catch up with the request rate, without and with autoscaling.
 
 By default, Serve adds replicas only after 30 s.
@@ -101,9 +101,9 @@ LOST_REQUESTS_ADVICE = (
 class ServedApplication:
     """A service that runs until the current test or suite ends."""
 
-    def __init__(self, context: Context, service: Service, mix: RequestMix, timeout: timedelta) -> None:
+    def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
-        self._context, self._service, self._mix = context, service, mix
+        self._context, self._service, self._mix = context, service, request_mix
         self._timeout = scale_seconds(timeout)
         needs_shared_directory = SHARED_DIR_VARIABLE in " ".join(service.sources.environment.values())
         self._stage = StagedApplication(context, service.sources, needs_shared_directory=needs_shared_directory)
@@ -114,15 +114,15 @@ class ServedApplication:
         """The deployments that began with replicas on several nodes."""
         context.cleanups.add(self.shut_down)
         self._deploy()
-        self._read_back = WriteVerifier(mix.writes, self._endpoint())
+        self._read_back = WriteVerifier(request_mix.writes, self._choose_endpoint())
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
     def search_space(self) -> SearchSpace:
-        """Return the targets and the time window that a fault search can use for this service.
+        """Return where and when random faults can be injected into this service.
 
-        The targets are the deployments that run on workers. The traffic is steady, so a window of a few seconds is
-        enough.
+        A fault can target any deployment that has a replica on a worker. It starts within the first few seconds: the
+        traffic is constant, so a later start would test nothing new.
         """
         names = sorted(
             name for name, nodes in self._count_replicas_by_node().items() if nodes.keys() - {HEAD_NODE_NAME}
@@ -136,7 +136,7 @@ class ServedApplication:
         """Shut the service down if it is running."""
         driver, self._driver = self._driver, None
         if driver:
-            driver.wait(scale_seconds(SHUTDOWN_SECONDS))
+            driver.wait(scale_seconds(SHUTDOWN_TIMEOUT_SECONDS))
 
     def survive(self, row: Row, should: Sequence[Promise]) -> str:
         """Send requests while the faults in ``row`` are injected and healed, and return a summary of the result.
@@ -155,7 +155,7 @@ class ServedApplication:
         if row.faults != NO_FAULT or upgrade:
             self._check_baseline(should)
         if row.target != EACH_COMPONENT:
-            return describe(self._mix, [self._run_row(row, should, upgrade)])
+            return describe(self._mix, [self._run_fault_scenario(row, should, upgrade)])
         coverage, judgements = Coverage(), list[Judgement]()
         with coverage.row():
             while not judgements or coverage.remaining_targets:
@@ -163,10 +163,10 @@ class ServedApplication:
                     self._is_upgraded or self._colocated_deployments()
                 ):  # otherwise this fault would be blamed for the effect of the previous fault
                     self._deploy()
-                placement = self._placement()
-                copies = Counter({component: nodes.total() for component, nodes in placement.items()})
+                placement = self._locate_components()
+                instance_counts = Counter({component: nodes.total() for component, nodes in placement.items()})
                 coverage.learn(
-                    copies,
+                    instance_counts,
                     {candidate: math.inf for candidate, nodes in placement.items() if nodes.keys() - {HEAD_NODE_NAME}},
                 )
                 if not (component := coverage.next_target()):
@@ -175,7 +175,9 @@ class ServedApplication:
                     hit_components = components_on(placement, [worker])
                     coverage.hit |= hit_components
                     advice = [LOST_ACTOR_ADVICE for candidate in hit_components if candidate.kind == ACTOR_KIND]
-                    judgements.append(self._run_row(replace(row, target=Target(worker)), should, upgrade, advice))
+                    judgements.append(
+                        self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, advice)
+                    )
         if not judgements:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
@@ -213,11 +215,11 @@ class ServedApplication:
 
     def _redeploy_if_needed(self) -> None:
         """Redeploy the service if an earlier test or a cluster restart left it stopped, broken or upgraded."""
-        await_cluster(self._context)
+        ensure_cluster_ready(self._context)
         if (
             self._is_upgraded
             or not self._await_replicas(0.0 if self._has_failed else scale_seconds(REPLICA_TIMEOUT_SECONDS))
-            or (self._has_failed and self._await_answers(self._endpoint(), rounds=VERIFICATION_ROUNDS))
+            or (self._has_failed and self._await_correct_responses(self._choose_endpoint(), rounds=VERIFICATION_ROUNDS))
         ):
             self._deploy()
         self._has_failed = False
@@ -226,20 +228,20 @@ class ServedApplication:
     def _baseline(self) -> history.History:
         """The request history of a few seconds of fault-free traffic at the full request rate."""
         logger.info(f"{STEP_PREFIX}measuring the service without faults")
-        deadline = Deadline(scale_seconds(UPSCALE_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
+        deadline = Deadline(scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
         while True:
-            traffic = TrafficGenerator(self._mix, self._endpoint(), self._read_back)
+            traffic = TrafficGenerator(self._mix, self._choose_endpoint(), self._read_back)
             try:
-                time.sleep(scale_seconds(max(BASELINE_SECONDS, BASELINE_REQUESTS / self._mix.rate)))
+                time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._mix.rate)))
             finally:
                 baseline = history.build_history(traffic.end())
             if not describe_overload(baseline, self._mix.rate) or deadline.passed():
                 return baseline
 
     def _check_baseline(self, should: Sequence[Promise]) -> None:
-        if overload := describe_overload(self._baseline, self._mix.rate):
+        if overload_message := describe_overload(self._baseline, self._mix.rate):
             del self._baseline  # the machine may be less busy at the next row
-            raise InconclusiveError(overload)
+            raise InconclusiveError(overload_message)
         judgement = evaluate_history(self._baseline)
         for violation in (
             *judgement.broken,
@@ -252,16 +254,16 @@ class ServedApplication:
             advice = "ask only for what holds without faults: change expect=, rate= or the promises"
             raise InconclusiveError(append_advice(f"without any fault, {violation.message}", advice))
 
-    def _placement(self) -> Placement:
+    def _locate_components(self) -> Placement:
         if self._status.autoscales:  # it may have scaled to zero
-            self._await_answers(self._endpoint())
+            self._await_correct_responses(self._choose_endpoint())
         gcs = watch_gcs(self._context, all_jobs=True)
         try:
             return PlacementHistory.of(gcs.await_events(), {}, names_by_address(self._context)).latest
         finally:
             gcs.end()
 
-    def _run_row(
+    def _run_fault_scenario(
         self, row: Row, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
     ) -> Judgement:
         context = self._context
@@ -269,11 +271,11 @@ class ServedApplication:
         row = replace(row, target=row.target.resolved(context.lab.nodes))
         targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
         hits_dependency = bool(targeted_dependencies(context, row.target))
-        advice = [*self._status.advice(self._max_replicas_on(targets)), *advice]
-        endpoint = self._endpoint(targets)
+        advice = [*self._status.advice(self._count_max_replicas_per_node(targets)), *advice]
+        endpoint = self._choose_endpoint(targets)
         variables = {**dependency_variables(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
         logger.info(f"{STEP_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else ""))
-        limits = [scale_seconds(promise.replicas) for promise in should if promise.replicas is not None]
+        replica_timeouts = [scale_seconds(promise.replicas) for promise in should if promise.replicas is not None]
         work = WorkloadRunner(context)
 
         def record_problem(problem: str) -> None:
@@ -296,19 +298,19 @@ class ServedApplication:
                 if end_event.name != history.UPGRADE_ENDED:
                     self._progress = self._driver.watch()
                     return
-            work.record(self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *limits])))
+            work.record(self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *replica_timeouts])))
             if self._progress.is_running:
                 # Serve's status shows neither a dead connection to a database nor a wrong answer to a rare request.
-                seconds = RECONNECT_SECONDS if hits_dependency else FIRST_ANSWER_SECONDS
+                seconds = RECONNECT_TIMEOUT_SECONDS if hits_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
                 if (hits_dependency or upgrade) and (
-                    problem := self._await_answers(endpoint, seconds, VERIFICATION_ROUNDS)
+                    problem := self._await_correct_responses(endpoint, seconds, VERIFICATION_ROUNDS)
                 ):
                     record_problem(
                         append_advice(
                             f"afterwards, the service still answered {problem}", *[RECONNECT_ADVICE] * hits_dependency
                         )
                     )
-                time.sleep(scale_seconds(AFTER_RECOVERY_SECONDS))
+                time.sleep(scale_seconds(TRAFFIC_AFTER_RECOVERY_SECONDS))
             work.record(Event(time.monotonic(), "driver ended", "head", {"said": self._describe_status()}))
 
         self._has_failed = True
@@ -318,7 +320,7 @@ class ServedApplication:
                 should,
                 inject_faults,
                 await_recovery,
-                after_requests=lambda: record_problem(run_check(row.check, variables, AFTER_RECOVERY_LABEL)),
+                on_requests_finished=lambda: record_problem(run_check(row.check, variables, AFTER_RECOVERY_LABEL)),
             )
         finally:
             self._record_output()
@@ -329,9 +331,9 @@ class ServedApplication:
             targets
             and not advice
             and not hits_dependency
-            and (congestion := describe_congestion(judgement, self._mix.rate))
+            and (congestion_message := describe_congestion(judgement, self._mix.rate))
         ):
-            raise InconclusiveError(congestion)
+            raise InconclusiveError(congestion_message)
         advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not hits_dependency)
         adjusted_stall_seconds = context.stall_monitor.usable_seconds(stats.stalled, stats.stall)
         if judgement.broken and any(
@@ -344,7 +346,7 @@ class ServedApplication:
 
     def _deploy(self) -> None:
         self.shut_down()
-        await_cluster(self._context)
+        ensure_cluster_ready(self._context)
         self._is_upgraded = False
         logger.info(f"{STEP_PREFIX}deploying the service")
         config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
@@ -355,13 +357,15 @@ class ServedApplication:
         gcs = watch_gcs(self._context, all_jobs=True)
         try:
             if not self._await_replicas(self._timeout, gcs):
-                is_late = self._progress.is_running and not self._status.has_failed and not self._status.messages
-                time_limit = f" within {self._timeout:g} s" if is_late else ""
-                raise (AssertionError if is_late else ApplicationError)(
+                is_still_starting = (
+                    self._progress.is_running and not self._status.has_failed and not self._status.messages
+                )
+                time_limit = f" within {self._timeout:g} s" if is_still_starting else ""
+                raise (AssertionError if is_still_starting else ApplicationError)(
                     f"the application {self._service.name} did not start{time_limit}, without any fault: "
                     + self._describe_status(RunConditions.NO_FAULT)
                 )
-            if problem := self._await_answers(self._endpoint()):
+            if problem := self._await_correct_responses(self._choose_endpoint()):
                 message = f"without any fault, {self._service.name} answered {problem}"
                 raise ApplicationError(
                     append_advice(message, "check the request in ask= and body=, and its answer in expect=")
@@ -373,7 +377,9 @@ class ServedApplication:
             name for name, nodes in self._count_replicas_by_node().items() if len(nodes) > 1
         }
 
-    def _await_answers(self, endpoint: Endpoint, seconds: float = FIRST_ANSWER_SECONDS, rounds: int = 1) -> str:
+    def _await_correct_responses(
+        self, endpoint: Endpoint, seconds: float = FIRST_RESPONSE_TIMEOUT_SECONDS, rounds: int = 1
+    ) -> str:
         """Wait until the service answers every request correctly ``rounds`` times in a row.
 
         Return an empty string on success, or a description of the wrong response on timeout.
@@ -402,8 +408,10 @@ class ServedApplication:
                 return True
             if not self._progress.is_running or status.has_failed or deadline.passed():
                 break
-            if gcs and (shortage := describe_persistent_shortage(gcs.events(), is_service=True)):
-                raise InconclusiveError(f"the application {self._service.name} does not fit this lab: {shortage}")
+            if gcs and (resource_shortage := describe_persistent_shortage(gcs.events(), is_service=True)):
+                raise InconclusiveError(
+                    f"the application {self._service.name} does not fit this lab: {resource_shortage}"
+                )
             self._driver.watch(scale_seconds(2 * POLL_SECONDS), len(self._progress.output))
         return False
 
@@ -418,7 +426,7 @@ class ServedApplication:
         events = parse_events(self._progress.output).events
         return ServeStatus(events[-1].details["status"] if events else {})
 
-    def _endpoint(self, targets: Sequence[str] = ()) -> Endpoint:
+    def _choose_endpoint(self, targets: Sequence[str] = ()) -> Endpoint:
         events = parse_events(self._progress.output).events
         return self._find_unaffected_proxy(targets), int(
             (events and events[-1].details.get("port")) or self._service.port
@@ -432,14 +440,18 @@ class ServedApplication:
             "\n".join([status, *reason.strip().splitlines()[-MAX_MESSAGE_LINES:]]), *advice_for(reason, conditions)
         )
 
-    def _max_replicas_on(self, nodes: Sequence[str]) -> Counter[str]:
-        """Return each deployment's highest number of replicas on a single node.
+    def _count_max_replicas_per_node(self, nodes: Sequence[str]) -> Counter[str]:
+        """Map each deployment to the largest number of its replicas that share one node.
 
-        Only deployments that run entirely on ``nodes`` are included.
+        A deployment is omitted if it has a replica outside ``nodes``.
         """
         replica_counts = self._count_replicas_by_node()
         return Counter(
-            {name: max(per_node.values()) for name, per_node in replica_counts.items() if per_node.keys() <= set(nodes)}
+            {
+                name: max(counts_by_node.values())
+                for name, counts_by_node in replica_counts.items()
+                if counts_by_node.keys() <= set(nodes)
+            }
         )
 
     def _find_unaffected_proxy(self, targets: Sequence[str]) -> str:

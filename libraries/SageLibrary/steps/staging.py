@@ -37,7 +37,7 @@ from SageLibrary.work.driver import Driver
 
 NODE_SCRIPTS_DIRECTORY = Path(SageLibrary.application.__file__).parent / "on_node"
 CUSTOM_SHARED_DIR_VARIABLE = "SAGE_LAB_SHARED_DIRECTORY"
-RECEIVE_SCRIPT = 'umask 077 && mkdir -p "$0" && base64 --decode >"$0/$1" && sync "$0/$1" "$0"'
+RECEIVE_FILE_SCRIPT = 'umask 077 && mkdir -p "$0" && base64 --decode >"$0/$1" && sync "$0/$1" "$0"'
 UNPACK_SCRIPT = '"$0" -S -c "$1" "$2" && sync -f "$2"'
 COPY_TIMEOUT_SECONDS = 120.0
 
@@ -61,7 +61,7 @@ def _cluster_environ(context: Context) -> dict[str, str]:
     return {**head_environ, "RAY_ADDRESS": gcs_address(context), **driver_environ(context)}
 
 
-def await_cluster(context: Context) -> None:
+def ensure_cluster_ready(context: Context) -> None:
     """Wait until the supervisor has repaired all nodes. If no supervisor is running, start the cluster."""
     if not context.is_supervised or not context.supervision.is_running():
         logger.info(f"{STEP_PREFIX}starting the cluster")
@@ -94,7 +94,7 @@ class StagedApplication:
         self._archive = f"{self._directory}/{archive.name}"
         log_omitted_files(archive)
         context.allow_disk_growth()
-        context.cleanups.add(self._remove)
+        context.cleanups.add(self._remove_from_nodes)
         self.has_shared_directory = self._make_shared_directory()
         if needs_shared_directory and not self.has_shared_directory:
             raise SkipExecution(
@@ -112,7 +112,7 @@ class StagedApplication:
             self.environment["PYTHONPATH"] = self.expand_variables(":".join(sources.python_path))
         install_requirements(context, sources.requirements)
         with ThreadPoolExecutor() as pool:
-            list(pool.map(partial(self._copy, archive), context.lab.nodes))
+            list(pool.map(partial(self._copy_to_node, archive), context.lab.nodes))
         for node in context.lab.nodes[1:]:  # in turn, as nodes may share a file system
             _run_copy_script(
                 node,
@@ -157,8 +157,9 @@ class StagedApplication:
     def launch(self, command: str, programs: Sequence[Path] = (), variables: Mapping[str, str] | None = None) -> Driver:
         """Start a shell command on the head, in a fresh copy of the application's working directory.
 
-        The shared directory is emptied first. ``programs`` are extra Python files that the command can run with
-        ``python -m``. ``variables`` are set for the command only, and not for its Ray tasks and actors.
+        The directory that all nodes share, $SHARED_DIR, is emptied first. ``programs`` are extra Python files that the
+        command can run with ``python -m``. ``variables`` are environment variables for the command itself; its Ray
+        tasks and actors do not inherit them.
         """
         context = self._context
         context.application_logs = logs = LogOffsets()
@@ -182,10 +183,12 @@ class StagedApplication:
             return False
         return not any(node.run(["test", "-w", self._shared_directory], user="sage").returncode for node in other_nodes)
 
-    def _copy(self, archive: Archive, node: Machine) -> None:
-        _run_copy_script(node, [RECEIVE_SCRIPT, self._directory, archive.name], base64.b64encode(archive.data).decode())
+    def _copy_to_node(self, archive: Archive, node: Machine) -> None:
+        _run_copy_script(
+            node, [RECEIVE_FILE_SCRIPT, self._directory, archive.name], base64.b64encode(archive.data).decode()
+        )
 
-    def _remove(self) -> None:
+    def _remove_from_nodes(self) -> None:
         for node in self._context.lab.nodes:
             with suppress(NodeStateError):
                 node.run(["rm", "-rf", "--", self._directory, self._shared_directory], user="sage")

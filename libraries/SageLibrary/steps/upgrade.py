@@ -26,9 +26,11 @@ class Upgrade:
 
     def __init__(self, context: Context, version: Service, running_application: StagedApplication) -> None:
         self._context, self._name = context, version.name
-        stage = StagedApplication(context, version.sources, needs_shared_directory=False)
+        staged_version = StagedApplication(context, version.sources, needs_shared_directory=False)
         # The running version's variables win, so that both versions have the same shared directory.
-        self._config = version.config_for(stage.uri, stage.environment | running_application.environment)
+        self._config = version.config_for(
+            staged_version.uri, staged_version.environment | running_application.environment
+        )
 
     def begin(self, driver: Driver) -> Event:
         """Start Serve's rolling update, and return an event that records when it began."""

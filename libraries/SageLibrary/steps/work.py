@@ -25,10 +25,10 @@ from SageLibrary.arguments.workload import Workload
 from SageLibrary.blame import blame_lab
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_executed_work
-from SageLibrary.steps.dependencies import make_traffic_detector, targeted_dependencies, unused_dependency_error
+from SageLibrary.steps.dependencies import make_traffic_detector, make_unused_dependency_error, targeted_dependencies
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
 from SageLibrary.steps.faults import inject_and_heal
-from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_state_of_all
+from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_nodes_in_state, await_all_reported_running, await_healthy
 from SageLibrary.steps.moments import TriggerWaiter
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 from SageLibrary.wheels import download_wheels
@@ -39,7 +39,7 @@ from SageLibrary.work.running import RunningWorkloads
 
 WARM_UP_SECONDS = 2.0
 """How long a workload runs before the fault, to measure its normal rate."""
-PLACEMENT_TIMEOUT_SECONDS = 10.0
+ACTIVITY_TIMEOUT_SECONDS = 10.0
 """How long to wait for the workload to run on a target node before a fault is injected there."""
 
 
@@ -62,7 +62,7 @@ class WorkloadRunner:
 
     def begin(self, workload: Workload) -> None:
         """Start a workload. Raises AssertionError if another workload is already running."""
-        self.start_request_source(lambda: self._start(workload))
+        self.start_request_source(lambda: self._launch_workload(workload))
 
     def start_request_source(self, start: Callable[[], RequestSource]) -> None:
         """Start a workload by calling ``start``. Raises AssertionError if another workload is already running."""
@@ -74,12 +74,12 @@ class WorkloadRunner:
         self._context.fault_observers.append(self._await_activity_on)
 
     def _await_activity_on(self, nodes: Sequence[str]) -> None:
-        """Wait until one of the given nodes has run a task or an actor, and record that node in the history.
+        """Wait until one of ``nodes`` has run a task or an actor, and record which one did.
 
-        This is called before a fault is injected, so that the fault does not hit only idle nodes.
+        Call this before injecting a fault, because a fault on idle nodes would test nothing.
         """
         context = self._context
-        deadline = Deadline(scale_seconds(PLACEMENT_TIMEOUT_SECONDS))
+        deadline = Deadline(scale_seconds(ACTIVITY_TIMEOUT_SECONDS))
 
         def targets_are_idle() -> bool:
             for name in nodes:
@@ -93,7 +93,7 @@ class WorkloadRunner:
         if {"head", *(server.node.name for server in context.dependencies.values())}.isdisjoint(nodes):
             wait_while(targets_are_idle, deadline, every=scale_seconds(POLL_SECONDS))
 
-    def _start(self, workload: Workload) -> RequestSource:
+    def _launch_workload(self, workload: Workload) -> RequestSource:
         context = self._context
         python, address, environ = driver_python(context), gcs_address(context), driver_environ(context)
         wheels = [wheel for program in workload.programs for wheel in self._fetch_wheels(program)]
@@ -103,12 +103,12 @@ class WorkloadRunner:
         """Add an event to the history of the running workload."""
         self._extra_events.append(event)
 
-    def abandon(self) -> None:
+    def stop_without_checking(self) -> None:
         """Stop the running workload, if any, without checking its results."""
         if self._request_source is not None:
-            self._stop()
+            self._stop_requests()
 
-    def _stop(self) -> list[Event]:
+    def _stop_requests(self) -> list[Event]:
         if self._request_source is None:
             raise AssertionError("no workload is running; call 'Start Workload' first")
         request_source, self._request_source = self._request_source, None
@@ -121,27 +121,29 @@ class WorkloadRunner:
         should: Sequence[Promise],
         inject_faults: Callable[[], None],
         await_recovery: Callable[[], None] = lambda: None,
-        after_requests: Callable[[], None] = lambda: None,
+        on_requests_finished: Callable[[], None] = lambda: None,
     ) -> Judgement:
-        """Run a workload while faults are injected, and return the result of checking its requests.
+        """Run a workload while faults are injected. Check its responses, and return the verdict.
 
         ``inject_faults`` is called after a warm-up, and the workload continues until the cluster has recovered.
-        ``after_requests`` is called once the last request has finished.
+        ``on_requests_finished`` is called once the last request has finished.
         """
         is_supervised = self._context.is_supervised
         if is_supervised:
             await_all_reported_running(self._context)
-        self.start_request_source(partial(self._start, workload) if isinstance(workload, Workload) else workload)
+        self.start_request_source(
+            partial(self._launch_workload, workload) if isinstance(workload, Workload) else workload
+        )
         try:
             time.sleep(scale_seconds(WARM_UP_SECONDS))
             self.record(Event(time.monotonic(), history.WARM_UP_ENDED_EVENT, "", {}))
             inject_faults()
             if is_supervised:
-                await_state_of_all(self._context, NodeState.RUNNING, HEALTH_TIMEOUT)
+                await_all_nodes_in_state(self._context, NodeState.RUNNING, HEALTH_TIMEOUT)
                 await_healthy(self._context)
             await_recovery()
-            self._extra_events += self._stop()
-            after_requests()
+            self._extra_events += self._stop_requests()
+            on_requests_finished()
         finally:
             judgement = self.end(should) if self._request_source else self._evaluate_history(should)
             if not is_supervised:
@@ -149,29 +151,29 @@ class WorkloadRunner:
         return judgement
 
     def disturb(self, row: Row, *cells: object, during_fault: Callable[[], object] = lambda: None) -> None:
-        """Inject the faults of a test row at the time that the row specifies.
+        """Wait until the time given in ``row``, and then inject and heal its faults.
 
-        A copy of the row is recorded so that the run can be reproduced. ``cells`` are extra arguments to insert into
-        that copy, after the fault duration.
+        A Robot test row that reproduces the run is recorded too. ``cells`` are extra arguments for that row, such as
+        the workload's name.
         """
         with self._trigger_waiter.during(row.during, row.when) as elapsed:
             target = row.target.resolved(self._context.lab.nodes)
             trigger = Moment.after(elapsed) if row.during or row.when != Moment() else row.when
             self.record(history.replay_event(time.monotonic(), replace(row, target=target, when=trigger).cells(*cells)))
             if row.faults != NO_FAULT:
-                self._await_use_of_dependencies(row)
+                self._await_dependency_traffic(row)
             records = inject_and_heal(self._context, row.faults, target, row.lasting, row.options, during_fault)
         self._extra_events += [history.fault_to_event(fault) for fault in records if fault.kind == ROLLING_RESTART]
 
-    def _await_use_of_dependencies(self, row: Row) -> None:
-        for _, target in row.faults.paired_with(row.target):
+    def _await_dependency_traffic(self, row: Row) -> None:
+        for _, target in row.faults.pair_with_targets(row.target):
             servers = targeted_dependencies(self._context, target)
             if servers and not poll(
                 make_traffic_detector(servers),
-                Deadline(scale_seconds(PLACEMENT_TIMEOUT_SECONDS)),
+                Deadline(scale_seconds(ACTIVITY_TIMEOUT_SECONDS)),
                 every=scale_seconds(POLL_SECONDS),
             ):
-                raise unused_dependency_error(servers[0])
+                raise make_unused_dependency_error(servers[0])
             self._extra_events += [
                 Event(time.monotonic(), history.NODE_ACTIVITY_EVENT, server.node.name, {}) for server in servers
             ]
@@ -192,9 +194,10 @@ class WorkloadRunner:
         return wheels
 
     def stop_and_check(self, promises: Sequence[Promise]) -> None:
-        """Stop the workload, and raise AssertionError unless it kept the promises.
+        """Stop the workload, and check its results against ``promises``, such as "lose nothing".
 
-        A missed time limit raises InfraError if the lab was starved of CPU while the workload ran.
+        Raises AssertionError if a check fails. Raises InfraError instead if a time limit was exceeded because the lab
+        was starved of CPU.
         """
         judgement = self.end(promises)
         try:
@@ -208,7 +211,7 @@ class WorkloadRunner:
 
         Raises AssertionError if no workload is running.
         """
-        self._extra_events += self._stop()
+        self._extra_events += self._stop_requests()
         return self._evaluate_history(should)
 
     def _evaluate_history(self, should: Sequence[Promise]) -> Judgement:
