@@ -53,11 +53,11 @@ def _parse_worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
     return declared_settings
 
 
-def _check_dependency(arguments: Mapping[str, Any]) -> None:
+def _check_dependency_arguments(arguments: Mapping[str, Any]) -> None:
     create_dependency(*(arguments[name] for name in ("name", "command", "port", "init")))
 
 
-def _require_text(arguments: Mapping[str, Any]) -> None:
+def _check_text_is_not_empty(arguments: Mapping[str, Any]) -> None:
     if not arguments["text"].strip():
         raise ValueError("the text is empty, and every log would contain it")
 
@@ -78,7 +78,7 @@ class ApplicationKeywords(Component):
         install_requirements(self.context, _parse_requirements({"requirements": requirements}))
 
     @keyword
-    @checked_by(_check_dependency)
+    @checked_by(_check_dependency_arguments)
     def start_dependency(
         self,
         name: str,
@@ -118,7 +118,7 @@ class ApplicationKeywords(Component):
         override_worker_settings(self.context, worker, settings)
 
     @keyword
-    @checked_by(_require_text)
+    @checked_by(_check_text_is_not_empty)
     def log_should_contain(self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_TIMEOUT) -> None:
         """Fails unless ``text`` appears in time in the job's output or a log of Ray, a task, an actor or a replica.
 
@@ -155,8 +155,8 @@ class ApplicationKeywords(Component):
         token = cluster.head.token() if cluster.config.get("cluster.auth_token_path") else ""
 
         def read_metric() -> float | str:
-            pages = (scrape(node, self.context.ray_directory(node.name), token) for node in nodes)
-            return sum_metric(metric, (sample for page in pages for sample in page))
+            samples_per_node = (scrape(node, self.context.ray_directory(node.name), token) for node in nodes)
+            return sum_metric(metric, (sample for node_samples in samples_per_node for sample in node_samples))
 
         def is_expected(observed_value: float | str) -> bool:
             return not isinstance(observed_value, str) and comparison.holds_for(observed_value)

@@ -79,10 +79,10 @@ class BackgroundKeywords(Component):
 
     @keyword
     def kill_the_operation(self) -> None:
-        """Kills the operation of the last `Begin Operation` with SIGKILL.
+        """Sends SIGKILL to the last operation started by `Begin Operation`.
 
-        Also leaves what a crash can leave: a partial journal line and a stale lock. Fails if no operation was begun.
-        The test is inconclusive if it had already ended.
+        To simulate a crash, it also leaves a stale lock and a partial line in the journal. Fails if no operation was
+        started. The test is inconclusive if the operation had already ended.
 
         | Kill The Operation |
         """

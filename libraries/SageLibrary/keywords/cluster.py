@@ -48,9 +48,10 @@ class ClusterKeywords(Component):
 
     @keyword(tags=[OPERATION_TAG])
     def ensure_the_cluster_is_stopped(self) -> None:
-        """Stops the cluster, as a precondition. Fails if the stop fails on any node.
+        """Stops the cluster, as a precondition. Fails if any node cannot be stopped.
 
-        Always uses the stop of ``sage-cluster``, so that another cluster manager's leftovers do not fail later tests.
+        Uses ``sage-cluster`` even if a command-based cluster manager is under test, because that manager's leftovers
+        could break later tests.
 
         | Ensure The Cluster Is Stopped |
         """

@@ -48,8 +48,9 @@ class CommandLineKeywords(Component):
     def command_should_affect_only_these_nodes(self, command: str, touched: str, *running: NodeName) -> None:
         """Runs a ``sage-cluster`` operation and checks which raylets it started, stopped or replaced.
 
-        Fails unless it succeeds, changes exactly the ``touched`` nodes and names them in its result, and leaves Ray on
-        exactly the ``running`` nodes. List nodes in the lab's order. With ``--rolling``, stopped nodes must be drained.
+        ``touched`` lists the nodes that must change and appear in the result. ``running`` lists the nodes that must run
+        Ray afterwards. Give both in the lab's node order. Fails if the operation fails or either list does not match.
+        With ``--rolling``, each node must be drained before it is stopped.
 
         | Command Should Affect Only These Nodes | worker restart worker-1 | worker-1 | head | worker-1 | worker-2 |
         """

@@ -41,7 +41,7 @@ from SageLibrary.steps.commands import check_command_result
 from SageLibrary.steps.members import configure_workers, configured_workers
 from SageLibrary.waiting import as_text, scale_seconds
 
-FILE_OWNER = 65534 if is_root() else -1
+TEST_FILE_OWNER_UID = 65534 if is_root() else -1
 """The user ID that owns the test files, used to check that rewriting a file as root preserves its owner.
 
 Only root can change a file's owner. For other users the value is -1, which leaves the owner unchanged.
@@ -50,7 +50,7 @@ FILE_MODE = 0o640
 """The permissions of the test files. They are unusual, so a rewrite that fails to preserve them is noticed."""
 NEW_FILE_MODE = 0o600
 PROMPT_TIMEOUT_SECONDS = 20.0
-FILE_MISSING_SECONDS = 0.5
+EDITOR_SAVE_SECONDS = 0.5
 
 
 class ConfigurationKeywords(Component):
@@ -120,7 +120,7 @@ class ConfigurationKeywords(Component):
         if not config.add_worker_ssh_host(str(worker), 22):
             raise AssertionError(f"{worker} was in the configuration already, should be new")
         backup = config.path.rename(f"{config.path}~")
-        time.sleep(FILE_MISSING_SECONDS)
+        time.sleep(EDITOR_SAVE_SECONDS)
         backup.rename(config.path)
 
     @keyword
@@ -278,28 +278,29 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def exit_status_with_custom_config_should_be(self, text: str, status: int, command: str, *parts: str) -> None:
-        """Like `Command Should Exit With`, but on a configuration file with this ``text``. Needs no lab.
+        """Like `Command Should Exit With`, but uses a configuration file that contains ``text``. Needs no lab.
 
-        Also fails if the file's mode changes, or if others can read a new file. An empty ``text`` means that there is
-        no file yet. If ``command`` contains ``FILE``, that stands for the file with the text, and the configuration is
-        new.
+        If ``text`` is empty, the configuration file does not exist yet. The same applies if ``command`` contains the
+        placeholder ``FILE``, which becomes the path of a separate file that contains ``text``.
+
+        Also fails if the command changes the configuration file's permissions, or creates one that others can read.
 
         | Exit Status With Custom Config Should Be | head: {host: a} | 0 | config get head.num_cpus | null |
         """
         path = self._create_config_file(text).path
-        is_new = not text or "FILE" in command
-        config = path.with_name(f"new-{path.name}") if is_new else path
+        creates_config_file = not text or "FILE" in command
+        config = path.with_name(f"new-{path.name}") if creates_config_file else path
         check_command_result(self.context, config, status, command.replace("FILE", str(path)), *parts)
         mode = config.stat().st_mode & 0o777
-        if mode != (expected_mode := NEW_FILE_MODE if is_new else FILE_MODE):
+        if mode != (expected_mode := NEW_FILE_MODE if creates_config_file else FILE_MODE):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {expected_mode:o}")
 
     @keyword
     def command_should_wait_while_cluster_is_busy(self, command: str, text: str = "") -> None:
-        """Fails unless the ``sage-cluster`` command with ``--wait`` waits while the cluster is busy. Needs no lab.
+        """Runs a ``sage-cluster`` command with ``--wait``. Fails unless it waits for the cluster's lock.
 
-        Checks this with an operation on this machine and with one on another machine that shares the configuration
-        directory. ``text`` is appended to the configuration file.
+        The lock is first held by this machine, and then by another machine that shares the configuration directory.
+        ``text`` is appended to the configuration file. Needs no lab.
 
         | Command Should Wait While Cluster Is Busy | head restart |
         """
@@ -329,19 +330,19 @@ class ConfigFileKeywords(Component):
         path = self._create_config_file(text).path
         StatePaths.beside(path).wanted.write_text("{")  # a truncated file must not block any command
         argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(path), *shlex.split(command)]
-        terminal, child_end = pty.openpty()
-        process = subprocess.Popen(argv, stdin=child_end, stdout=child_end, stderr=child_end, start_new_session=True)
-        os.close(child_end)
+        master_fd, slave_fd = pty.openpty()
+        process = subprocess.Popen(argv, stdin=slave_fd, stdout=slave_fd, stderr=slave_fd, start_new_session=True)
+        os.close(slave_fd)
         kill_timer = threading.Timer(PROMPT_TIMEOUT_SECONDS, process.kill)
         kill_timer.start()
         output = ""
         with suppress(OSError):  # the command has exited
             while any(part not in output for part in parts):
-                output += os.read(terminal, 4096).decode(errors="replace")
+                output += os.read(master_fd, 4096).decode(errors="replace")
         kill_timer.cancel()
         process.kill()
         process.wait()
-        os.close(terminal)
+        os.close(master_fd)
         if missing_parts := [part for part in parts if part not in output]:
             raise AssertionError(f"'{command}' showed '{output}' at a terminal, should ask '{as_text(missing_parts)}'")
 
@@ -446,7 +447,7 @@ class ConfigFileKeywords(Component):
         path = directory / f"{len(list(directory.glob('*.yaml'))) + 1:03d}.yaml"
         path.write_text(text, encoding="utf-8")
         path.chmod(FILE_MODE)
-        os.chown(path, FILE_OWNER, -1)
+        os.chown(path, TEST_FILE_OWNER_UID, -1)
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
         state = StatePaths.beside(path)
         Journal(path).record("earlier")
@@ -462,8 +463,8 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the file was {text!r}, should be {expected_text!r}")
         if (mode := path.stat().st_mode & 0o777) != FILE_MODE:
             raise AssertionError(f"the mode of the file was {mode:o}, should be {FILE_MODE:o} as before")
-        if (owner := path.stat().st_uid) != FILE_OWNER and FILE_OWNER >= 0:
-            raise AssertionError(f"the owner of the file was user {owner}, should be {FILE_OWNER} as before")
+        if (owner := path.stat().st_uid) != TEST_FILE_OWNER_UID and TEST_FILE_OWNER_UID >= 0:
+            raise AssertionError(f"the owner of the file was user {owner}, should be {TEST_FILE_OWNER_UID} as before")
 
 
 @contextmanager

@@ -103,8 +103,8 @@ class ConnectionKeywords(Component):
         | Connecting Should Fail | refused | head | port=2222 |
         """
         target = Target(host, port, user=user, key_path=key)  # these take precedence over the settings of all nodes
-        changes = {"known_hosts": known_hosts, "connect_timeout": scale_seconds(3), "host_keys": host_keys}
-        overrides = {name: value for name, value in changes.items() if value is not None}
+        ssh_options = {"known_hosts": known_hosts, "connect_timeout": scale_seconds(3), "host_keys": host_keys}
+        overrides = {name: value for name, value in ssh_options.items() if value is not None}
         with self._pool(overrides) as pool, _expect_ssh_error(f"logging in to {host}:{port}", problem, host):
             pool.run(target, ["true"], timeout=scale_seconds(10))
 
@@ -135,16 +135,16 @@ class ConnectionKeywords(Component):
 
         | Slow Command Should Time Out | worker-1 | 2 s |
         """
-        marker = f"3600.{time.monotonic_ns() % 1_000_000}"
+        unique_sleep_seconds = f"3600.{time.monotonic_ns() % 1_000_000}"
         seconds = deadline.total_seconds()
         start_time = time.monotonic()
         with self._pool({}) as pool, _expect_ssh_error("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node):
-            pool.run(Target(node), ["sh", "-c", f"{command} sleep {marker}"], timeout=seconds)
+            pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_seconds}"], timeout=seconds)
         elapsed = time.monotonic() - start_time
         if elapsed > seconds + scale_seconds(3):
             raise AssertionError(f"the deadline of {seconds:g} s took {elapsed:.1f} s")
         leftover_processes = self.context.lab.run(
-            node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {marker}' || true"]
+            node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {unique_sleep_seconds}' || true"]
         ).stdout
         if leftover_processes.strip():
             raise AssertionError(f"the process left on {node} was '{leftover_processes.strip()}', should be none")
@@ -214,17 +214,17 @@ class ConnectionKeywords(Component):
         | Login To A Busy Ssh Server Should Succeed | worker-1 | 2222 |
         """
         address = self.context.lab.node(node).cluster_address, port
-        wait_for_refusal = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
+        wait_for_refusal_script = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
             self._pool({}) as pool,
             socket.create_connection(address, scale_seconds(5)) as first_client,
             ThreadPoolExecutor() as executor,
         ):
             first_client.recv(1)  # from now on the server turns others away
-            rejection = executor.submit(self.shell_on, node, wait_for_refusal)
-            rejection.add_done_callback(lambda _: first_client.close())
+            refusal_future = executor.submit(self.shell_on, node, wait_for_refusal_script)
+            refusal_future.add_done_callback(lambda _: first_client.close())
             pool.run(Target(node, port), ["true"], timeout=scale_seconds(10))
-            rejection.result()
+            refusal_future.result()
 
     @keyword(tags=make_fault_tags("power cut"))
     def connection_should_survive_a_power_cycle(self, node: NodeName) -> None:
@@ -323,10 +323,11 @@ class ConnectionKeywords(Component):
 
     @keyword
     def login_should_use_the_ssh_config_and_agent(self, node: NodeName) -> None:
-        """Fails unless ``sage-cluster setup-ssh`` reaches the node using only a user's OpenSSH setup.
+        """Fails unless ``sage-cluster setup-ssh`` can log in using only ``~/.ssh/config`` and an SSH agent.
 
-        That setup is temporary: a ``~/.ssh/config`` with a user name, a jump host and hashed known hosts, and an SSH
-        agent that holds a passphrase-protected key behind more keys than a server allows to try.
+        Both are created for this check. The config sets a user name, a jump host and a hashed known hosts file. The
+        agent holds the correct key, which has a passphrase. It lists enough wrong keys first to exceed the server's
+        limit on login attempts.
 
         | Login Should Use The Ssh Config And Agent | worker-1 |
         """
@@ -378,9 +379,9 @@ class ConnectionKeywords(Component):
         self.context.cluster.config.set("ssh.key_path", str(path))
 
     @contextmanager
-    def _pool(self, changes: dict[str, Any]) -> Iterator[SshPool]:
+    def _pool(self, ssh_options: dict[str, Any]) -> Iterator[SshPool]:
         with TemporaryDirectory() as directory:
-            overrides = {"key_path": str(self._copy_key_with_untrusted_certificate(Path(directory))), **changes}
+            overrides = {"key_path": str(self._copy_key_with_untrusted_certificate(Path(directory))), **ssh_options}
             settings = self.context.cluster.config.load().ssh.model_copy(update=overrides)
             with SshPool(lambda: settings) as pool:
                 yield pool

@@ -51,11 +51,11 @@ class DeploymentKeywords(Component):
             return
         directory = self.context.results().absolute() / "wheels"
         logger.info(f"wheels: {', '.join(wheel.name for wheel in download_wheels(directory, *requirements))}")
-        cache = directory.parent / "deploy-cache"
+        cache_directory = directory.parent / "deploy-cache"
         for number in range(DUMMY_CACHE_ENTRY_COUNT):  # as after many deployments
-            (cache / f"built/{number}").mkdir(parents=True, exist_ok=True)
+            (cache_directory / f"built/{number}").mkdir(parents=True, exist_ok=True)
         self.context.cluster.config.set("deploy.wheels", str(directory))
-        self.context.cluster.config.set("deploy.cache", str(cache))
+        self.context.cluster.config.set("deploy.cache", str(cache_directory))
 
     @keyword
     def use_a_wheel_as_the_project(self, name: str) -> None:
@@ -67,10 +67,12 @@ class DeploymentKeywords(Component):
 
     @keyword
     def use_a_corrupted_wheel_as_the_project(self, name: str, path: str = "") -> None:
-        """Selects a copy of a wheel, with one corrupted byte, as the project to deploy.
+        """Makes a corrupted copy of a wheel, and selects it as the project to deploy.
 
-        With ``path``, appends a newline to that file instead: the archive is valid, but does not match its RECORD.
-        Fails unless `Fetch Wheels` fetched exactly one wheel of this name, or if the wheel has no such file.
+        By default, one byte of the archive is changed. If ``path`` names a file in the wheel, a newline is appended to
+        that file instead. The archive then stays valid, but no longer matches its RECORD.
+
+        Fails if ``path`` is not in the wheel. `Fetch Wheels` must have fetched exactly one wheel called ``name``.
 
         | Use A Corrupted Wheel As The Project | isage |
         """
@@ -97,18 +99,20 @@ class DeploymentKeywords(Component):
         | Use A Directory As The Project | greeting |
         """
         project = find_data_path("resources/projects", name).resolve()
-        copy = self._create_project_directory() / project.name
-        copy_parents = copy.resolve().parents  # do not copy the results directory, which may be inside the project
+        project_copy = self._create_project_directory() / project.name
+        destination_parents = (
+            project_copy.resolve().parents
+        )  # do not copy the results directory, which may be inside the project
 
         def select_ignored_entries(directory: str, names: list[str]) -> list[str]:
             return [
                 entry
                 for entry in names
-                if entry in {"__pycache__", ".git", ".venv"} or Path(directory, entry) in copy_parents
+                if entry in {"__pycache__", ".git", ".venv"} or Path(directory, entry) in destination_parents
             ]
 
-        shutil.copytree(project, copy, ignore=select_ignored_entries)
-        self._use(copy)
+        shutil.copytree(project, project_copy, ignore=select_ignored_entries)
+        self._use(project_copy)
 
     @keyword
     def write_project_file(self, path: str, text: str) -> None:
@@ -167,7 +171,8 @@ class DeploymentKeywords(Component):
     def deployment_should_have_sent(self, *paths: str) -> None:
         """Fails unless the last deployment sent exactly these files to each node on which it succeeded.
 
-        With ``paths``, it must have succeeded on at least one node. Without, it must have sent nothing.
+        If any files are listed, the deployment must have succeeded on at least one node. List no files to check that
+        nothing was sent.
 
         | Deployment Should Have Sent | site/greeting/words.py | site/greeting-1.0.dist-info/RECORD |
         """
@@ -287,9 +292,9 @@ class DeploymentKeywords(Component):
         return wheels[0]
 
     def _create_project_directory(self) -> Path:
-        projects = self.context.results().absolute() / "projects"
-        projects.mkdir(parents=True, exist_ok=True)
-        directory = projects / f"{len(list(projects.iterdir())) + 1:03}"
+        projects_directory = self.context.results().absolute() / "projects"
+        projects_directory.mkdir(parents=True, exist_ok=True)
+        directory = projects_directory / f"{len(list(projects_directory.iterdir())) + 1:03}"
         directory.mkdir()
         return directory
 

@@ -12,7 +12,7 @@ from sage_cluster import NodeState
 from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.health import await_state, await_state_of_all, query_status, state_of
+from SageLibrary.steps.health import await_all_nodes_in_state, await_state, query_node_state, query_status
 from SageLibrary.waiting import as_text, assert_value_stays, scale_seconds
 
 NO_WAIT = timedelta(seconds=0)
@@ -145,7 +145,7 @@ class ExpectationKeywords(Component):
 
         | Node State Should Remain | worker-1 | stopped | 10 s |
         """
-        assert_value_stays(f"the state of {node}", lambda: state_of(self.context, node), state.value, lasting)
+        assert_value_stays(f"the state of {node}", lambda: query_node_state(self.context, node), state.value, lasting)
 
     @keyword
     def every_node_should_be(self, state: NodeState, within: timedelta = NO_WAIT) -> None:
@@ -153,7 +153,7 @@ class ExpectationKeywords(Component):
 
         | Every Node Should Be | running | within=2 minutes |
         """
-        await_state_of_all(self.context, state, within)
+        await_all_nodes_in_state(self.context, state, within)
 
     @keyword
     def the_active_workers_should_be(self, *names: NodeName) -> None:

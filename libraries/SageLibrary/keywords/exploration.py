@@ -35,9 +35,9 @@ class ExplorationKeywords(Component):
     def work_should_survive_random_faults(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
         """Runs random combinations of workloads and faults for the time ``lasting``.
 
-        Fails at the first combination that fails `The Work Should`, and reports the smallest one that still fails as
-        steps for a suite. A failure that also occurs without faults is put down to an overloaded machine and ignored. A
-        rerun with the same ``seed`` and output directory continues after the combinations already tried.
+        Each run is checked as in `The Work Should`. At the first violation, the keyword fails and prints a minimal
+        reproduction as Robot steps. A violation that also occurs without faults is ignored, since it points to an
+        overloaded machine. To resume a search, rerun it with the same ``seed`` and output directory.
 
         | Work Should Survive Random Faults | 30 minutes | 4711 | lose nothing | fail as documented |
         """
@@ -45,13 +45,13 @@ class ExplorationKeywords(Component):
         rng = random.Random(seed_value)  # noqa: S311 - must be reproducible, not secret
         workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
         history_file = self.context.results() / HISTORY_FILE
-        earlier_runs = self._count_earlier_runs(seed_value)
+        earlier_run_count = self._count_earlier_runs(seed_value)
         deadline = time.monotonic() + lasting.total_seconds()
         schedule_number = 0
         while time.monotonic() < deadline:
             schedule = random_schedule(rng, workers)
             schedule_number += 1
-            if schedule_number <= earlier_runs:
+            if schedule_number <= earlier_run_count:
                 continue
             violations = self._run_schedule(schedule, should)
             baseline_violations = violations and self._run_without_faults(schedule, should)
@@ -94,20 +94,21 @@ class ExplorationKeywords(Component):
         )
 
     def _run_schedule(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
-        """Run a schedule's workloads under its faults, and describe which conditions in ``should`` were violated.
+        """Run the workloads and inject the faults that ``schedule`` lists. Return a description of any failed checks.
 
-        Return an empty string if all conditions held, or if the lab does not support one of the faults.
+        ``should`` holds the conditions to check. The result is empty if they all held, or if the lab does not support
+        one of the faults.
         """
         if any(kind_of(FaultKind(fault.kind)).supported(self.context.lab) for fault in schedule.faults):
             return ""
-        work = Workload.parse(", ".join(schedule.work))
+        workload = Workload.parse(", ".join(schedule.work))
         judgement = WorkloadRunner(self.context).run_under_faults(
-            work, should, lambda: self._inject_planned_faults(schedule.faults)
+            workload, should, lambda: self._inject_planned_faults(schedule.faults)
         )
         return judgement.report()
 
     def _run_without_faults(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
-        """Run a schedule's workloads without faults, and describe which conditions in ``should`` were violated.
+        """Rerun the workloads in ``schedule`` without faults. Return a description of any failed checks.
 
         The cluster is restarted first to clear the effects of earlier faults.
         """

@@ -21,7 +21,7 @@ from SageLibrary.steps.dependencies import restore_dependencies
 from SageLibrary.steps.faults import Options, announce_and_inject, hold_fault, inject_and_heal, inject_on_nodes
 from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_state
 from SageLibrary.steps.operations import ensure_running
-from SageLibrary.steps.processes import no_process_should_be_left
+from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import as_text, scale_seconds, wait_until
 
@@ -65,21 +65,23 @@ class FaultKeywords(Component):
     ) -> None:
         """Injects a fault, heals it after ``lasting``, and expects the supervisor to repair the cluster.
 
-        Fails unless the supervisor detects the fault within ``noticed`` of its start and makes a repair, and all nodes
-        run within ``repaired`` of its end. A repaired node must have a new raylet, unless only its dashboard was
-        repaired. Without a supervisor, only ``repaired`` is checked.
+        ``noticed`` is the time limit for detecting the fault. ``repaired`` is the time limit for all nodes to run again
+        after the fault ends. Fails if a limit is exceeded or nothing is repaired. A repaired node must have a new
+        raylet, unless only its dashboard was repaired. Without a supervisor, only ``repaired`` is checked.
 
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
         raylets_before = self.raylets()
-        decisions = self._run_fault(kind, target, lasting, noticed, repaired, options)
+        repair_decisions = self._inject_fault_and_await_recovery(kind, target, lasting, noticed, repaired, options)
         if not self.context.is_supervised:
             return
-        if not decisions:
+        if not repair_decisions:
             raise AssertionError(f"the repairs decided after '{kind.value}' were none, should be at least one")
         raylets_after = self.raylets()
         nodes_to_restart = {
-            node for node, _, action in (decision.partition(": ") for decision in decisions) if action != "dashboard"
+            node
+            for node, _, action in (decision.partition(": ") for decision in repair_decisions)
+            if action != "dashboard"
         }
         if unchanged_nodes := [
             node for node in sorted(nodes_to_restart) if raylets_after[node] == raylets_before[node]
@@ -101,14 +103,17 @@ class FaultKeywords(Component):
     ) -> None:
         """Injects a fault, heals it after ``lasting``, and expects the cluster to recover without a repair.
 
-        Fails unless the supervisor detects the fault within ``noticed`` of its start and repairs nothing, and all nodes
-        run within ``over`` of its end. Without a supervisor, all nodes must run in time with their old raylets.
+        ``noticed`` is the time limit for the supervisor to detect the fault. ``over`` is the time limit for all nodes
+        to run again after the fault ends. Fails if a limit is exceeded or anything is repaired. Without a supervisor,
+        all nodes must recover in time without restarting their raylets.
 
         | Fault Should Need No Repair | isolated | worker-1 | 3 s | noticed=5 s |
         """
-        decisions = self._run_fault(kind, target, lasting, noticed, over, options)
-        if decisions:
-            raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
+        repair_decisions = self._inject_fault_and_await_recovery(kind, target, lasting, noticed, over, options)
+        if repair_decisions:
+            raise AssertionError(
+                f"the repairs decided during '{kind.value}' were {as_text(repair_decisions)}, should be none"
+            )
 
     @keyword(tags=make_fault_tags())
     @checked_by(check_fault_arguments)
@@ -123,15 +128,20 @@ class FaultKeywords(Component):
     ) -> None:
         """Injects a fault, heals it after ``lasting``, and expects the supervisor to report it without a repair.
 
-        Fails unless an alarm about the target contains ``reason`` within ``noticed``, nothing is repaired, and all
-        nodes run afterwards. Skips the test if there is no supervisor.
+        The supervisor must raise an alarm about the target, with ``reason`` in its text. ``noticed`` is the time limit
+        for that alarm. Also fails if anything is repaired, or if a node is not running afterwards. Skips the test if
+        there is no supervisor.
 
         | Fault Should Be Reported | sshd down | one worker | 6 s | sshd does not listen | noticed=8 s |
         """
         self.context.skip_unless_supervised()
-        decisions = self._run_fault(kind, target, lasting, noticed, HEALTH_TIMEOUT, options, reason)
-        if decisions:
-            raise AssertionError(f"the repairs decided during '{kind.value}' were {as_text(decisions)}, should be none")
+        repair_decisions = self._inject_fault_and_await_recovery(
+            kind, target, lasting, noticed, HEALTH_TIMEOUT, options, reason
+        )
+        if repair_decisions:
+            raise AssertionError(
+                f"the repairs decided during '{kind.value}' were {as_text(repair_decisions)}, should be none"
+            )
 
     @keyword(tags=make_fault_tags())
     @checked_by(check_fault_arguments)
@@ -144,7 +154,7 @@ class FaultKeywords(Component):
         | Fault Should Do No Harm | lossy | all workers | 4 s | percent=10 |
         """
         if not self.context.is_supervised:
-            if restarted_nodes := self._run_fault_unsupervised(kind, target, lasting, SHORT_TIMEOUT, options):
+            if restarted_nodes := self._inject_fault_without_supervisor(kind, target, lasting, SHORT_TIMEOUT, options):
                 raise AssertionError(
                     f"the nodes restarted during '{kind.value}' were {as_text(restarted_nodes)}, should be none"
                 )
@@ -258,9 +268,9 @@ class FaultKeywords(Component):
         for node in nodes:
             self.run_on(node, ["sh", "-c", KILL_ALL], "sage", KILL_TIMEOUT_SECONDS)
         for node in nodes:  # a killed process takes a moment to exit
-            no_process_should_be_left(self.context.lab, node)
+            assert_no_cluster_processes(self.context.lab, node)
 
-    def _run_fault(
+    def _inject_fault_and_await_recovery(
         self,
         kind: FaultKind,
         target: Target,
@@ -275,7 +285,7 @@ class FaultKeywords(Component):
         Return the repairs that the supervisor decided on.
         """
         if not self.context.is_supervised:
-            return self._run_fault_unsupervised(kind, target, duration, recovery_timeout, options)
+            return self._inject_fault_without_supervisor(kind, target, duration, recovery_timeout, options)
         duration = timedelta(seconds=scale_seconds(duration))  # the managers' timeouts are scaled by the same factor
         await_all_reported_running(self.context)
         fault = announce_and_inject(self.context, kind, target, duration, options)
@@ -312,7 +322,7 @@ class FaultKeywords(Component):
                 f"the status showed no incident of {as_text(unreported_nodes)}, should show '{kind.value}'"
             )
 
-    def _run_fault_unsupervised(
+    def _inject_fault_without_supervisor(
         self, kind: FaultKind, target: Target, duration: timedelta, recovery_timeout: timedelta, options: Options
     ) -> list[str]:
         """Inject and remove a fault, then wait until all nodes are running. Return the nodes whose raylet changed."""
@@ -357,7 +367,7 @@ class FaultKeywords(Component):
     def _wait_for_first_alarm(
         self, fault: Fault, start_time: float, detection_timeout: timedelta, reason: str
     ) -> float:
-        def alarms() -> list[tuple[float, str, str]]:
+        def read_alarms() -> list[tuple[float, str, str]]:
             state_events = self.events("observed", since=start_time)
             alarm_events = [
                 event for event in state_events if event["node"] in fault.targets and event["state"] != "running"
@@ -373,7 +383,7 @@ class FaultKeywords(Component):
         timeout = detection_timeout + timedelta(seconds=1)
         expectation = f"at least one{f' with {reason!r}' if reason else ''}"
         seen_alarms = wait_until(
-            f"the alarms over '{fault.kind.value}'", alarms, has_expected_reason, timeout, expectation
+            f"the alarms over '{fault.kind.value}'", read_alarms, has_expected_reason, timeout, expectation
         )
         first_alarm_at = next(alarm_time for alarm_time, _, alarm_text in seen_alarms if reason in alarm_text)
         if first_alarm_at - start_time > limit:

@@ -86,7 +86,7 @@ class JobKeywords(Component):
         ):
             raise self._build_failure_error(script, driver.wait(0), START_TIMEOUT_SECONDS)
         self._drivers.append(driver)
-        with self.context.cleanups.for_suite():  # a later test may check the answer
+        with self.context.cleanups.suite_scope():  # a later test may check the answer
             self.context.cleanups.add(lambda: self._drivers.pop().wait(0))
 
     @keyword

@@ -21,19 +21,19 @@ from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import scale_seconds
 
 DEFAULT_WORKER_COUNT = 2
-BUSY_TIMEOUT = timedelta(minutes=1)
+LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
 """How long the teardown waits for a running operation."""
 
-_PYTHON_EXECUTABLES_LOOP = (
+_FOR_EACH_PYTHON_EXECUTABLE = (
     "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
 )
-DENY_PYTHON_SCRIPT = f"{_PYTHON_EXECUTABLES_LOOP}; chgrp sage $file; chmod g= $file; done"
+DISABLE_PYTHON_SCRIPT = f"{_FOR_EACH_PYTHON_EXECUTABLE}; chgrp sage $file; chmod g= $file; done"
 """A shell script that stops the cluster's user from running Python and Ray.
 
 Root keeps its access, because the lab runs Python as root to inject faults.
 """
 RESTORE_PYTHON_SCRIPT = (
-    f"{_PYTHON_EXECUTABLES_LOOP}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
+    f"{_FOR_EACH_PYTHON_EXECUTABLE}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 )
 
 
@@ -73,15 +73,16 @@ class LabKeywords(Component):
             topology = lab_choice.choose_topology(workers)
             lab, self.context.owns_lab = lab_choice.obtain_lab(topology)
             self.context.expected_nodes = [node.name for node in list_topology_nodes(topology)]
-            is_static = lab.provider == "static"
-            if is_static:
+            uses_existing_machines = lab.provider == "static"
+            if uses_existing_machines:
                 lab_choice.require_root(lab, owns_lab=self.context.owns_lab)
-            default_seed = NO_RANDOMIZATION_SEED if is_static else ""  # existing machines may not allow random ports
+            # Existing machines may not allow random ports.
+            default_seed = NO_RANDOMIZATION_SEED if uses_existing_machines else ""
             self.context.attach_lab(
                 lab,
                 str(BuiltIn().get_variable_value("${CONFIGURATION}", default_seed)),
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
-                None if is_static else topology.workers,
+                None if uses_existing_machines else topology.workers,
             )
         self.context.reset_configuration()
         lab = self.context.lab
@@ -89,11 +90,13 @@ class LabKeywords(Component):
 
     @keyword
     def leave_the_lab(self) -> None:
-        """Stops the cluster and takes the lab down, unless an outer suite uses it or this run did not build it.
+        """Stops the cluster and removes the lab.
 
-        Fails if the lab cannot be taken down; a failed stop is only a warning. With the environment variable
-        ``KEEP_LAB=1`` the lab stays up. With ``KEEP_LAB=on-fail`` it stays up after a failed test, with the cluster as
-        the last test left it but without its supervisor.
+        The lab stays up if an outer suite still uses it, if this run did not build it, or if the environment has
+        ``KEEP_LAB=1``. ``KEEP_LAB=on-fail`` keeps it only after a failed test. In that case the supervisor is stopped,
+        and the cluster is left as it is.
+
+        Fails if the lab cannot be removed. If the cluster cannot be stopped, only a warning is logged.
 
         | Leave The Lab |
         """
@@ -154,10 +157,10 @@ class LabKeywords(Component):
 
     @keyword
     def install_ray(self, ray: str, *nodes: NodeName) -> None:
-        """Makes the Ray release ``ray`` available as ``/opt/ray`` on the nodes, replacing the one there.
+        """Installs the given Ray release at ``/opt/ray`` on the nodes, replacing any release already there.
 
-        Running processes are not affected, and the cluster uses it only if its configuration names ``/opt/ray``. Fails
-        if the release cannot be downloaded. Skips the test if the lab does not support it.
+        Running processes are not affected. To use the release, point the cluster's configuration to ``/opt/ray``. Fails
+        if the download fails. Skips the test if the lab cannot install other releases.
 
         | Install Ray | 2.55.1 | worker-1 | worker-2 |
         """
@@ -168,10 +171,10 @@ class LabKeywords(Component):
 
     @keyword
     def the_nodes_have_no_python(self) -> None:
-        """Takes Python and Ray away from the cluster's user on every node, until the test or suite ends.
+        """Denies the cluster's user access to Python and Ray on every node, until the test or suite ends.
 
-        Stop the cluster first. It then starts only with ``cluster.python_version`` and ``cluster.ray_version``; the
-        environments that these install are removed at the end. Fails if a node's programs are read-only.
+        Stop the cluster first. To start it again, set ``cluster.python_version`` and ``cluster.ray_version``, so that
+        it installs its own Python and Ray. These are removed at the end. Fails if a node's programs are read-only.
 
         | The Nodes Have No Python |
         """
@@ -181,7 +184,7 @@ class LabKeywords(Component):
         self.context.allow_disk_growth()
         for node in self.context.lab.nodes:
             self.context.cleanups.add(partial(self.shell_on, node.name, RESTORE_PYTHON_SCRIPT))
-            self.shell_on(node.name, DENY_PYTHON_SCRIPT)
+            self.shell_on(node.name, DISABLE_PYTHON_SCRIPT)
 
     @keyword(tags=make_fault_tags("power cut", left_broken=True))
     def cut_the_power(self, node: NodeName) -> None:
@@ -210,7 +213,7 @@ class LabKeywords(Component):
         states = self.context.timeline.states()
         nodes = keep_lab.find_suspect_nodes(self.context.failures, [node.name for node in lab.nodes], states)
         try:
-            self.context.end_supervision()
+            self.context.stop_supervisor()
         finally:
             self.context.leave(keep_cluster_running=True)
             logger.warn(
@@ -222,7 +225,7 @@ class LabKeywords(Component):
         if not self.context.has_lab:
             return
         try:
-            result = self.context.cluster.stop_cluster(wait=scale_seconds(BUSY_TIMEOUT))
+            result = self.context.cluster.stop_cluster(wait=scale_seconds(LOCK_WAIT_TIMEOUT))
         except SageError as error:
             logger.warn(f"the cluster could not be stopped: {error}")
             return

@@ -15,7 +15,7 @@ from sage_lab.faults import cluster_processes
 from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
-from SageLibrary.steps.processes import no_process_should_be_left
+from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.waiting import as_text, assert_value_stays, wait_until
 
 DEFAULT_TIMEOUT = timedelta(seconds=30)
@@ -72,7 +72,7 @@ class NodeKeywords(Component):
         """
         require_nodes(nodes)
         for node in nodes:
-            no_process_should_be_left(self.context.lab, node)
+            assert_no_cluster_processes(self.context.lab, node)
             directory = shlex.quote(self.context.ray_directory(node))
             owner = f"uid:{self.shell_on(node, 'id -u sage').strip()}"
             leftovers = {

@@ -67,10 +67,10 @@ class ScalingKeywords(Component):
 
     @keyword
     def at_most_one_worker_should_be_down(self, *workers: str, within: timedelta) -> None:
-        """Watches a rolling restart from `Begin Operation` until it ends.
+        """Monitors a rolling restart that was started with `Begin Operation`, until it ends.
 
-        Fails if Ray or the journal shows two workers down at once, or if the operation outlasts ``within``. The test is
-        inconclusive unless each of the workers is seen down once.
+        Fails if two workers are down at once, according to Ray or the cluster's journal. Also fails if the restart
+        exceeds the time limit ``within``. The test is inconclusive if a listed worker is never seen to go down.
 
         | At Most One Worker Should Be Down | worker-1 | worker-2 | within=2 minutes |
         """

@@ -1,4 +1,4 @@
-"""A keyword that searches for a fault that the user's job or service does not survive."""
+"""A keyword that injects random faults to find one that breaks the user's job or service."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from SageLibrary.work.promise import Promise
 DEFAULT_FAULTS = Faults()
 
 
-def _check_search(arguments: Mapping[str, Any]) -> None:
+def _check_search_arguments(arguments: Mapping[str, Any]) -> None:
     if arguments["seed"] and not arguments["seed"].isdecimal():
         raise ValueError(f"the seed is '{arguments['seed']}'; write a whole number")
     if arguments["upgrade"]:
@@ -36,7 +36,7 @@ class SearchKeywords(Component):
     """Searching for faults in your application."""
 
     @keyword(tags=make_fault_tags())
-    @checked_by(_check_search)
+    @checked_by(_check_search_arguments)
     def application_should_survive_random_faults(
         self,
         lasting: timedelta,
@@ -47,11 +47,12 @@ class SearchKeywords(Component):
         check_during: str = "",
         upgrade: str = "",
     ) -> None:
-        """Tries random faults, targets and moments on the latest job or service for the time ``lasting``.
+        """Injects random faults into the most recent job or service for the time ``lasting``.
 
-        Fails at the first row that fails `Job Should Survive` or `Service Should Survive`, after shrinking and
-        replaying it. The message has that row, and the faults that were not tested. A pass covers only the sampled
-        rows. ``sage-test explore`` runs this keyword without a suite.
+        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or `Service Should
+        Survive`. The first failing run is minimised and replayed. The keyword then fails, showing a test row that
+        reproduces the failure and listing the untested faults. A pass covers only the cases that were tried.
+        ``sage-test explore`` runs this keyword without a suite.
 
         | Application Should Survive Random Faults | 10 minutes | lose no write | seed=1 |
         """
@@ -66,4 +67,6 @@ class SearchKeywords(Component):
             Faults(NO_FAULT), Target("every node"), timedelta(0), "", NO_DELAY, {}, check, check_during, upgrade
         )
         search = FaultSearch(self.context, application, template_row, promises)
-        self.add_to_message(f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}")
+        self.append_to_test_message(
+            f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}"
+        )

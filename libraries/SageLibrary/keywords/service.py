@@ -26,14 +26,14 @@ DEFAULT_REQUEST = HttpCall()
 START_TIMEOUT = timedelta(minutes=2)
 
 
-def _check_service(arguments: Mapping[str, Any]) -> None:
+def _check_service_arguments(arguments: Mapping[str, Any]) -> None:
     service = Service.of(
         **{name: arguments[name] for name in ("application", "working_dir", "requirements", "environment")}
     )
     RequestMix(arguments, service.sources.path)
 
 
-def _check_row(arguments: Mapping[str, Any]) -> None:
+def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
     check_fault_arguments(arguments)
     if arguments["upgrade"]:
         check_upgrade(arguments["upgrade"])
@@ -50,7 +50,7 @@ class ServiceKeywords(Component):
         self._services: list[ServedApplication] = []
 
     @keyword
-    @checked_by(_check_service)
+    @checked_by(_check_service_arguments)
     def serve_application(
         self,
         application: str,
@@ -74,14 +74,17 @@ class ServiceKeywords(Component):
     ) -> None:
         """Deploys a Ray Serve config, RayService manifest, import path or script, replacing the previous service.
 
-        Fails unless all replicas run within ``timeout`` and the request ``ask`` returns ``status`` with ``expect`` in
-        its body, or in the JSON ``field``. `Service Should Survive` sends this request ``rate`` times a second.
+        Fails unless all replicas run within ``timeout`` and a test request succeeds. ``ask`` is that request. Its
+        response must have the given ``status``, and ``expect`` in its body or in the JSON ``field``.
+        `Service Should Survive` sends this request ``rate`` times a second.
+
         ``ray[serve]`` and the config's ``pip`` packages are installed automatically. The service is deleted at the end
         of the test, or of the suite if the suite setup deployed it.
 
-        ``requests`` is a CSV file of several weighted requests. ``{{column}}`` inserts a value from the CSV file
-        ``data``, ``{{unique}}`` a new number for each request, and ``{{env.NAME}}`` a secret into ``headers``.
-        ``read_back`` marks a request as a write, and reads it after each row. See ``docs/real-services.md``.
+        ``requests`` is a CSV file of several weighted requests. In a request, ``{{column}}`` becomes a value from the
+        CSV file ``data``, and ``{{unique}}`` becomes a new number each time. In ``headers``, ``{{env.NAME}}`` becomes a
+        secret from the environment. If the request writes data, ``read_back`` is a second request that reads the data
+        after each recovery. See ``docs/real-services.md``.
 
         | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
         | Serve Application | orders/serve.yaml | requests=requests.csv |
@@ -107,7 +110,7 @@ class ServiceKeywords(Component):
         self.context.cleanups.add(self._services.pop)
 
     @keyword(tags=make_fault_tags())
-    @checked_by(_check_row)
+    @checked_by(_check_fault_and_upgrade_arguments)
     def service_should_survive(
         self,
         kind: Faults,
@@ -141,4 +144,4 @@ class ServiceKeywords(Component):
                 "there is no service; use 'Serve Application' first, in this test or the suite's setup"
             )
         row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade)
-        self.add_to_message(f"{row.faults}: {self._services[-1].survive(row, should)}")
+        self.append_to_test_message(f"{row.faults}: {self._services[-1].survive(row, should)}")

@@ -29,7 +29,7 @@ from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import wait_for_value
 
 RECOVERY_TIMEOUT = timedelta(minutes=5)
-HEALTHY_STATES = ("running", "running")
+HEALTHY_STATE_PAIR = ("running", "running")
 
 
 class SoakKeywords(Component):
@@ -39,9 +39,9 @@ class SoakKeywords(Component):
     def soak_test_should_find_no_leak(self, lasting: timedelta, seed: str = "") -> None:
         """Injects random faults into a running, supervised cluster for the time ``lasting``, and looks for leaks.
 
-        After each fault a long-lived cluster manager runs one operation. Fails if the cluster does not recover within
-        five minutes, or on an upward trend in the threads, file descriptors, connections or memory of the manager or
-        the supervisor, or in the processes or files on the nodes.
+        After each fault, a long-lived cluster manager runs one operation. Fails if the cluster does not recover within
+        five minutes, or if resource usage keeps growing. Threads, file descriptors, connections and memory are measured
+        for the manager and the supervisor. Processes and files are counted on the nodes.
 
         | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """
@@ -66,7 +66,7 @@ class SoakKeywords(Component):
                     if reason := kind_of(fault.kind).supported(self.context.lab):
                         rows.append((f"{elapsed:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
                         continue
-                    outcome = self._run_fault(fault, manager)
+                    outcome = self._inject_fault_and_run_operation(fault, manager)
                     samples.append((time.monotonic() - start_time, sample(self.context.lab, processes, log_dir)))
                     rows.append(
                         (f"{elapsed:.0f} s", str(fault), str(fault.after), outcome, f"{samples[-1][0] - elapsed:.1f} s")
@@ -82,7 +82,7 @@ class SoakKeywords(Component):
         if leaks := [f"{growth.name} rose by {growth.rise:.1f}" for growth in resource_trends if growth.exceeds_limit]:
             raise AssertionError(f"in {lasting} with {len(samples)} faults {'; '.join(leaks)}, should not grow")
 
-    def _run_fault(self, fault: RandomFault, manager: ManagerProcess) -> str:
+    def _inject_fault_and_run_operation(self, fault: RandomFault, manager: ManagerProcess) -> str:
         """Inject and remove a fault, run one cluster operation, and wait until all nodes are running.
 
         Return "succeeded" or "failed", according to the result of the operation.
@@ -103,15 +103,20 @@ class SoakKeywords(Component):
         return "succeeded" if outcome.success else "failed"
 
     def _find_unhealthy_nodes(self) -> dict[str, str]:
-        """Map the name of each unhealthy node to a description of its state.
+        """Map the name of each unhealthy node to its two reported states, such as "running, lost".
 
-        The description gives the state from the cluster status, then the state that the supervisor last saw. The
-        supervisor may lag behind.
+        The first state comes from the cluster status. The second comes from the supervisor, and may be out of date.
         """
         status = self.context.cluster.status_cluster()
-        states = {name: view["state"] for name, view in self.context.supervision.states().items()}
-        views = {node.name: (node.state.value, states.get(node.name)) for node in status.nodes}
-        return {name: f"{state}, {view}" for name, (state, view) in views.items() if (state, view) != HEALTHY_STATES}
+        supervisor_states = {
+            name: supervisor_view["state"] for name, supervisor_view in self.context.supervision.states().items()
+        }
+        state_pairs = {node.name: (node.state.value, supervisor_states.get(node.name)) for node in status.nodes}
+        return {
+            name: f"{state}, {supervisor_view}"
+            for name, (state, supervisor_view) in state_pairs.items()
+            if (state, supervisor_view) != HEALTHY_STATE_PAIR
+        }
 
     @staticmethod
     def _log_resource_trends(resource_trends: list[Growth], samples: list[tuple[float, dict[str, float]]]) -> None:

@@ -36,9 +36,10 @@ class StressKeywords(Component):
 
     @keyword
     def get_worker_capacity(self, wanted: int = 0) -> int:
-        """Returns how many workers fit in half of this machine's free memory, up to 60, or ``wanted`` if it is not 0.
+        """Returns the number of workers that fit in half of this machine's free memory, up to 60.
 
-        Without ``wanted``, fails with an infrastructure error if fewer than ten fit.
+        Fails with an infrastructure error if fewer than ten fit. If ``wanted`` is not 0, it is returned instead and the
+        memory is not checked.
 
         | ${count}= | Get Worker Capacity |
         """
@@ -64,23 +65,28 @@ class StressKeywords(Component):
 
         try:
             run_random_operations(
-                self._wrap_real_cluster(), self._build_stopped_cluster_model(), number, choose_seed(seed), report_step
+                self._create_cluster_adapter(),
+                self._build_stopped_cluster_model(),
+                number,
+                choose_seed(seed),
+                report_step,
             )
         finally:
             logger.info(render_table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
 
     @keyword
     def parallel_callers_should_keep_the_cluster_consistent(self, callers: int, rounds: int, seed: str = "") -> None:
-        """Lets ``callers`` threads and processes run random operations in parallel on a running cluster.
+        """Runs random operations on a running cluster from several threads and processes at once.
 
-        In odd rounds they do not wait for the lock: each must succeed or be told who holds it. In even rounds all wait
-        and must succeed. Fails otherwise, or if the cluster differs from a model of the expected state after a round.
+        ``callers`` is their total number. In odd rounds, callers do not wait for the cluster's lock: each must succeed
+        or get an error that names the lock's holder. In even rounds, all callers wait and must succeed. Also fails if
+        the cluster is not in the expected state after a round.
 
         | Parallel Callers Should Keep The Cluster Consistent | 8 | 4 | seed=4711 |
         """
         model = self._build_stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
-        real_cluster = self._wrap_real_cluster()
+        real_cluster = self._create_cluster_adapter()
         rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
         rows: list[Row] = []
         try:
@@ -102,10 +108,11 @@ class StressKeywords(Component):
 
     @keyword(tags=make_fault_tags("faults at random"))
     def two_controllers_should_keep_the_cluster_consistent(self, number: int, seed: str = "") -> None:
-        """Runs ``number`` random steps in which two controllers operate one cluster and are killed or cut off.
+        """Manages one cluster from two machines, the controllers, for ``number`` random steps.
 
-        Both also add and remove workers and jobs. Fails if a stop or such a change is undone, or two heads stay up.
-        Needs a stopped cluster and five workers, two of which act as the controllers.
+        A step may run an operation, add or remove a worker or job, or kill or disconnect a controller. Fails if a stop,
+        an addition or a removal is later undone, or if two heads stay up. Needs a stopped cluster and five workers, two
+        of which act as the controllers.
 
         | Two Controllers Should Keep The Cluster Consistent | 20 |
         """
@@ -139,7 +146,7 @@ class StressKeywords(Component):
                 logger.info(f"the journal of {controller.node}:\n{controller.journal()}")
                 controller.remove()
 
-    def _wrap_real_cluster(self) -> RealCluster:
+    def _create_cluster_adapter(self) -> RealCluster:
         lab, cluster = self.context.lab, self.context.cluster
         return RealCluster(
             lab, cluster, lambda: alive_nodes(lab, cluster.config, scale_seconds(NODE_LIST_TIMEOUT_SECONDS))

@@ -128,9 +128,10 @@ class SupervisorKeywords(Component):
     def supervisor_should_log_event(
         self, node: NodeName, event: str, text: str = "", within: timedelta = DETECTION_TIMEOUT
     ) -> None:
-        """Fails unless the journal has this event for the node since `Start Counting Repairs`, or gets it in time.
+        """Waits until the supervisor has logged this event for the node. Fails after ``within``.
 
-        The event's error or reason must contain ``text``. Skips the test if there is no supervisor.
+        Only events since `Start Counting Repairs` count. The event's error or reason must contain ``text``. Skips the
+        test if there is no supervisor.
 
         | Supervisor Should Log Event | worker-1 | repair failed | host key | within=30 s |
         """

@@ -75,11 +75,13 @@ class WorkKeywords(Component):
 
     @keyword
     def the_work_should(self, *should: Promise) -> None:
-        """Stops the workload of `Start Workload` and checks its requests against the promises in ``should``.
+        """Stops the workload of `Start Workload` and checks it against promises such as ``lose nothing``.
 
-        Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails on a wrong answer, a
-        forbidden second execution, two live copies of one actor, or a node running more than its CPUs allow. The test
-        is inconclusive if no request was answered, a promise applies to no request, or a fault missed the work.
+        Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails if an answer is wrong, a
+        request runs twice when it must not, an actor has two live copies, or a node runs more work than its CPUs allow.
+
+        The test is inconclusive if no request was answered, a promise applies to no request, or a fault did not hit the
+        workload.
 
         | The Work Should | lose nothing | stall at most 10 s |
         """
@@ -91,4 +93,4 @@ class WorkKeywords(Component):
 
         | Stop Workload |
         """
-        self._work.abandon()
+        self._work.stop_without_checking()
