@@ -40,8 +40,11 @@ def judged(error: Exception) -> Exception:
     return error
 
 
-def is_missed_deadline(error: Exception) -> bool:
-    """Return whether an error reports a timeout and has no other known cause."""
+def is_timeout_error(error: Exception) -> bool:
+    """Return whether an error's message describes a timeout.
+
+    Errors that are already classified, such as InfraError or ApplicationError, never count as timeouts.
+    """
     has_another_cause = isinstance(error, WrongResultError | ApplicationError | InconclusiveError | InfraError)
     return not has_another_cause and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
 
@@ -51,7 +54,7 @@ def blame_cpu_shortage(error: Exception, lost: float, seconds: float) -> Excepti
 
     ``seconds`` is the elapsed time, and ``lost`` is the part of that time in which the lab got no CPU.
     """
-    if not is_missed_deadline(error) or lost < max(MIN_STARVED_SECONDS, MIN_STARVED_FRACTION * seconds):
+    if not is_timeout_error(error) or lost < max(MIN_STARVED_SECONDS, MIN_STARVED_FRACTION * seconds):
         return error
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
@@ -61,9 +64,9 @@ def blame_cpu_shortage(error: Exception, lost: float, seconds: float) -> Excepti
 
 
 def blame_lab(error: Exception, context: Context, since: float) -> Exception:
-    """Convert an error to InfraError if the lab's removal or CPU starvation explains it.
+    """Return an InfraError if ``error`` occurred because the lab was removed or starved of CPU.
 
-    Starvation is measured from ``since``, a monotonic time. Other errors are returned unchanged.
+    Otherwise, return ``error`` unchanged. CPU starvation is measured from ``since``, a monotonic time.
     """
     if not isinstance(error, InfraError | SkipExecution | ExecutionStatus) and not is_complete(context.lab.name):
         return InfraError(

@@ -30,7 +30,7 @@ class Cleanups:
         self._scopes[-1].append(cleanup)
 
     @contextmanager
-    def for_suite(self) -> Iterator[None]:
+    def suite_scope(self) -> Iterator[None]:
         """Defer the cleanups that are registered inside the ``with`` block until the outermost suite ends."""
         inner_scopes, self._scopes = self._scopes[2:], self._scopes[:2]
         try:

@@ -63,7 +63,7 @@ class FormerKeywords(Component):
     lambda _, kwargs: rename_deprecated_kwargs(kwargs, sights="observations", beliefs="supervisor_view")
 )
 class Recording(recording.Recording):
-    """A recording that keeps the field names and field order of the first release."""
+    """A backward-compatible `Recording`, with the field names and field order of this library's first release."""
 
     def __init__(self, begin: float, end: float, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - its fields
         field_order = ("observations", "supervisor_view", "marks", "operations", "faults", "journal", "unreadable")
@@ -86,17 +86,17 @@ def collect(
     journal: Path | None = None,
     faults: Path | None = None,
 ) -> Recording:
-    """Call `sage_results.recording.recording.collect` with the first release's arguments and return type."""
+    """Build a `Recording`. This is a backward-compatible wrapper for `sage_results.recording.recording.collect`."""
     return _to_legacy_recording(recording.collect(begin, end, sights, marks, journal, faults))
 
 
 def draw(recording: recording.Recording, title: str = "States of the nodes over time", ident: str = "t") -> str:  # noqa: ARG001 - today's picture has no ids
-    """Call `sage_results.report.lanes.draw` with the first release's arguments."""
+    """Draw a chart of node states. This is a backward-compatible wrapper for `sage_results.report.lanes.draw`."""
     return lanes.draw(recording, title)
 
 
 class Timeline:
-    """An adapter that gives `SageLibrary.observers.timeline.Timeline` the methods that it had in the first release."""
+    """A backward-compatible wrapper for `SageLibrary.observers.timeline.Timeline`."""
 
     def __init__(self) -> None:
         self.current = timeline.Timeline()
@@ -135,7 +135,7 @@ class Timeline:
 
 
 class Recorder:
-    """An adapter that lets `SageLibrary.listeners.recorder.Recorder` be called as in the first release."""
+    """A backward-compatible wrapper for `SageLibrary.listeners.recorder.Recorder`."""
 
     def __init__(self, source: Timeline) -> None:
         self._current = recorder.Recorder(source.current)

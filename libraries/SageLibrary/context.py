@@ -135,10 +135,11 @@ class Context:
         ray_environment: str = "",
         workers: int | None = None,
     ) -> None:
-        """Attach this lab and enter its network. ``configuration`` is the seed for `randomize_config`.
+        """Start using a lab: enter its network namespace, and create the cluster manager.
 
-        ``ray_environment`` is an environment variable, ``NAME=value``, that is set for Ray on all nodes. ``workers``
-        limits the size of the cluster: any further workers of the lab are removed from the configuration.
+        ``configuration`` is the seed for randomizing the cluster's settings. ``ray_environment`` is a ``NAME=value``
+        variable to set for Ray on all nodes. If ``workers`` is given, at most that many workers are kept in the
+        cluster's configuration.
         """
         start_host_network_thread()
         lab.enter()
@@ -202,9 +203,9 @@ class Context:
         self._saved_config = self.lab.config_path.read_bytes()
 
     def configure_for_suite(self, settings: Mapping[str, object]) -> None:
-        """Change configuration keys so that the new values persist after `restore_configuration`.
+        """Change configuration settings in a way that `restore_configuration` does not undo.
 
-        Both the configuration file and its saved copy are updated. A value of None removes the key.
+        A value of None removes the setting.
         """
         with TemporaryDirectory() as directory:
             saved_path = Path(directory, "config.yaml")
@@ -222,11 +223,11 @@ class Context:
         self.lab.config_path.write_bytes(self._saved_config)
 
     def reset_configuration(self) -> None:
-        """Reset the configuration file and its saved copy to their initial content."""
+        """Undo all configuration changes since the lab was attached, even those saved by `save_configuration`."""
         self._saved_config = self._initial_config
         self.restore_configuration()
 
-    def end_supervision(self) -> None:
+    def stop_supervisor(self) -> None:
         """Stop the supervisor, if there is one, so that no more nodes are repaired."""
         if hasattr(self.cluster, "supervision"):
             self.supervision.end()

@@ -64,7 +64,7 @@ from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import log_warnings
 from SageLibrary.work.promise import Promise
 
-INSTANT_FAILURE_SECONDS = 0.2
+MAX_RESULT_CHECK_SECONDS = 0.2
 """A keyword that fails faster than this is assumed to have only checked the previous operation's result."""
 
 
@@ -165,7 +165,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.row_failed(start_time)
-            classified_error = _translate_error(self._blame_lab(judged(error), start_time))
+            classified_error = _translate_error(self._reclassify_if_lab_failed(judged(error), start_time))
             if classified_error is error:
                 raise
             raise classified_error from error
@@ -177,15 +177,16 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         """Validate a keyword's converted arguments without running the keyword. Raises ValueError if any is invalid."""
         check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs)
 
-    def _blame_lab(self, error: Exception, keyword_start_time: float) -> Exception:
-        """Convert a keyword's error to InfraError if the lab's removal or CPU starvation explains it.
+    def _reclassify_if_lab_failed(self, error: Exception, keyword_start_time: float) -> Exception:
+        """Return an InfraError if a keyword failed because the lab was removed or starved of CPU.
 
-        If the keyword only checked the result of a cluster operation, starvation during that operation counts too.
+        Otherwise, return ``error`` unchanged. Starvation is measured from the start of the keyword. If the keyword only
+        checked an earlier operation's result, it is measured from the start of that operation.
         """
         if not self.context.has_lab:
             return error
         now = time.monotonic()
-        is_result_check = self.context.last_result is not None and now - keyword_start_time < INSTANT_FAILURE_SECONDS
+        is_result_check = self.context.last_result is not None and now - keyword_start_time < MAX_RESULT_CHECK_SECONDS
         period_start = self._operation_start_time if is_result_check else keyword_start_time
         return blame_lab(error, self.context, period_start)
 

@@ -34,7 +34,7 @@ NODE_TIMEOUTS = {
 They must be scaled because tests make faults last longer on slow nodes. Serve's router also avoids a replica that
 misses its deadline, and the repeated probes slow that replica down further.
 """
-NODE_PERIODS = {
+RAY_POLL_INTERVALS = {
     "RAY_raylet_report_resources_period_milliseconds": 100,
     "RAY_raylet_check_gc_period_milliseconds": 100,
     "RAY_object_manager_timer_freq_ms": 100,
@@ -72,15 +72,15 @@ def scale_timeouts(config_path: Path, slowdown: float) -> None:
     for key in TIMEOUT_KEYS:
         config.set(key, round(float(config.get(key)) * slowdown, 1))
     for section, defaults in (
-        ("head", HEAD_TIMEOUTS | NODE_TIMEOUTS | NODE_PERIODS),
-        ("worker", NODE_TIMEOUTS | NODE_PERIODS),
+        ("head", HEAD_TIMEOUTS | NODE_TIMEOUTS | RAY_POLL_INTERVALS),
+        ("worker", NODE_TIMEOUTS | RAY_POLL_INTERVALS),
     ):
-        environ = {name: _format_scaled(value, slowdown) for name, value in defaults.items()}
+        environ = {name: _scale_ray_setting(value, slowdown) for name, value in defaults.items()}
         # Below this number of log files, Ray ignores LOG_NAME_UPDATE_INTERVAL_S and scans ten times a second.
         config.set(f"{section}.env", environ | {"RAY_LOG_MONITOR_MANY_FILES_THRESHOLD": "0"})
 
 
-def _format_scaled(default: float, slowdown: float) -> str:
+def _scale_ray_setting(default: float, slowdown: float) -> str:
     """Return the scaled value of a Ray setting. Integer settings stay integers, because Ray rejects fractions."""
     return str(round(default * slowdown, None if isinstance(default, int) else 3))
 

@@ -20,7 +20,7 @@ _RAY_INTERNAL_PROCESS_NAMES = """
 INTERNAL_TITLE_PATTERN = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_RAY_INTERNAL_PROCESS_NAMES.split())})\b"
 """Matches the titles of processes that run no application code."""
 _REPLICA_TITLE_PATTERN = re.compile(r"ServeReplica:.*?:([^:.]+)")
-_FIND_USED_WORKER_SCRIPT = """
+_DETECT_FINISHED_TASKS_SCRIPT = """
 for process in $(ps -eo pid=,args= | grep -E '^ *[0-9]+ ray::IDLE' | awk '{print $1}'); do
     grep -qsE '^:(task|actor)_name:' "$0"/session_latest/logs/worker-*-"$process".out && exit
 done
@@ -57,11 +57,11 @@ def find_application_processes(node: Machine) -> dict[str, str]:
 def has_executed_work(node: Machine, ray_directory: str) -> bool:
     """Return whether a node is running a task or actor, or has run one for a job that is still active.
 
-    Earlier work is found in the logs of idle worker processes. These processes exit when their job ends.
+    Finished tasks are detected from the logs of idle Ray worker processes, which stay alive until their job ends.
     """
     return (
         bool(list_tasks_and_actors(node))
-        or not node.run(["sh", "-c", _FIND_USED_WORKER_SCRIPT, ray_directory]).returncode
+        or not node.run(["sh", "-c", _DETECT_FINISHED_TASKS_SCRIPT, ray_directory]).returncode
     )
 
 

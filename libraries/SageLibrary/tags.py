@@ -19,7 +19,11 @@ _FAULT_TAG_PREFIX = "fault: "
 
 
 def make_fault_tags(fault: str = "", *, left_broken: bool = False) -> list[str]:
-    """Return the tags for a keyword that injects a fault. Omit ``fault`` if the keyword takes it as an argument."""
+    """Return the Robot tags that mark a keyword as injecting a fault.
+
+    Pass the fault's name if the keyword always injects the same one. Set ``left_broken`` if the fault is still in
+    effect when the keyword returns.
+    """
     return [
         INJECTS_FAULT_TAG,
         *([LEFT_BROKEN_TAG] if left_broken else []),

@@ -15,7 +15,7 @@ from sage_results.recording.verdict import InfraError
 
 Result = TypeVar("Result")
 DOWNLOAD_TIMEOUT_SECONDS = 300
-MARKER_FILE = "fetched.txt"
+DOWNLOAD_MARKER_FILE = "fetched.txt"
 _host_thread = ThreadPoolExecutor(max_workers=1)
 
 
@@ -31,7 +31,8 @@ def start_host_network_thread() -> None:
 def run_in_host_network(function: Callable[[], Result]) -> Result:
     """Call ``function`` in the host's network namespace, where the package index is reachable.
 
-    Calls cannot be nested. Do not wrap the cluster manager's packaging tools, because they already run this way.
+    Calls cannot be nested. The cluster manager's packaging tools already switch to that namespace, so call them
+    directly.
     """
     return _host_thread.submit(call_on_host, function).result()
 
@@ -42,7 +43,7 @@ def download_wheels(directory: Path, *pip_arguments: str) -> list[Path]:
     The wheels are cached in ``directory``. The list is empty if no requirement applies to this Python version. Raises
     InfraError if the download fails.
     """
-    marker = directory / MARKER_FILE
+    marker = directory / DOWNLOAD_MARKER_FILE
     if not marker.is_file() or marker.read_text(encoding="utf-8").split("\n") != list(pip_arguments):
         marker.unlink(missing_ok=True)  # whatever fails below, the next call fetches again
         for old_wheel in directory.glob("*.whl"):
