@@ -100,9 +100,8 @@ class DeploymentKeywords(Component):
         """
         project = find_data_path("resources/projects", name).resolve()
         project_copy = self._create_project_directory() / project.name
-        destination_parents = (
-            project_copy.resolve().parents
-        )  # do not copy the results directory, which may be inside the project
+        # Do not copy the results directory, which may be inside the project.
+        destination_parents = project_copy.resolve().parents
 
         def select_ignored_entries(directory: str, names: list[str]) -> list[str]:
             return [
