@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     Spec = TypeVar("Spec", bound=Mapping[str, Any])
     Answer = TypeVar("Answer")
 
-SILENCE_SECONDS = 20.0
+RECEIVE_TIMEOUT_SECONDS = 20.0
 HEARTBEAT_INTERVAL_SECONDS = 2.0
 CHUNK_BYTES = 1 << 16
 END_OF_INPUT = b"\x04"
@@ -33,7 +33,7 @@ class Channel:
     """A message connection to the controller over standard input and output.
 
     Each outgoing line starts with the prefix ``frame``. The controller counts as disconnected if it sends nothing for
-    SILENCE_SECONDS.
+    RECEIVE_TIMEOUT_SECONDS.
     """
 
     def __init__(self, frame: str) -> None:
@@ -41,7 +41,7 @@ class Channel:
         self._buffer = bytearray()
         self._write_lock = threading.Lock()
 
-    def receive(self, seconds: float | None = SILENCE_SECONDS) -> ControllerDeployMessage:
+    def receive(self, seconds: float | None = RECEIVE_TIMEOUT_SECONDS) -> ControllerDeployMessage:
         """Read the next message, waiting without a limit if ``seconds`` is None.
 
         Raises DeployError if the controller has disconnected, or has been silent for ``seconds``.
@@ -53,13 +53,13 @@ class Channel:
         message: ControllerDeployMessage = json.loads(self._consume(newline_index + 1).lstrip(END_OF_INPUT).decode())
         return message
 
-    def chunks(self, length: int) -> Iterator[bytes]:
+    def read_chunks(self, length: int) -> Iterator[bytes]:
         """Read the next ``length`` bytes from the controller, and yield them in chunks.
 
         Raises DeployError if the controller disconnects or stops sending.
         """
         while length:
-            chunk = self._consume(length) or _read(min(length, CHUNK_BYTES), SILENCE_SECONDS)
+            chunk = self._consume(length) or _read(min(length, CHUNK_BYTES), RECEIVE_TIMEOUT_SECONDS)
             length -= len(chunk)
             yield chunk
 
@@ -75,7 +75,7 @@ class Channel:
                 line = line[os.write(1, line) :]
 
     @contextmanager
-    def heartbeats(self) -> Iterator[None]:
+    def background_heartbeats(self) -> Iterator[None]:
         stop_event = threading.Event()
 
         def send_heartbeats() -> None:
@@ -115,7 +115,7 @@ def with_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec],
     def run_with_channel(spec: Spec) -> Answer:
         channel = Channel(spec["message_frame"])
         try:
-            with channel.heartbeats():
+            with channel.background_heartbeats():
                 first_message = (
                     channel.receive()
                 )  # a controller that timed out has left, and may have begun another session

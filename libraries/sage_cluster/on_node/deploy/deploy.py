@@ -62,10 +62,10 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
 def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     """Switch back to the previous release, after checking that it can still be imported.
 
-    Returns the names of the new and the old current release. Raises DeployError.
+    Returns the names of the restored release and the replaced one. Raises DeployError.
 
-    The node waits for the controller's confirmation before it switches. Otherwise it could roll back after the
-    controller has disconnected, and a retry would then roll back a second time.
+    The node asks the controller for confirmation just before switching. Otherwise a disconnected controller could miss
+    a successful rollback, retry it, and end up two releases back.
     """
     store = Store(spec["sage_home"])
     environment = _get_test_environment(spec, store)
@@ -111,7 +111,7 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
     previous_release = store.current()
     saved_signatures = Signatures.read(store.root / CURRENT_LINK_NAME)
     if previous_release and saved_signatures.key == key and saved_signatures.match(store.releases / previous_release):
-        return _finish_unchanged(spec, store, channel, previous_release)
+        return _finish_without_changes(spec, store, channel, previous_release)
     manifest = _request_manifest(channel)
     blob_signatures, missing_blobs = _check_blobs(store, manifest, saved_signatures)
     if (
@@ -124,7 +124,7 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
         )
     ):
         Signatures(key, file_signatures, blob_signatures).write(store.releases / previous_release)
-        return _finish_unchanged(spec, store, channel, previous_release)
+        return _finish_without_changes(spec, store, channel, previous_release)
     store.check_space(sum(missing_blobs.values()))
     directory = store.next_release_path(manifest["name"])
     try:
@@ -136,11 +136,11 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
         file_signatures = install.create_release_files(store, directory, manifest, environment.python, blob_signatures)
         Signatures(key, file_signatures, blob_signatures).write(directory)
         # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
-        is_resent = previous_release.partition("-")[2] == manifest["name"] and store.get_target_nodes(
+        is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_target_nodes(
             previous_release
         ) == {spec["name"]}
         (directory / PREDECESSOR_FILE).write_text(
-            (is_resent and store.before(previous_release)) or previous_release, encoding="utf-8"
+            (is_redeployment and store.before(previous_release)) or previous_release, encoding="utf-8"
         )
         (directory / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
         install.check_imports(directory, manifest, environment, spec["timeout"])
@@ -173,7 +173,7 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
 
 def _request_manifest(channel: Channel) -> Manifest:
     channel.send({"needs_manifest": True})
-    manifest: Manifest = json.loads(b"".join(channel.chunks(channel.receive()["length"])))
+    manifest: Manifest = json.loads(b"".join(channel.read_chunks(channel.receive()["length"])))
     return manifest
 
 
@@ -186,11 +186,11 @@ def _check_blobs(
     holds the sizes of the missing or damaged files.
     """
     sizes = {digest: size for _, digest, size, _ in manifest["files"]}
-    intact_blobs = store.intact_blobs(sizes, saved_signatures.blobs)
+    intact_blobs = store.find_intact_blobs(sizes, saved_signatures.blobs)
     return intact_blobs, {digest: size for digest, size in sizes.items() if digest not in intact_blobs}
 
 
-def _finish_unchanged(spec: NodeSpec, store: Store, channel: Channel, release: str) -> DeployResponse:
+def _finish_without_changes(spec: NodeSpec, store: Store, channel: Channel, release: str) -> DeployResponse:
     channel.send({"lacking": []})
     return {"release": release, "previous": release, "unchanged": True, **_finish_switch(spec, store, release)}
 
@@ -210,7 +210,7 @@ def _receive_blob(store: Store, channel: Channel, digest: str) -> None:
     partial_path = f"{store.blobs}/.{digest}"
     try:
         with open(partial_path, "wb", buffering=CHUNK_BYTES) as file:
-            for chunk in channel.chunks(header["length"]):
+            for chunk in channel.read_chunks(header["length"]):
                 data = decompressor.decompress(chunk) if decompressor else chunk
                 hasher.update(data)
                 file.write(data)

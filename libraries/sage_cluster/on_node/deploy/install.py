@@ -126,9 +126,10 @@ def verify_release(
 
 
 def _generate_scripts(store: Store, directory: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
-    """Generate the scripts whose shebang line must name ``python``, and return their content by path.
+    """Generate a release's scripts, and return a dict that maps their paths to their contents.
 
-    These are the executable files that start with ``#!python``, and the project's console scripts.
+    The scripts are the project's console scripts and any executable files that start with ``#!python``. Each gets a
+    shebang line that points to the interpreter ``python``.
     """
     scripts = {}
     for path, digest, _, is_executable in manifest["files"]:

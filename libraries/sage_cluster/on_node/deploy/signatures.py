@@ -1,7 +1,7 @@
-"""Records the inode, size and modification time of verified files, so that they need not be hashed again.
+"""Caches the stat signatures of verified files, so that unchanged files need not be hashed again.
 
-These three values are a file's stat signature. Only the signatures of the current release are trusted, because its
-files were flushed to disk before it became current.
+A stat signature is a file's inode, size and modification time. The cache is trusted only for the current release,
+because only its files are known to have been flushed to disk.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""This node's deployment store: blobs by digest, the releases built from them, and the current release.
+"""Stores the files uploaded to this node ("blobs") and the releases that are built from them.
 
-<sage_home>/deploy/blobs/<sha256>              each file's bytes, once
-<sage_home>/deploy/releases/<number>-<name>/   site/, bin/, config.yaml, before, node, signatures.json,
-                                               and manifest.json, written last
-<sage_home>/deploy/current -> releases/...     switched by one rename
+The layout of ``<sage_home>/deploy`` is:
+
+- ``blobs/<sha256>``: one copy of each uploaded file.
+- ``releases/<number>-<name>/``: a release. It contains ``site/``, ``bin/``, ``config.yaml``, and the metadata files
+  ``before``, ``node``, ``signatures.json`` and ``manifest.json``. The manifest is written last.
+- ``current``: a symlink to the current release, which is replaced atomically.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME, DEPLOY_DIR_NAME
 from sage_cluster.on_node.deploy.signatures import signature
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.processes import all_processes, get_variable, read_strings
+from sage_cluster.on_node.processes import all_processes, get_variable, read_proc_strings
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.waiting import wait_until
 
@@ -104,8 +106,8 @@ class Store:
     def before(self, release: str) -> str:
         """Return the name of the release that was current before ``release``, or "" if there is none.
 
-        If that release has been deleted, the newest release older than ``release`` is returned. This is only a
-        fallback, because the user may have rolled that one back.
+        The name is recorded at deployment, because the next older release may be one that the user rolled back. The
+        next older release is used only if the recorded one has been deleted.
         """
         installed_releases = self.list_installed_releases()
         with suppress(FileNotFoundError):
@@ -118,9 +120,9 @@ class Store:
         """Return the name of the release to roll back from.
 
         This is normally the current release. A retry with the same ``operation_id`` gets the same name as the first
-        attempt, so that it does not roll back twice. The name is saved in a symlink, which needs no more disk space
-        than the rollback itself.
+        attempt, so that it does not roll back twice.
         """
+        # The name is saved in a symlink, which needs no more disk space than the rollback itself.
         marker_link, current_release = self.root / ".rollback", self.current()
         with suppress(OSError):
             recorded_id, _, original_release = os.readlink(marker_link).partition(" ")
@@ -149,10 +151,10 @@ class Store:
 
     def next_release_path(self, name: str) -> Path:
         """Return the directory path for the next release. The directory is not created."""
-        numbers = [int(path.name.split("-")[0]) for path in self._list_release_directories()]
-        return self.releases / f"{max(numbers, default=0) + 1:04d}-{name}"
+        release_numbers = [int(path.name.split("-")[0]) for path in self._list_release_directories()]
+        return self.releases / f"{max(release_numbers, default=0) + 1:04d}-{name}"
 
-    def intact_blobs(self, digests: Iterable[str], trusted_signatures: Mapping[str, str]) -> dict[str, str]:
+    def find_intact_blobs(self, digests: Iterable[str], trusted_signatures: Mapping[str, str]) -> dict[str, str]:
         """Find out which of ``digests`` have an undamaged file in the store.
 
         Returns the stat signature of each such file, keyed by digest. A file whose signature matches its entry in
@@ -233,14 +235,14 @@ class Store:
         return releases
 
     def is_outdated(self, release: str, temp_dir: str) -> bool:
-        """Return whether Ray is running in ``temp_dir`` without ``release`` on its PYTHONPATH.
+        """Return whether the Ray running in ``temp_dir`` must be restarted to use ``release``.
 
-        Only the raylet and the GCS are checked. Ray's Python processes overwrite their environment in /proc when they
-        set their process titles.
+        That is the case if the release is missing from the PYTHONPATH of the raylet or the GCS. Ray's Python processes
+        cannot be checked, because setting a process title overwrites the environment shown in /proc.
         """
-        site = str(self.releases.resolve() / release / "site")
+        site_dir = str(self.releases.resolve() / release / "site")
         environs = [process.environ for process in session_processes(temp_dir) if process.role in {"raylet", "gcs"}]
-        return any(site not in get_variable(environ, "PYTHONPATH").split(":") for environ in environs)
+        return any(site_dir not in get_variable(environ, "PYTHONPATH").split(":") for environ in environs)
 
 
 def _try_lock(file: int) -> bool:
@@ -252,7 +254,7 @@ def _try_lock(file: int) -> bool:
 
 
 def list_process_python_paths() -> list[str]:
-    return [get_variable(read_strings(process.pid, "environ"), "PYTHONPATH") for process in all_processes()]
+    return [get_variable(read_proc_strings(process.pid, "environ"), "PYTHONPATH") for process in all_processes()]
 
 
 def file_digest(path: str) -> str:
