@@ -1,9 +1,11 @@
-"""Keeps a raylet on a slow or busy node from aborting because its agents start late.
+"""Keeps a raylet from aborting when its agent processes start slowly, as they do on a busy node.
 
-Since Ray 2.54, a raylet waits for its agents to write a port file for each agent port that is not in its arguments. It
-gives up after 15 s, and no setting changes that limit. Three of the four ports can be passed through `ray start`. The
-fourth is never passed on to the raylet, so this module writes its port file early. The agent replaces that file once it
-listens.
+The agents use four ports. Since Ray 2.54, the raylet reads each port number from a file that an agent writes, unless
+the number is on the raylet's command line. It aborts if a file is still missing after 15 s, and this timeout is not
+configurable.
+
+This module passes three of the ports to `ray start`, which forwards them to the raylet. The fourth is never forwarded,
+so this module writes that port's file in advance. The agent replaces the file once it is listening.
 """
 
 from __future__ import annotations
@@ -45,18 +47,19 @@ DASHBOARD_AGENT_PORT_FILE, RUNTIME_ENV_AGENT_PORT_FILE = "dashboard_agent_listen
 
 
 def is_affected(ray_version: str) -> bool:
-    """Return whether this Ray version needs the workaround for agents that write their port files late.
+    """Return whether this Ray version's raylet aborts when its agent processes start too slowly.
 
-    Only versions on which the workaround was tested count as affected.
+    Returns False for newer versions on which this module's workaround has not been tested.
     """
     return FIRST_AFFECTED_VERSION <= parse_major_minor(ray_version) <= LAST_AFFECTED_VERSION
 
 
 def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], stopping_pids: Collection[int] = ()) -> list[str]:
-    """Return the `ray start` arguments with an explicit free port added for each unset agent port option.
+    """Return the `ray start` arguments, extended with port numbers for Ray's agent processes.
 
-    A node gets the same ports at each start, as long as they are free. If too few ports are free, the arguments are
-    returned unchanged. Ports held by the processes in ``stopping_pids`` count as free.
+    Ports that are already set are kept. A node gets the same ports at each start, as long as they are free. If too few
+    ports are free, the arguments are returned unchanged. Ports held by the processes in ``stopping_pids`` count as
+    free.
     """
     options = (AGENT_PORT_OPTION, *OTHER_AGENT_PORT_OPTIONS)
     unset_options = [
@@ -66,14 +69,14 @@ def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], stopping_pids: Co
     if len(ports) < len(unset_options):
         return list(arguments)
     other_arguments = [
-        text
-        for text, previous_text in zip(arguments, ["", *arguments])
-        if {text.partition("=")[0], previous_text}.isdisjoint(unset_options)
+        argument
+        for argument, previous_argument in zip(arguments, ["", *arguments])
+        if {argument.partition("=")[0], previous_argument}.isdisjoint(unset_options)
     ]
     return [*other_arguments, *(f"{option}={port}" for option, port in zip(unset_options, ports))]
 
 
-def announce_listen_port(temp_dir: str, raylet: Process, arguments: Sequence[str]) -> None:
+def write_agent_port_file(temp_dir: str, raylet: Process, arguments: Sequence[str]) -> None:
     """Write the dashboard agent's port number to the file that the raylet waits for at startup.
 
     Does nothing if the agent has already written that file.

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 ALWAYS_VALID_ARGUMENTS = frozenset({"--no-monitor", "--include-log-monitor=false", "--disable-usage-stats"})
 DEFAULT_OBJECT_STORE_FRACTION = 0.3
 ANSI_COLOUR_PATTERN = re.compile(r"\x1b\[[0-9;]*m")
-REFUSAL_MARKER = "sage-cluster-refused:"
+ERROR_LINE_PREFIX = "sage-cluster-refused:"
 VALIDATION_PROGRAM = f"""
 import gc, os, sys
 gc.disable()
@@ -65,7 +65,7 @@ cli_logger._error = lambda text, *values, **_: messages.append(text.format(*valu
 try:
     start.main(sys.argv[1:], standalone_mode=False)
 except (click.ClickException, ValueError, AssertionError) as error:
-    print("{REFUSAL_MARKER}", *messages or [getattr(error, "format_message", error.__str__)()])
+    print("{ERROR_LINE_PREFIX}", *messages or [getattr(error, "format_message", error.__str__)()])
 """
 """A Python program that runs `ray start` but exits just before Ray would create the node.
 
@@ -96,16 +96,20 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
     with suppress(OSError, subprocess.TimeoutExpired):
         result = run(argv, {**environment.environ, **AUTH_DISABLED_ENVIRON}, spec["answer_timeout"], cwd=None)
         reason = " ".join(
-            ANSI_COLOUR_PATTERN.sub("", result.stdout.partition(REFUSAL_MARKER)[2]).split()
+            ANSI_COLOUR_PATTERN.sub("", result.stdout.partition(ERROR_LINE_PREFIX)[2]).split()
         ) or _describe_unknown_config_key(spec, environment)
         if reason:
             raise StartError(f"'ray start' would refuse this node's ray_args or resources; correct them: {reason}")
 
 
 def _has_only_safe_arguments(spec: StartSpec) -> bool:
-    safe_store_bytes = min(DEFAULT_OBJECT_STORE_FRACTION * cgroups.memory()[1], disk_space(SHARED_MEMORY_DIR)[1])
-    has_resources = spec["num_gpus"] or spec["resources"] or (spec["object_store_memory"] or 0) > safe_store_bytes
-    return ALWAYS_VALID_ARGUMENTS.issuperset(spec["ray_args"]) and not has_resources
+    max_safe_object_store_bytes = min(
+        DEFAULT_OBJECT_STORE_FRACTION * cgroups.memory()[1], disk_space(SHARED_MEMORY_DIR)[1]
+    )
+    resources_need_check = (
+        spec["num_gpus"] or spec["resources"] or (spec["object_store_memory"] or 0) > max_safe_object_store_bytes
+    )
+    return ALWAYS_VALID_ARGUMENTS.issuperset(spec["ray_args"]) and not resources_need_check
 
 
 def _describe_unknown_config_key(spec: StartSpec, environment: RayEnvironment) -> str:

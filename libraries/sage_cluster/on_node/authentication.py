@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 TOKEN_FILE_NAME = "sage_cluster_auth_token"  # noqa: S105
 AUTH_MODE_VARIABLE = "RAY_AUTH_MODE"
 AUTH_DISABLED_ENVIRON = {AUTH_MODE_VARIABLE: "disabled"}
-CONFIG_KEY = "cluster.auth_token_path"
+AUTH_SETTING = "cluster.auth_token_path"
 DRY_RUN_PLACEHOLDER = "none yet"
 """The placeholder that a dry run sends if the token file is missing. A real start would fetch or create a token."""
 FIRST_VERSION_WITH_DEFAULT_AUTH = (2, 61)
@@ -69,12 +69,12 @@ def check_environment(environment: RayEnvironment, environ: Mapping[str, str], t
 
     if token and (unsupported_reason := why_option_unsupported(environment, AUTH_MODE_VARIABLE)):
         raise TokenError(
-            f"{CONFIG_KEY} needs Ray's token authentication, which {unsupported_reason}; install Ray 2.52 or newer"
+            f"{AUTH_SETTING} needs Ray's token authentication, which {unsupported_reason}; install Ray 2.52 or newer"
         )
     if not token and environ.get(AUTH_MODE_VARIABLE, "").lower() == "token":
         raise TokenError(
             f"{AUTH_MODE_VARIABLE} is 'token' in this node's environment, but the configuration names no token, "
-            f"which all nodes have to share; set {CONFIG_KEY}"
+            f"which all nodes have to share; set {AUTH_SETTING}"
         )
 
 
@@ -85,7 +85,7 @@ def check_raylet_token(temp_dir: str, environ: Sequence[str], token: str) -> Non
     """
     if (f"{AUTH_MODE_VARIABLE}=token" in environ) is not bool(token) or token != stored_token(temp_dir):
         raise TokenError(
-            f"Ray runs here with another authentication than configured ({CONFIG_KEY}); "
+            f"Ray runs here with another authentication than configured ({AUTH_SETTING}); "
             "remove this controller's token file, so that the next command fetches the head's; or restart the cluster"
         )
 
@@ -123,13 +123,13 @@ def ray_environ(temp_dir: str) -> dict[str, str]:
     """
     if not stored_token(temp_dir):
         return dict(AUTH_DISABLED_ENVIRON)
-    return {**token_environ(temp_dir), "RAY_AUTH_TOKEN_PATH": state_files.find(temp_dir, TOKEN_FILE_NAME)}
+    return {**build_token_environ(temp_dir), "RAY_AUTH_TOKEN_PATH": state_files.find(temp_dir, TOKEN_FILE_NAME)}
 
 
 def driver_advice(temp_dir: str, ray_version: str) -> str:
-    """Return a hint that names the authentication variables which `ray.init()` needs on this node.
+    """Return a hint about the authentication variables to set before calling `ray.init()` on this node.
 
-    Returns "" if no variables are needed. Without a token, an unknown Ray version is assumed to need none.
+    Returns "" if none are needed. That is also assumed if the node has no token and its Ray version is unknown.
     """
     import shlex
 
@@ -154,6 +154,6 @@ def client_environ(spec: NodeSpec) -> Variables:
     return {"variables": ray_environ(spec["temp_dir"])}
 
 
-def token_environ(temp_dir: str) -> dict[str, str]:
+def build_token_environ(temp_dir: str) -> dict[str, str]:
     """Return the environment variables that make Ray authenticate with the token file in ``temp_dir``."""
     return {AUTH_MODE_VARIABLE: "token", "RAY_AUTH_TOKEN": "", "RAY_AUTH_TOKEN_PATH": f"{temp_dir}/{TOKEN_FILE_NAME}"}

@@ -43,10 +43,10 @@ def oom_kills() -> int:
 
     Inside a container, the count covers that container. Otherwise it covers the whole machine.
     """
-    is_v1_host = os.path.exists(f"{CGROUP_ROOT}/memory/release_agent")  # A v1 root counter omits child cgroups.
+    is_cgroup_v1_host = os.path.exists(f"{CGROUP_ROOT}/memory/release_agent")  # A v1 root counter omits child cgroups.
     for path in (
         f"{CGROUP_ROOT}/memory.events",
-        "" if is_v1_host else f"{CGROUP_ROOT}/memory/memory.oom_control",
+        "" if is_cgroup_v1_host else f"{CGROUP_ROOT}/memory/memory.oom_control",
         "/proc/vmstat",
     ):
         if "oom_kill" in (fields := _read_fields(path)):

@@ -92,7 +92,7 @@ def sync(directory: str) -> None:
         os.close(descriptor)
 
 
-def names_with_prefix(spec: NodeSpec, prefix: str) -> list[str]:
+def list_names_with_prefix(spec: NodeSpec, prefix: str) -> list[str]:
     """List the file names in the cluster data directory that start with ``prefix``. The prefix is stripped."""
     try:
         names = os.listdir(directory_of(spec))

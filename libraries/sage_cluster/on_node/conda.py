@@ -29,17 +29,17 @@ def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
     EnvironmentNotFoundError.
     """
     searched_paths: dict[Path, None] = {}
-    roots: list[Path] = []
-    for roots, candidates in _iter_search_stages(name, {**os.environ, **environ}):
+    install_dirs: list[Path] = []
+    for install_dirs, candidates in _iter_search_stages(name, {**os.environ, **environ}):
         for candidate in candidates:
             searched_paths[candidate] = None
             if (candidate / "bin").is_dir():
                 env_dir = candidate.absolute()
                 # An unrelated conda must not activate a micromamba environment.
-                other_roots = () if env_dir.parent.parent in roots else roots
-                scripts = (root / CONDA_SCRIPT for root in (env_dir, env_dir.parent.parent, *other_roots))
+                fallback_install_dirs = () if env_dir.parent.parent in install_dirs else install_dirs
+                scripts = (root / CONDA_SCRIPT for root in (env_dir, env_dir.parent.parent, *fallback_install_dirs))
                 return env_dir, next((script for script in scripts if script.is_file()), None)
-    available_names = sorted({env_path.name for root in roots for env_path in (root / "envs").glob("*")})
+    available_names = sorted({env_path.name for root in install_dirs for env_path in (root / "envs").glob("*")})
     hint = (
         f"there are: {', '.join(available_names)}"
         if available_names
@@ -72,9 +72,9 @@ def _iter_search_stages(name: str, environ: Mapping[str, str]) -> Iterator[tuple
 
 def _list_install_roots(environ: Mapping[str, str]) -> list[Path]:
     """Return the directories in which conda, mamba or micromamba may be installed."""
-    active_roots = [Path(conda).resolve().parent.parent] if (conda := _find_conda_executable(environ)) else []
+    active_install_dirs = [Path(conda).resolve().parent.parent] if (conda := _find_conda_executable(environ)) else []
     prefixes = (environ.get("MAMBA_ROOT_PREFIX"), *CONDA_PREFIXES)
-    return [*active_roots, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
+    return [*active_install_dirs, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
 
 
 def _list_candidate_paths(name: str, environ: Mapping[str, str]) -> list[Path]:

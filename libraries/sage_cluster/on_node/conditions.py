@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.cgroups import oom_kills
 from sage_cluster.on_node.log_limits import large_log_warnings
 from sage_cluster.on_node.ray_arguments import get_option_value
-from sage_cluster.on_node.sessions import is_owned_by_user, write_private
+from sage_cluster.on_node.sessions import create_private_file, is_owned_by_user
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
@@ -25,7 +25,7 @@ MIN_FREE_FRACTION = 0.05
 """Fraction of free disk space below which Ray refuses to spill objects."""
 
 
-def has_lost_files(raylet: Process) -> bool:
+def has_missing_session_files(raylet: Process) -> bool:
     """Return whether one of the raylet's sockets or its log directory has been deleted.
 
     No new task or driver can start in that case. Returns False for a raylet that is still starting and has not bound
@@ -80,7 +80,7 @@ def record_oom_kills(temp_dir: str, count: int) -> None:
     A file is used so that the count is still available after the raylet has been killed.
     """
     with suppress(OSError):
-        write_private(f"{temp_dir}/{OOM_KILL_COUNT_FILE}", str(count))
+        create_private_file(f"{temp_dir}/{OOM_KILL_COUNT_FILE}", str(count))
 
 
 def oom_warnings(temp_dir: str) -> list[str]:

@@ -33,8 +33,8 @@ def write_address_file(address: str) -> list[str]:
     if stored_address == address:
         return []
     host, _, port = stored_address.rpartition(":")
-    is_this_gcs = address.endswith(f":{port}") and is_local(host.strip("[]"))  # as after a change of bind_host
-    if not is_this_gcs and _is_listening(stored_address):
+    points_to_local_gcs = address.endswith(f":{port}") and is_local(host.strip("[]"))  # as after a change of bind_host
+    if not points_to_local_gcs and _is_listening(stored_address):
         return [f"{advice}: without it, it joins the other cluster at {stored_address}"]
     try:
         if not path.parent.exists():

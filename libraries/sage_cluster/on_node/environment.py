@@ -149,9 +149,9 @@ def python_of_script(program: str, path: str | None) -> str:
 def _get_network_variables(spec: NodeSpec) -> dict[str, str]:
     if not (spec["setup_commands"] or spec.get("expand_env") or "health_check" in spec):
         return {}  # Nothing needs these variables before Ray starts, and they may cost a DNS query.
-    from sage_cluster.on_node.interfaces import network_variables, ray_address
+    from sage_cluster.on_node.interfaces import build_network_variables, find_ray_address
 
-    return network_variables(ray_address(spec))
+    return build_network_variables(find_ray_address(spec))
 
 
 def _find_conda_environment(ray_command: str, name: str, environ: Mapping[str, str], path: str) -> RayEnvironment:

@@ -1,4 +1,4 @@
-"""Detects a Ray that is still running in the temp_dir that the first sage-cluster-lab release used by default."""
+"""Detects whether Ray is still running in the old default ``temp_dir`` from sage-cluster-lab's first release."""
 
 from __future__ import annotations
 

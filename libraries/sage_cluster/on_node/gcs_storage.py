@@ -1,6 +1,6 @@
-"""Stores the GCS's tables in RocksDB, so that a GCS that replaces a crashed one still knows the nodes.
+"""Stores the GCS's tables in RocksDB, so that the GCS still knows its nodes after a crash and restart.
 
-Ray stores the session's name with the tables, so a head that finds the tables continues the old session.
+The tables include the name of the Ray session, so the restarted head continues the same session.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
-"""Supports Ray before 2.55, whose workers ignore ``--temp-dir`` and use the head's session path.
+"""Works around Ray versions before 2.55, which ignore ``--temp-dir`` on workers.
 
-A symlink to that session directory is put in the worker's ``temp_dir``, so that the logs can be found even after a
-crash. Nodes on one machine share the directory. `sage_cluster.on_node.session_files` removes it when the last of them
-stops.
+These versions create a worker's session directory at the same path as the head's. This module puts a symlink to it in
+the worker's ``temp_dir``, so that the logs can be found even after a crash.
+
+Nodes on the same machine share that session directory. `sage_cluster.on_node.session_files` removes it when the last of
+them stops.
 """
 
 from __future__ import annotations
@@ -43,11 +45,11 @@ def get_inherited_temp_dir(spec: StartSpec, environment: RayEnvironment) -> str:
 
 
 def check(directory: str) -> None:
-    """Raise StartError if this user cannot create or use the head's ``temp_dir`` path on this worker.
+    """Raise StartError if this user cannot create or use ``directory`` on this worker. Nothing is changed.
 
-    Nothing is changed.
+    ``directory`` is the path of the head's ``temp_dir``, which Ray before 2.55 also uses on workers.
     """
-    with _explain_errors(directory):
+    with _add_error_context(directory):
         preflight.check_planned_directory(directory)
 
 
@@ -65,7 +67,7 @@ def linked_session(directory: str, spec: StartSpec, deadline: float) -> Iterator
         yield
         return
     session = os.path.join(directory, spec["session"])
-    with _explain_errors(directory):
+    with _add_error_context(directory):
         preflight.make_directory(directory)
         link_session(spec["temp_dir"], session)
         descriptor = os.open(session, os.O_RDONLY)
@@ -91,7 +93,7 @@ def _try_lock(descriptor: int) -> bool:
 
 
 @contextmanager
-def _explain_errors(directory: str) -> Iterator[None]:
+def _add_error_context(directory: str) -> Iterator[None]:
     try:
         yield
     except (StartError, OSError) as error:

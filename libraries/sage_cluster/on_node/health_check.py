@@ -63,9 +63,9 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
     return problem and _format_failure(f"the health check {problem}", output)
 
 
-def _count_gpus(listing: str) -> int:
+def _count_gpus(nvidia_smi_output: str) -> int:
     """Count the GPUs in the output of `nvidia-smi -L`. A partitioned GPU counts once per MIG instance."""
-    gpus = re.split(r"(?m)^GPU \d+:", listing)[1:]
+    gpus = re.split(r"(?m)^GPU \d+:", nvidia_smi_output)[1:]
     return sum(max(1, len(re.findall(r"(?m)^\s+MIG ", gpu))) for gpu in gpus)
 
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON, token_environ
+from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON, build_token_environ
 from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.launcher import Launcher
@@ -37,7 +37,9 @@ def held_start(spec: StartSpec) -> StartResponse:
     with suppress(CannotError):  # start_node() reports the same error later.
         if not session_processes(spec["temp_dir"]):
             environment = environment_of(spec)
-            auth_environ = token_environ(spec["temp_dir"]) if spec["token_authentication"] else AUTH_DISABLED_ENVIRON
+            auth_environ = (
+                build_token_environ(spec["temp_dir"]) if spec["token_authentication"] else AUTH_DISABLED_ENVIRON
+            )
             launcher = Launcher.begin(environment, build_ray_environ(spec, environment, auth_environ))
     try:
         if not (line := sys.stdin.readline()):

@@ -1,10 +1,10 @@
-"""The desired state of a cluster (its "intent"), such as which nodes the operators want to be running.
+"""The desired state of a cluster (its "intent"), such as which nodes should be running.
 
-The state is a mapping that is replicated on several machines. When copies are merged, the latest entry of each key
-wins. An entry is ``[clock, step, value, author]``.
+The state is a dict that is replicated on several machines. Each entry is ``[clock, step, value, author]``, where
+``clock`` and ``step`` form a timestamp. When copies are merged, the newest entry for each key wins.
 
-The clock is a hybrid logical clock: each operation takes a value that is higher than every value it has seen, and no
-lower than its wall time. The order of entries therefore does not depend on synchronised clocks.
+``clock`` is a hybrid logical clock: it follows the wall time, but always exceeds every timestamp seen so far. The
+machines' clocks therefore need not be synchronised.
 """
 
 from __future__ import annotations
@@ -36,15 +36,17 @@ MAX_UNPACKED_BYTES = 10_000_000
 def merge_entries(*copies: Mapping[str, Entry]) -> Entries:
     """Merge several copies of the cluster's desired state, keeping the latest entry for each key.
 
-    A node's entry is dropped if the whole cluster was stopped after that entry was written. A copy that lacks the
-    latest epoch contributes only what was written since then, because the rest describes an earlier cluster.
+    A node's entry is dropped if the whole cluster was stopped after that entry was written.
+
+    A copy may date from an earlier cluster with the same name, as its creation time (epoch) shows. Entries in such a
+    copy are ignored if they are older than the current cluster.
     """
     latest_entries: Entries = {}
     epoch = max((copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] for copy in copies), default=0)
     for copy in copies:
-        is_current = copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] == epoch
+        has_latest_epoch = copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] == epoch
         for key, entry in copy.items():
-            if is_current or entry[0] >= epoch:
+            if has_latest_epoch or entry[0] >= epoch:
                 latest_entries[key] = max(entry, latest_entries.get(key, EMPTY_ENTRY))
     last_stop = latest_entries.get(ALL_NODES_KEY, EMPTY_ENTRY)
     return {
@@ -53,7 +55,10 @@ def merge_entries(*copies: Mapping[str, Entry]) -> Entries:
 
 
 def with_epoch(entries: Mapping[str, Entry], clock: int) -> Entries:
-    """Return ``entries`` as a record that began at ``clock``. All entries are kept, including older ones."""
+    """Return a copy of ``entries`` with the epoch set to ``clock``.
+
+    The epoch is the logical time at which the cluster was created. Entries older than the epoch are kept.
+    """
     return {**entries, EPOCH_KEY: (clock, 0, "", "")}
 
 

@@ -29,7 +29,7 @@ IFREQ_STRUCT = struct.Struct("16s4x4s2P")
 MAX_ADDRESSES = 4096
 
 
-def network_variables(address: str) -> dict[str, str]:
+def build_network_variables(address: str) -> dict[str, str]:
     return {ADDRESS_VARIABLE: address, INTERFACE_VARIABLE: find_interface(address)}
 
 
@@ -47,7 +47,7 @@ def gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
     return {GLOO_INTERFACE_VARIABLE: environ[INTERFACE_VARIABLE]}
 
 
-def ray_address(spec: NodeSpec) -> str:
+def find_ray_address(spec: NodeSpec) -> str:
     """Return the IP address that Ray uses on this node, or "" if it cannot be determined.
 
     This is normally the address of the running raylet. If no raylet is running, or if ``spec`` is a start request, it

@@ -12,11 +12,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.job_runs import get_job_identity, read_failures, submit, success_key, write_failures
-from sage_cluster.on_node.record import finished_jobs
-from sage_cluster.on_node.rest_api import MAX_MESSAGE_CHARACTERS, RestApi, run_number, shorten_ray_message
+from sage_cluster.on_node.job_runs import get_job_identity, get_job_success_key, read_failures, submit, write_failures
+from sage_cluster.on_node.record import read_succeeded_job_keys
+from sage_cluster.on_node.rest_api import MAX_MESSAGE_CHARACTERS, RestApi, get_run_number, shorten_ray_message
 from sage_cluster.on_node.sessions import session_processes
-from sage_cluster.on_node.work import WORK_FILE_NAME, locked_work
+from sage_cluster.on_node.work import WORK_FILE_NAME, lock_work_file
 
 if TYPE_CHECKING:
     from typing import Any
@@ -35,24 +35,24 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
     """
     raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     failed_jobs: list[FailedJob] = []
-    with locked_work(spec) as stored_work:
+    with lock_work_file(spec) as stored_work:
         if raylet is None or stored_work.get("applied_on") != raylet.node_id:
             return {"failed": failed_jobs}
         ray_api = RestApi(spec, raylet, spec["answer_timeout"])
         # If the response to an earlier retry was lost, that run appears only in Ray's full job list.
-        latest_runs, finished_keys = (
+        latest_runs, succeeded_job_keys = (
             ray_api.latest_runs(None if spec["retry"] else stored_work.get("runs")),
-            finished_jobs(spec),
+            read_succeeded_job_keys(spec),
         )
         runs = {identity: run["submission_id"] for identity, run in latest_runs.items()}
         jobs = stored_work["declared"]["jobs"]
         for name, job in jobs.items():
             run = latest_runs.get(identity := get_job_identity(name, job))
-            if not run or run["status"] != "FAILED" or success_key(name, job) in finished_keys:
+            if not run or run["status"] != "FAILED" or get_job_success_key(name, job) in succeeded_job_keys:
                 continue
             failure = _record_failure(spec, name, identity, run, raylet)
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _is_driver_running(spec, run):
-                runs[identity] = submit(spec, ray_api, name, job, run_number(run))
+                runs[identity] = submit(spec, ray_api, name, job, get_run_number(run))
             else:
                 failed_jobs.append(failure)
         if spec["retry"]:
@@ -88,8 +88,8 @@ def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any
 def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
     """Return the error message for a failed job run.
 
-    Ray's message may not show the cause, because it ends with a long log when a node was lost. The last exception in
-    the driver's log is therefore prepended, unless the message already contains it.
+    This is Ray's message, preceded by the last exception in the driver's log if the message lacks it. Ray's message
+    alone may not show the cause: after a node is lost, it ends with many unrelated log lines.
     """
     reason = shorten_ray_message(run.get("message"))
     path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"

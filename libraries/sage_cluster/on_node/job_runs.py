@@ -29,7 +29,7 @@ def get_job_identity(name: str, job: dict[str, Any]) -> str:
     return f"{name}-{zlib.crc32(json.dumps(job, sort_keys=True).encode()):08x}"
 
 
-def success_key(name: str, job: dict[str, Any]) -> str:
+def get_job_success_key(name: str, job: dict[str, Any]) -> str:
     """Return the key under which a job's success is recorded.
 
     The key depends on the job's name and definition, but not on its uploaded directories. Editing a file in such a
@@ -42,13 +42,15 @@ def success_key(name: str, job: dict[str, Any]) -> str:
     return get_job_identity(name, job)
 
 
-def submit(spec: NodeSpec, ray_api: RestApi, name: str, job: dict[str, Any], last_number: int) -> str:
-    """Submit a job to Ray as run number ``last_number + 1``, and return the submission id. Raises WorkError."""
+def submit(spec: NodeSpec, ray_api: RestApi, name: str, job: dict[str, Any], last_run_number: int) -> str:
+    """Submit a job to Ray as run number ``last_run_number + 1``, and return the submission id. Raises WorkError."""
     identity = get_job_identity(name, job)
     # The job itself records its success: the head may die before anybody has asked Ray.
-    marker_path = shlex.quote(f"{cluster_files.directory_of(spec)}/{FINISHED_JOB_FILE_PREFIX}{success_key(name, job)}")
+    marker_path = shlex.quote(
+        f"{cluster_files.directory_of(spec)}/{FINISHED_JOB_FILE_PREFIX}{get_job_success_key(name, job)}"
+    )
     # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
-    submission_id = f"{identity}-{ray_api.head_id}-{last_number + 1}"
+    submission_id = f"{identity}-{ray_api.head_id}-{last_run_number + 1}"
     request = {
         "entrypoint": f"(\n{job['entrypoint']}\n) && {{ touch {marker_path} && sync {marker_path} || true; }}",
         "submission_id": submission_id,

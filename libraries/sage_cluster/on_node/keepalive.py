@@ -18,20 +18,20 @@ if TYPE_CHECKING:
 SYSTEM_CONFIG_OPTION = "--system-config"
 KEEPALIVE_INTERVAL_KEY = "grpc_client_keepalive_time_ms"
 KEEPALIVE_TIMEOUT_KEY = "grpc_client_keepalive_timeout_ms"
-TIMEOUT_MS = 75_000
+KEEPALIVE_TIMEOUT_MS = 75_000
 """Keepalive timeout. It exceeds Ray's five health checks of 13 s, so no caller gives up on an ALIVE node."""
 
 
-def keepalive_arguments(seconds: float | None, ray_args: Sequence[str], environ: Mapping[str, str]) -> list[str]:
+def build_keepalive_arguments(seconds: float | None, ray_args: Sequence[str], environ: Mapping[str, str]) -> list[str]:
     """Return the extra `ray start` arguments that set the gRPC keepalive interval to ``seconds``.
 
-    They belong after the head's ``ray_args``. Keepalive settings that the user has made take precedence.
+    Append the result to the head's ``ray_args``. The user's own keepalive settings take precedence.
     """
     if not seconds or is_keepalive_interval_set(ray_args, environ):
         return []
     settings = {
         KEEPALIVE_INTERVAL_KEY: round(seconds * 1000),
-        **({} if f"RAY_{KEEPALIVE_TIMEOUT_KEY}" in environ else {KEEPALIVE_TIMEOUT_KEY: TIMEOUT_MS}),
+        **({} if f"RAY_{KEEPALIVE_TIMEOUT_KEY}" in environ else {KEEPALIVE_TIMEOUT_KEY: KEEPALIVE_TIMEOUT_MS}),
     }
     try:
         user_settings = json.loads(get_option_value(ray_args, SYSTEM_CONFIG_OPTION) or "{}")

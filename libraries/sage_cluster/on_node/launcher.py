@@ -1,7 +1,8 @@
-"""Speeds up `ray start` by skipping half of its imports, and by preloading the rest while the head starts.
+"""Speeds up `ray start` by reducing the time spent on imports.
 
-A small launcher program imports Ray's CLI without the optional commands `ray serve`, `ray job` and `ray list`. It then
-runs the `ray` script. If that fails or might behave differently, a plain `ray start` runs instead.
+A small launcher program imports Ray's CLI and then runs the `ray` script. It skips `ray serve`, `ray job` and `ray
+list`, which account for half of the imports. A worker can do the remaining imports while it waits for the head to
+start. If the launcher fails or might change Ray's behaviour, a plain `ray start` runs instead.
 """
 
 from __future__ import annotations
@@ -70,8 +71,8 @@ def launcher_prefix(environment: RayEnvironment, environ: Mapping[str, str]) -> 
     with suppress(OSError), open(environment.ray, "rb") as file:
         script = file.read(MAX_SCRIPT_BYTES)
         python = python_of_script(environment.ray, environ.get("PATH"))
-        has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
-        if python and RAY_SCRIPT_IMPORT_LINE in script and not has_options:
+        shebang_has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
+        if python and RAY_SCRIPT_IMPORT_LINE in script and not shebang_has_options:
             return [python, "-c", LAUNCHER_PROGRAM]
     return []
 
@@ -111,7 +112,8 @@ class Launcher:
     def release(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:
         """Send ``command`` to the waiting subprocess, which then runs it.
 
-        Returns False if the subprocess has exited, or if it imported Ray in an environment other than ``environ``.
+        Returns False if the subprocess has exited, or if it was started with environment variables that are
+        incompatible with ``environ``.
         """
         changed_names = {name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)}
         if (

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 SECONDS_PER_DAY = 86400
 TAIL_BYTES = 2**20
 TRUNCATION_NOTICE = b"[earlier lines were removed: cluster.log_max_size]\n"
-DEFAULT_WARNING_BYTES = 10**9
+DEFAULT_WARNING_THRESHOLD_BYTES = 10**9
 SCAN_TIMEOUT_SECONDS = 0.2
 """The time limit for measuring a session's logs during a status query. There can be millions of log files."""
 
@@ -30,7 +30,7 @@ def large_log_warnings(directory: str, max_bytes: int | None, disk_bytes: int) -
         total_bytes, largest_file = total_bytes + file[0], max(largest_file, file)
         if time.monotonic() > deadline:
             break
-    if total_bytes <= min(max_bytes or DEFAULT_WARNING_BYTES, disk_bytes // 4 or total_bytes):
+    if total_bytes <= min(max_bytes or DEFAULT_WARNING_THRESHOLD_BYTES, disk_bytes // 4 or total_bytes):
         return []
     return [
         f"Ray's logs are large: at least {total_bytes / 1e6:.0f} MB, "
@@ -43,34 +43,34 @@ def large_log_warnings(directory: str, max_bytes: int | None, disk_bytes: int) -
 def prune(sessions: Sequence[Path], max_bytes: int | None, max_days: float | None) -> None:
     """Shrink or delete the logs of finished Ray sessions to meet the size and age limits.
 
-    ``sessions`` lists the log directories, oldest first. Newer sessions have priority. If a session does not fit, its
-    largest files are truncated. If that is not enough, the session and all older sessions are deleted. The newest
-    session is an exception: only its largest files are deleted.
+    ``sessions`` lists the log directories, oldest first. Space is given to the newest sessions first. If a session does
+    not fit in the remaining space, its largest files are truncated. If it still does not fit, it is deleted along with
+    all older sessions. The newest session loses its largest files instead of being deleted whole.
     """
     import shutil
 
-    budget = max_bytes
+    available_bytes = max_bytes
     for session in reversed(sessions):
         with suppress(OSError):
             is_expired = max_days and time.time() - session.stat().st_mtime > max_days * SECONDS_PER_DAY
-            if not is_expired and budget is not None and budget >= 0:
-                budget -= _shrink_logs(session, budget, may_delete=session == sessions[-1])
-            if is_expired or (budget or 0) < 0:
+            if not is_expired and available_bytes is not None and available_bytes >= 0:
+                available_bytes -= _shrink_logs(session, available_bytes, may_delete=session == sessions[-1])
+            if is_expired or (available_bytes or 0) < 0:
                 shutil.rmtree(session, ignore_errors=True)
 
 
-def _shrink_logs(session: Path, budget: int, *, may_delete: bool) -> int:
-    """Try to make a session's logs fit into ``budget`` bytes, and return their size."""
+def _shrink_logs(session: Path, available_bytes: int, *, may_delete: bool) -> int:
+    """Try to make a session's logs fit into ``available_bytes``, and return their size."""
     original_stat = session.stat()
     size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session)), reverse=True)}
-    total_bytes, tail_bytes = sum(size_by_path.values()), min(TAIL_BYTES, budget // 10)
+    total_bytes, tail_bytes = sum(size_by_path.values()), min(TAIL_BYTES, available_bytes // 10)
     for path, size in size_by_path.items():
-        if total_bytes > budget and size > tail_bytes + len(TRUNCATION_NOTICE):
+        if total_bytes > available_bytes and size > tail_bytes + len(TRUNCATION_NOTICE):
             with suppress(OSError):
                 size_by_path[path] = _truncate_to_tail(path, tail_bytes)
                 total_bytes -= size - size_by_path[path]
     for path, size in size_by_path.items():
-        if total_bytes > budget and may_delete:
+        if total_bytes > available_bytes and may_delete:
             with suppress(FileNotFoundError):
                 os.unlink(path)
             total_bytes -= size

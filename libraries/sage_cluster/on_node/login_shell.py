@@ -86,9 +86,9 @@ def shell_state(environ: Mapping[str, str]) -> tuple[str, ...]:
     limits: dict[str, list[str]] = {}
     for flag, value in ULIMIT_LINE_PATTERN.findall(environ[SHELL_STATE_VARIABLE]):
         limits.setdefault(flag, []).append(value)
-    steps = [f"ulimit -{flag} {values[0]}; ulimit -S{flag} {values[-1]}" for flag, values in limits.items()]
-    steps.append(f"umask {environ[SHELL_STATE_VARIABLE].split()[0]}")
-    return "bash", "-c", "; ".join([*steps, 'cd "$0" && exec "$@"']), environ.get("PWD", ".")
+    restore_commands = [f"ulimit -{flag} {values[0]}; ulimit -S{flag} {values[-1]}" for flag, values in limits.items()]
+    restore_commands.append(f"umask {environ[SHELL_STATE_VARIABLE].split()[0]}")
+    return "bash", "-c", "; ".join([*restore_commands, 'cd "$0" && exec "$@"']), environ.get("PWD", ".")
 
 
 def open_scratch_file() -> IO[bytes]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.session_files import SESSION_NAME_GLOB, list_unarchived_logs, session_logs
+from sage_cluster.on_node.session_files import SESSION_NAME_GLOB, list_session_log_dirs, list_unarchived_logs
 from sage_cluster.on_node.sessions import session_processes
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def read_log(spec: LogSpec) -> LogText:
         temp_dir = os.path.dirname(raylet.external_session)
         if log_name == RAYLET_LOG:  # Ray adds a number to this name if several nodes share a session.
             log_name = os.path.basename(raylet.options.get("--stdout-filepath", log_name))
-    live_log_dirs = session_logs(temp_dir)
+    live_log_dirs = list_session_log_dirs(temp_dir)
     saved_log_dirs = sorted(Path(spec["log_dir"]).expanduser().glob(SESSION_NAME_GLOB))
     directories = live_log_dirs or list_unarchived_logs(spec["temp_dir"]) or saved_log_dirs
     if not directories:

@@ -1,4 +1,4 @@
-"""The entry point on a node. It runs one command with a JSON specification, and answers in JSON."""
+"""The entry point of the code that runs on a node. It handles one JSON request and prints a JSON response."""
 
 from __future__ import annotations
 

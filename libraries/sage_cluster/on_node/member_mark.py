@@ -1,8 +1,10 @@
-"""Manages a marker file which proves that an operator has started a worker on this machine.
+"""Manages a marker file which proves that this machine belongs to the cluster.
 
-Some nodes store a shared record of the cluster's workers, and any code on those nodes can change it. A forged record
-could make the controller use an operator's SSH key on a machine outside the cluster. A worker that is known only from
-the record must therefore have the marker file.
+The file is created when an operator starts a worker here. It is required of any worker that is listed in the cluster's
+shared state but not in the operator's own configuration.
+
+The shared state is stored on nodes, where any job could edit it. Without the marker, a forged entry could make the
+controller use the operator's SSH key on a machine outside the cluster.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """A lock that lets only one command at a time start or stop Ray on this node.
 
-The cluster-wide lock admits only one controller at a time. But if that controller is killed or disconnected, its
-command keeps running on the node, and could undo the work of the next controller. A newer command therefore kills an
-older one. A delayed command does nothing if its controller is gone or if a newer command is running.
+The cluster-wide lock is not enough. If a controller is killed or disconnected, its command keeps running on the node,
+and could undo the work of the next controller.
+
+A command that takes this lock therefore kills any older command that holds it. A command gives up without changing
+anything if a newer one holds the lock, or if its own controller has disconnected.
 """
 
 from __future__ import annotations
@@ -43,7 +45,10 @@ Answer = TypeVar("Answer")
 
 
 class NodeBusyError(CannotError):
-    """Another controller's command is running on this node, or this command's controller is gone."""
+    """A start or stop command could not take the node lock.
+
+    Either another controller is using the node, or the controller that sent the command has disconnected.
+    """
 
 
 def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
@@ -63,8 +68,8 @@ def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer
 def with_lock_unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
     """Decorate a start command so that it takes the node lock and rejects outdated requests.
 
-    A request is outdated if an operator stopped the node after the request was made. This is also checked before
-    locking, because taking the lock would kill a stop command that is still running.
+    A request is outdated if an operator stopped the node after the request was made. The check runs both before and
+    after locking. Taking the lock kills its older holder, and an outdated start must not kill a stop in progress.
     """
 
     @wraps(command)
@@ -96,10 +101,9 @@ def node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
 
 
 def _kill_older_holders(lock_name: str, temp_dir: str) -> None:
-    """Kill older processes that hold the node lock.
+    """Kill any processes that hold the node lock and were started before this one.
 
-    Each process claims the lock before it looks for other holders. If two start together, at least one of them
-    therefore sees the other.
+    The caller must claim the lock first. This ensures that two simultaneous callers cannot both miss each other.
     """
     deadline = time.monotonic() + LOCK_TIMEOUT_SECONDS
     while holders := _find_other_holders(lock_name):
@@ -117,19 +121,20 @@ def _kill_older_holders(lock_name: str, temp_dir: str) -> None:
 
 
 def _find_other_holders(lock_name: str) -> list[ProcessStat]:
-    """Return this user's other processes that are named ``lock_name`` and thus hold the node lock.
+    """Return this user's other processes that hold the node lock.
 
-    Their forked children are left out, because a child inherits the name until it calls exec.
+    A process holds the lock by setting its process name to ``lock_name``. Children of a holder are left out, because
+    they inherit that name until they call exec.
     """
-    marked_processes = {
+    holder_by_pid = {
         process.pid: process
         for process in all_processes()
         if process.command == lock_name and process.pid != os.getpid()
     }
     return [
         process
-        for process in marked_processes.values()
-        if process.parent not in marked_processes and get_process_uid(process.pid) == os.geteuid()
+        for process in holder_by_pid.values()
+        if process.parent not in holder_by_pid and get_process_uid(process.pid) == os.geteuid()
     ]
 
 
@@ -148,9 +153,9 @@ def _controller_is_gone() -> bool:
 
 
 def is_used_by_another_node(temp_dir: str, node: str) -> bool:
-    """Return whether a command for a different node currently holds a lock on ``temp_dir``.
+    """Return whether ``temp_dir`` is locked on behalf of a node other than ``node``.
 
-    That happens if two configured nodes are the same machine and have the same directory.
+    That can happen if two nodes are configured with the same machine and the same directory.
     """
     lock_name = _make_lock_name(temp_dir, node)
     return any(

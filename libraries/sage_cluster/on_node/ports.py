@@ -7,7 +7,7 @@ import os
 import socket
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.processes import all_processes, open_files, read_strings
+from sage_cluster.on_node.processes import all_processes, open_files, read_proc_strings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -52,10 +52,11 @@ def join_host_port(address: str, port: int) -> str:
 def diagnose_connection(raylet: RayletEndpoint, source: str) -> str:
     """Test the connections from this node to Ray's ports on another node.
 
-    Returns an error message, or "" if all ports are reachable. ``source`` is this node's address, for the message.
+    Returns an error message, or "" if all ports are reachable. ``source`` is this node's address, and appears in the
+    message.
 
-    A port for worker processes is tested too, because nodes exchange objects through those ports. A refused connection
-    counts as success there, since nothing may be listening yet.
+    One of the ports for worker processes is tested too, because nodes exchange objects through them. That port may have
+    no listener yet, so it passes the test even if the connection is refused.
     """
     address, worker_port = raylet["address"], raylet["worker_port"]
     for port in filter(None, (*raylet["ports"], worker_port)):
@@ -124,12 +125,12 @@ def listening_ports(
 ) -> dict[int, int]:
     """Return a ``{port: pid}`` dict of the TCP ports on which the given processes listen.
 
-    If ``routable_only`` is true, ports on the loopback interface are left out. Pass a result of `listening_sockets` as
-    ``sockets`` to avoid reading the socket table again, which takes milliseconds.
+    If ``routable_only`` is true, ports on the loopback interface are left out. Pass a result of
+    `read_listening_sockets` as ``sockets`` to avoid reading the socket table again, which takes milliseconds.
     """
     port_by_inode = {
         inode: port
-        for port, inode, is_loopback in sockets or listening_sockets()
+        for port, inode, is_loopback in sockets or read_listening_sockets()
         if not (is_loopback and routable_only)
     }
     pid_by_port = {}
@@ -143,7 +144,7 @@ def listening_ports(
 def get_raylet_identity(raylet: Process, sockets: Sequence[Socket] = ()) -> RayletIdentity:
     """Return a raylet's node id, session name, addresses and externally reachable ports.
 
-    Pass a result of `listening_sockets` as ``sockets`` to avoid reading the socket table again.
+    Pass a result of `read_listening_sockets` as ``sockets`` to avoid reading the socket table again.
     """
     return {
         "node_id": raylet.node_id,
@@ -155,15 +156,15 @@ def get_raylet_identity(raylet: Process, sockets: Sequence[Socket] = ()) -> Rayl
 
 
 def _describe_listener(port: int) -> str:
-    inodes = {inode for number, inode, _ in listening_sockets() if number == port}
+    inodes = {inode for number, inode, _ in read_listening_sockets() if number == port}
     for process in all_processes():
         if not inodes.isdisjoint(_get_socket_inodes(process.pid)):
-            argv = read_strings(process.pid, "cmdline")
+            argv = read_proc_strings(process.pid, "cmdline")
             return f"process {process.pid} ({' '.join(argv)[:80]})"
     return ""
 
 
-def listening_sockets() -> list[Socket]:
+def read_listening_sockets() -> list[Socket]:
     """Return a ``(port, inode, is_loopback)`` tuple for each listening TCP socket."""
     sockets = []
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):

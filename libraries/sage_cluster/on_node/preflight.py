@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.authentication import check_environment, check_raylet_token, usable_token
-from sage_cluster.on_node.conditions import has_lost_files
+from sage_cluster.on_node.conditions import has_missing_session_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import matches_node_name
@@ -35,10 +35,10 @@ from sage_cluster.on_node.sessions import (
     HEAD_HOST_VARIABLE,
     Process,
     check_no_foreign_ray,
+    describe_user,
     find_processes,
     is_owned_by_user,
-    readable_processes,
-    user_name,
+    list_readable_processes,
 )
 from sage_cluster.on_node.versions import check_versions
 
@@ -112,7 +112,7 @@ def other_ray_warnings(spec: StartSpec) -> list[str]:
     return [
         f"another Ray of this user runs here (raylet {process.pid}, head {process.gcs_address}), so two clusters "
         "offer the same CPUs, GPUs and memory; stop it, or divide them with num_cpus, num_gpus and memory"
-        for process in readable_processes(spec["temp_dir"])
+        for process in list_readable_processes(spec["temp_dir"])
         if process.role == "raylet"
         and not process.session
         and get_variable(process.environ, HEAD_HOST_VARIABLE) != spec["cluster"]
@@ -160,7 +160,7 @@ def _check_owner(temp_dir: str) -> None:
     )
     if other_uid is not None:
         raise StartError(
-            f"temp_dir {temp_dir} belongs to user {user_name(other_uid)}; give this cluster a temp_dir of its own"
+            f"temp_dir {temp_dir} belongs to user {describe_user(other_uid)}; give this cluster a temp_dir of its own"
         )
     if (
         directory_stat.st_uid != os.geteuid()
@@ -260,7 +260,7 @@ def _find_healthy_raylet(spec: StartSpec, running_processes: list[Process]) -> P
     if spec["fence"] or "raylet" not in roles or (spec["role"] == "head" and "gcs" not in roles):
         return None
     raylet = next(process for process in running_processes if process.role == "raylet")
-    if has_lost_files(raylet):
+    if has_missing_session_files(raylet):
         return None
     return raylet if not spec["session"] or raylet.session == spec["session"] else None
 
@@ -291,11 +291,11 @@ def _refuse_shared_directory(spec: StartSpec, running_processes: list[Process]) 
 
 def _refuse_other_cluster(spec: StartSpec, running_processes: list[Process]) -> None:
     """Raise StartError if a raylet in this node's ``temp_dir`` belongs to another cluster that is still running."""
-    expected_gcs = ports.join_host_port(spec["head_host"], spec["head_port"])
+    expected_gcs_address = ports.join_host_port(spec["head_host"], spec["head_port"])
     for raylet in (
         process
         for process in running_processes
-        if process.role == "raylet" and process.gcs_address not in ("", expected_gcs)
+        if process.role == "raylet" and process.gcs_address not in ("", expected_gcs_address)
     ):
         host, _, port = raylet.gcs_address.rpartition(":")
         if (spec["role"] == "head" and raylet.is_on_head) or raylet.session == spec["session"]:
@@ -312,7 +312,7 @@ def _check_no_duplicate_raylet(spec: StartSpec, running_processes: list[Process]
     if not spec["counts_on"]:
         return
     session_pids = {process.pid for process in running_processes}
-    for process in readable_processes(spec["temp_dir"]):
+    for process in list_readable_processes(spec["temp_dir"]):
         if process.role == "raylet" and process.node_id in spec["counts_on"] and process.pid not in session_pids:
             raise StartError(
                 f"Ray runs here for this node already, but not in {spec['temp_dir']}: process {process.pid}; set the "

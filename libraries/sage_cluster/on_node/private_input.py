@@ -17,7 +17,10 @@ END_OF_INPUT = "\x04"
 
 
 class InputLostError(CannotError):
-    """A login script consumed standard input, so nothing was done. The input can be resent on a terminal."""
+    """A shell login script consumed the command's standard input, so the command did not run.
+
+    The controller can retry the command with a pseudo-terminal.
+    """
 
 
 def receive_env(prompt: str) -> dict[str, str]:

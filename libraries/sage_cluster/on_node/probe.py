@@ -1,6 +1,6 @@
 """Reports this node's status: its Ray processes, their health, the load and the free disk space.
 
-A status query takes little longer than starting Python. Most of that time goes to this module's imports.
+Keep the imports here light. Apart from starting Python, they take most of the time of a status query.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from sage_cluster.on_node import cluster_files
 from sage_cluster.on_node.conditions import disk_space, get_storage_warnings, oom_warnings
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request, send
-from sage_cluster.on_node.ports import get_raylet_identity, listening_ports, listening_sockets
+from sage_cluster.on_node.ports import get_raylet_identity, listening_ports, read_listening_sockets
 from sage_cluster.on_node.processes import get_variable
 from sage_cluster.on_node.raylet_health import raylet_health
 from sage_cluster.on_node.sessions import FINGERPRINT_VARIABLE, check_no_foreign_ray, find_processes
@@ -37,7 +37,7 @@ def probe(spec: ProbeSpec) -> Probe:
     processes, other_user_processes = find_processes(temp_dir)
     raylet = next((process for process in processes if process.role == "raylet"), None)
     gcs = next((process for process in processes if process.role == "gcs"), None)
-    sockets = listening_sockets()
+    sockets = read_listening_sockets()
     ray_status = _query_ray(spec, gcs, other_user_processes)
     return {
         **ray_status,
@@ -91,12 +91,12 @@ def _query_ray(spec: NodeSpec, gcs: Process | None, other_user_processes: list[P
 
 
 def _read_cluster_status(spec: NodeSpec, head_raylet: Process | None) -> OptionalProbeFields:
-    """Return the status fields that describe the whole cluster.
+    """Return the cluster-wide fields of this node's status report.
 
-    ``record`` is set if this node stores a copy of the cluster's shared state. ``work`` is set on a responsive head,
-    and lists the configured jobs and Serve applications.
+    ``record`` is the node's copy of the cluster's shared state, if it has one. ``work`` is the status of the configured
+    jobs and Serve applications, and is included only if the node is a responsive head.
     """
-    files = cluster_files.names_with_prefix(spec, "")
+    files = cluster_files.list_names_with_prefix(spec, "")
     fields: OptionalProbeFields = {}
     with suppress(CannotError):
         if "leases.json" in files:

@@ -50,7 +50,7 @@ def read_process(pid: int) -> ProcessStat | None:
     return ProcessStat(pid, int(fields[19]), int(fields[1]), state, pid_and_name.partition("(")[2])
 
 
-def read_strings(pid: int, file: str) -> tuple[str, ...]:
+def read_proc_strings(pid: int, file: str) -> tuple[str, ...]:
     """Return the NUL-separated strings in a process's ``cmdline`` or ``environ`` file.
 
     The result is empty if the process has exited or if the file is not readable.
@@ -143,7 +143,8 @@ class ProcessHandle:
 def open_pidfd(pid: int) -> int:
     """Open a pidfd for a process. Raises OSError.
 
-    The system call is made directly if os.pidfd_open is missing. Conda's Python lacks it to support old systems.
+    The system call is made directly if os.pidfd_open is missing. That is the case in conda's Python, which is built for
+    old systems.
     """
     return os.pidfd_open(pid) if hasattr(os, "pidfd_open") else _invoke_syscall(SYS_PIDFD_OPEN, pid, 0)
 

@@ -19,9 +19,9 @@ def _check_item_count(value: object) -> object:
 
 FailFastList = Annotated[list[Value], Field(fail_fast=True)]
 """A list whose validation stops at the first error. Errors cost memory, and a hostile node may send millions."""
-SmallDict = Annotated[dict[str, Value], BeforeValidator(_check_item_count)]
+SizeLimitedDict = Annotated[dict[str, Value], BeforeValidator(_check_item_count)]
 Role = Literal["head", "worker"]
-Versions = SmallDict[str]
+Versions = SizeLimitedDict[str]
 """The full versions of "ray" and "python", because Ray compares every part."""
 
 
@@ -54,13 +54,13 @@ class NodeSpec(TypedDict):
 
     An empty string means "not configured". Times are in seconds.
 
-    ``cluster`` is the configured head host, which distinguishes this cluster from other clusters of the same user.
-    ``former_temp_dir`` is used instead of ``temp_dir`` while it still holds a Ray session of this node. ``environment``
-    names a Python environment that sage-cluster installs, whose directory is then the ``sage_home``.
-
-    ``env`` is sent on standard input instead of the command line; see `sage_cluster.on_node.private_input`. ``version``
-    puts start and stop requests in order; see `sage_cluster.on_node.stop_mark`. ``needs_mark`` and ``next_cluster``
-    control the membership check in `sage_cluster.on_node.member_mark`.
+    - ``cluster``: the head's configured host name, which identifies the cluster among this user's clusters.
+    - ``former_temp_dir``: the old default for ``temp_dir``. It is used as long as the node has a Ray session there.
+    - ``environment``: the name of a Python environment that sage-cluster installs. If set, ``sage_home`` is that
+      environment's directory.
+    - ``env``: environment variables. They are sent on standard input; see `sage_cluster.on_node.private_input`.
+    - ``version``: a logical timestamp that orders start and stop requests; see `sage_cluster.on_node.stop_mark`.
+    - ``needs_mark``, ``next_cluster``: options for the membership check; see `sage_cluster.on_node.member_mark`.
     """
 
     environment: NotRequired[str]
@@ -122,16 +122,24 @@ class RayletEndpoint(TypedDict):
 class StartSpec(NodeSpec):
     """A request to start Ray within ``timeout`` seconds.
 
-    If ``session`` is set, a running raylet is kept only if it belongs to that Ray session. If ``fence`` is true,
-    running Ray processes are always killed first. ``token_authentication`` means that a token follows on standard
-    input. ``token_fallback`` lets a Ray that does not support tokens start without one. ``fingerprint`` is a digest of
-    the settings, which is saved in Ray's environment. ``stage_frame`` is the prefix of each progress line.
+    - ``session``: if set, a running raylet is kept only if it belongs to this Ray session.
+    - ``fence``: whether to kill all running Ray processes first.
+    - ``token_authentication``: whether an authentication token follows on standard input.
+    - ``token_fallback``: whether to start without a token if Ray does not support tokens.
+    - ``fingerprint``: a hash of the settings, to be saved in Ray's environment.
+    - ``stage_frame``: the prefix of each progress line.
 
-    For a head, ``peers`` lists the hosts that must be able to reach it, and ``recover`` reuses the GCS's stored tables.
+    For a head:
 
-    A worker must be able to reach ``head_raylet`` and must match ``head_versions``. ``head_host`` is the head's
-    address. ``counts_on`` maps node ids to addresses for the raylets that Ray lists under this worker's name.
-    ``head_network`` identifies the network namespace of a head that is not running yet.
+    - ``peers``: the hosts that must be able to reach the head.
+    - ``recover``: whether to reuse the GCS tables saved on disk.
+
+    For a worker:
+
+    - ``head_host``, ``head_raylet``: the head's address and its raylet, which the worker must be able to reach.
+    - ``head_versions``: the Ray and Python versions that the worker must have.
+    - ``head_network``: the id of the head's network namespace, if the head is not running yet.
+    - ``counts_on``: a ``{node_id: address}`` dict of the raylets that Ray still lists under this worker's name.
     """
 
     session: str
@@ -200,13 +208,13 @@ class DrainSpec(HeadSpec):
     timeout: float
 
 
-class TimedSpec(NodeSpec):
+class SpecWithTimeout(NodeSpec):
     """A request with a time limit of ``timeout`` seconds."""
 
     timeout: float
 
 
-class RollbackSpec(TimedSpec):
+class RollbackSpec(SpecWithTimeout):
     """A rollback request. A node rolls back only once per ``operation_id``."""
 
     operation_id: str
@@ -241,10 +249,10 @@ class DeploySpec(NodeSpec):
     timeout: float
 
 
-class WorkSpec(TimedSpec):
-    """A request to run the jobs and Serve applications that are declared in ``env``.
+class WorkSpec(SpecWithTimeout):
+    """A request to run jobs and Serve applications. Their configuration is sent in the ``env`` field.
 
-    If ``restores`` is true and the head has stored an earlier declaration, the head uses that one instead.
+    If ``restores`` is true, the head prefers the configuration that it saved earlier, if it has one.
     """
 
     restores: bool
@@ -268,7 +276,7 @@ class StoredPackage(TypedDict):
     is_complete: bool
 
 
-class WorkRow(TypedDict):
+class WorkStatusRow(TypedDict):
     """The status of one configured job or Serve application.
 
     ``kind`` is "job" or "application". ``state`` comes from Ray. ``message`` is Ray's explanation of an unhealthy
@@ -284,10 +292,10 @@ class WorkRow(TypedDict):
 
 
 class JobsSpec(NodeSpec):
-    """A request to check the declared jobs.
+    """A request to check the configured jobs for failures.
 
-    ``limits`` maps job names to retry limits. ``reported`` lists the failed runs that have already been reported, and
-    ``retry`` lists the failed runs to retry now.
+    ``limits`` maps job names to their maximum number of retries. ``reported`` and ``retry`` hold the submission ids of
+    failed runs: those already reported, and those to retry now.
     """
 
     limits: dict[str, int]
@@ -296,7 +304,10 @@ class JobsSpec(NodeSpec):
 
 
 class FailedJob(TypedDict):
-    """A declared job whose latest ``run`` failed. ``attempt`` is the number of that attempt, starting at 1."""
+    """A configured job that has failed.
+
+    ``run`` is the submission id of its latest run, and ``attempt`` is the number of attempts so far.
+    """
 
     name: str
     run: str
@@ -315,7 +326,7 @@ class FailedJobs(TypedDict):
 class WorkState(TypedDict):
     """The status of all jobs and Serve applications that the configuration declares."""
 
-    work: FailFastList[WorkRow]
+    work: FailFastList[WorkStatusRow]
 
 
 class Holder(TypedDict):
@@ -331,9 +342,10 @@ class Holder(TypedDict):
 
 
 class LeaseHolder(Holder):
-    """The holder of a lease.
+    """The process that holds a lease.
 
-    ``controller`` identifies a configuration file on a ``machine``, and ``id`` identifies one acquisition of the lease.
+    ``controller`` identifies the machine and configuration file that the process uses. ``id`` is different each time
+    the lease is acquired.
     """
 
     id: str
@@ -345,8 +357,8 @@ class LeaseHolder(Holder):
 class LeaseRequest(TypedDict):
     """A request to take or renew a lease for ``seconds``, or to release it if ``seconds`` is 0.
 
-    ``replaces`` names a holder that is known to have exited. ``waits`` tells the current holder that another controller
-    is waiting.
+    ``replaces`` is the id of a holder that has exited, so its lease may be taken over before it expires. If ``waits``
+    is true and the lease is in use, the holder is told that another controller is waiting.
     """
 
     name: str
@@ -361,8 +373,8 @@ class LeaseRequest(TypedDict):
 class LeaseState(TypedDict):
     """The state of a lease, as stored on one node.
 
-    At least ``age`` seconds have passed since the lease was renewed. ``clock`` is the highest logical clock value of
-    any earlier holder.
+    ``age`` is a lower bound on the seconds since the last renewal. ``clock`` is the newest logical timestamp that any
+    previous holder of the lease used.
     """
 
     holder: LeaseHolder
@@ -374,10 +386,11 @@ class LeaseState(TypedDict):
     note: str
 
 
-class ExchangeSpec(NodeSpec):
-    """A request to synchronise the cluster's shared state with a node that stores a copy of it.
+class StateSyncSpec(NodeSpec):
+    """A request to synchronise the controller's and a node's copies of the cluster's shared state.
 
-    ``entries`` is the controller's copy of the desired state, compressed. ``env`` may hold the cluster's definition.
+    ``entries`` is the controller's copy of the desired state, compressed. The shared cluster configuration may be sent
+    too, in the ``env`` field.
     """
 
     entries: str
@@ -393,7 +406,7 @@ class Record(TypedDict):
     """
 
     entries: str
-    leases: SmallDict[LeaseState]
+    leases: SizeLimitedDict[LeaseState]
     outcome: str
     missed_stop: bool
     definition_tag: NotRequired[str]
@@ -412,16 +425,19 @@ class KeySpec(NodeSpec):
 
 
 class ServiceSpec(NodeSpec):
-    """A request to manage the supervisor's systemd unit. ``env`` holds files to write to the supervisor's directory."""
+    """A request to manage the supervisor's systemd unit.
+
+    In this request, ``env`` holds the contents of the supervisor's files instead of environment variables.
+    """
 
     unit: str
 
 
 class Service(TypedDict):
-    """The result of a step in installing the supervisor as a service on the head.
+    """The result of preparing or starting the supervisor's systemd service on the head.
 
-    ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. ``done`` is "prepared" after the
-    first step. Once the service has started, ``done`` is the command that shows its log.
+    ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. The ``done`` field holds either the
+    word "prepared" or, if the service was started, a command for viewing its log.
     """
 
     directory: str
@@ -450,7 +466,10 @@ class RayNodeInfo(TypedDict):
 
 
 class RayView(TypedDict):
-    """Ray's list of nodes. ``blocked`` maps the id of each node that the head cannot reach to an error message."""
+    """Ray's list of nodes, and the results of testing the head's connections to them.
+
+    ``blocked`` holds an error message for each unreachable node, keyed by node id.
+    """
 
     nodes: FailFastList[RayNodeInfo]
     blocked: dict[str, str]
@@ -567,7 +586,8 @@ class StopPlan(TypedDict):
 class OptionalProbeFields(TypedDict, total=False):
     """The optional fields of a node's status.
 
-    A running head sets ``nodes``, or ``ray_problem`` if it cannot query Ray. ``versions`` is set only on request.
+    On a running head, ``nodes`` is Ray's list of nodes. If that list is unavailable, ``ray_problem`` gives the reason.
+    ``versions`` is included only on request.
     """
 
     nodes: FailFastList[RayNodeInfo]
@@ -576,7 +596,7 @@ class OptionalProbeFields(TypedDict, total=False):
     versions: Versions
     warnings: FailFastList[str]
     record: Record
-    work: FailFastList[WorkRow]
+    work: FailFastList[WorkStatusRow]
     fingerprint: str
     temp_dir: str
 
@@ -596,7 +616,7 @@ class Probe(OptionalProbeFields):
 class Variables(TypedDict):
     """Environment variables."""
 
-    variables: SmallDict[str]
+    variables: SizeLimitedDict[str]
 
 
 class KillResponse(TypedDict):
@@ -751,15 +771,15 @@ class ControllerDeployMessage(TypedDict, total=False):
 
 
 class OptionalDeployFields(TypedDict, total=False):
-    """The optional fields in the result of a deployment or a rollback. A dry run sets none of them.
+    """The optional fields in the result of a deployment or a rollback. A dry run omits them all.
 
-    Only a deployment sets ``unchanged``, ``removed`` and ``seconds``, which holds the duration of each step.
-    ``restart_needed`` means that Ray is running but was not started with the new release.
+    ``restart_needed`` means that the running Ray does not use the new release yet. ``seconds`` holds the duration of
+    each step. A rollback omits ``seconds``, ``unchanged`` and ``removed``.
     """
 
     unchanged: bool
     removed: FailFastList[str]
-    seconds: SmallDict[float]
+    seconds: SizeLimitedDict[float]
     restart_needed: bool
     configuration: str
 

@@ -46,10 +46,13 @@ def get_port_option(arguments: Sequence[str], option: str, default: int = 0) -> 
     return int(text) if text.isdecimal() else default
 
 
-def get_resource_amount(setting: int | None, arguments: Sequence[str], option: str) -> int | None:
-    """Return the integer value of ``option`` in ``arguments``, or ``setting`` if it is missing or not a number."""
+def get_resource_amount(configured_amount: int | None, arguments: Sequence[str], option: str) -> int | None:
+    """Return the integer value of ``option`` in ``arguments``.
+
+    Returns ``configured_amount`` if the option is missing or is not a number.
+    """
     text = get_option_value(arguments, option) or ""
-    return int(text) if text.isdecimal() else setting
+    return int(text) if text.isdecimal() else configured_amount
 
 
 def gpu_problem(num_gpus: int | None, arguments: Sequence[str], environ: Mapping[str, str]) -> str:

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
         RayNodeInfo,
         RayView,
         RayViewSpec,
+        SpecWithTimeout,
         StartSpec,
-        TimedSpec,
     )
 
 DASHBOARD_ERRORS = (OSError, ValueError, KeyError, TypeError)
@@ -150,10 +150,12 @@ def drain(spec: DrainSpec) -> DrainResponse:
 
 
 def report_dead_raylets(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
-    """Tell Ray that these raylets have exited. A raylet normally does that itself, but not if it is killed.
+    """Tell Ray that the raylets with these node ids have exited.
 
-    Without the report, Ray notices only after 13 s, or later after a power cut, and until then restarts none of their
-    actors. Returns a message about the outcome, or an empty list if there are no raylets to report.
+    A killed raylet cannot unregister itself. Ray would take 13 s to notice its death, or longer after a power cut, and
+    would not restart its actors in the meantime.
+
+    Returns a list with one message about the outcome, or an empty list if ``node_ids`` is empty.
     """
     if not node_ids:
         return []
@@ -164,7 +166,7 @@ def report_dead_raylets(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
     return ["the end of the former raylet was reported to Ray"]
 
 
-def await_raylet_end(spec: TimedSpec) -> RayletExitResponse:
+def await_raylet_end(spec: SpecWithTimeout) -> RayletExitResponse:
     """Wait up to ``timeout`` seconds for the raylet to exit. A drained raylet exits once its work is done."""
     deadline = time.monotonic() + spec["timeout"]
     raylets = [process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 
-from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING, has_lost_files
+from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING, has_missing_session_files
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import listening_ports
 from sage_cluster.on_node.sessions import Process, session_processes
@@ -22,7 +22,7 @@ def raylet_health(temp_dir: str, raylet: Process | None) -> str:
         return "none"
     if raylet.state == "T":
         return "hung"
-    return HEALTH_FILES_MISSING if has_lost_files(raylet) else _query_agent_health(temp_dir, raylet)
+    return HEALTH_FILES_MISSING if has_missing_session_files(raylet) else _query_agent_health(temp_dir, raylet)
 
 
 def _query_agent_health(temp_dir: str, raylet: Process) -> str:

@@ -20,7 +20,7 @@ from sage_cluster.on_node.sessions import session_processes
 if TYPE_CHECKING:
     from typing import Any
 
-    from sage_cluster.on_node.protocol import ExchangeSpec, LeaseRequest, LeaseState, NodeSpec, Record
+    from sage_cluster.on_node.protocol import LeaseRequest, LeaseState, NodeSpec, Record, StateSyncSpec
 
 INTENT_FILE_NAME = "intent"
 DEFINITION_KEY = "definition"
@@ -33,12 +33,14 @@ class RecordError(CannotError):
     """The controller sent a malformed update to the cluster's shared state."""
 
 
-def exchange(spec: ExchangeSpec) -> Record:
+def exchange(spec: StateSyncSpec) -> Record:
     """Merge the controller's copy of the cluster's shared state into this node's copy, and return the result.
 
-    A lease request in ``spec`` is applied under the same file lock. A request with neither entries nor a lease only
-    reads. If the state cannot be saved, the result has a ``problem`` message and the data that could be read. Raises
-    RecordError if the request is malformed.
+    If ``spec`` contains a lease request, it is handled together with the merge, under one file lock. If ``spec`` has no
+    entries and no lease request, nothing is written.
+
+    If saving fails, the result holds the stored state and a ``problem`` message. Raises RecordError if the request is
+    malformed.
     """
     try:
         received_entries = intent.unpack_entries(spec["entries"])
@@ -79,7 +81,7 @@ def read_record(spec: NodeSpec) -> Record | None:
     return _attach_shared_config(spec, _build_record(entries, leases), None) if entries or leases else None
 
 
-def finished_jobs(spec: NodeSpec) -> set[str]:
+def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
     """Return the keys of the configured jobs that have succeeded, either on this head or on an earlier one."""
     return {
         key.removeprefix(intent.FINISHED_JOB_KEY_PREFIX)
@@ -89,9 +91,10 @@ def finished_jobs(spec: NodeSpec) -> set[str]:
 
 
 def _attach_shared_config(spec: NodeSpec, record: Record, known_tag: str | None) -> Record:
-    """Add the checksum of the stored cluster definition to ``record``, and return ``record``.
+    """Add the checksum of this node's copy of the cluster configuration to ``record``, and return ``record``.
 
-    ``known_tag`` is the checksum of the controller's copy. If it is given and differs, the definition is added too.
+    ``known_tag`` is the checksum of the controller's copy, or None. If the two copies differ, the configuration itself
+    is added too.
     """
     definition = _read_entries(spec, DEFINITION_KEY)
     record["definition_tag"] = tag = intent.compute_entries_tag(definition)
@@ -108,7 +111,7 @@ def _read_entries(spec: NodeSpec, name: str) -> intent.Entries:
 
 
 def _load_intent(spec: NodeSpec) -> intent.Entries:
-    job_keys = cluster_files.names_with_prefix(spec, FINISHED_JOB_FILE_PREFIX)
+    job_keys = cluster_files.list_names_with_prefix(spec, FINISHED_JOB_FILE_PREFIX)
     return {
         **_read_entries(spec, INTENT_FILE_NAME),
         **{f"{intent.FINISHED_JOB_KEY_PREFIX}{job}": (0, 1, "yes", "") for job in job_keys},
@@ -169,7 +172,10 @@ def _get_lease_state(lease: dict[str, Any]) -> LeaseState:
 
 
 def _has_missed_stop(spec: NodeSpec, entries: intent.Entries) -> bool:
-    """Return whether this head is still running because an operator's stop command never reached it."""
+    """Return whether this node is a head that is still running although it should be stopped.
+
+    That happens if an operator's stop command never reached the node.
+    """
     clock, step, value, _ = intent.get_node_entry(entries, spec["name"])
     if (
         spec["role"] != "head"

@@ -51,16 +51,20 @@ def resource_warnings(spec: StartSpec) -> list[str]:
     """Return warnings if Ray would advertise more CPUs, GPUs or memory than its tasks can use on this node."""
     usable_cpus, detected_cpus = cgroups.cpus()
     configured_cpus = get_resource_amount(spec["num_cpus"], spec["ray_args"], "--num-cpus")
-    offered_cpus = detected_cpus if configured_cpus is None else configured_cpus
-    warnings = [worker_port_problem(offered_cpus, spec["ray_args"]), _get_memory_warning(spec), _get_gpu_warning(spec)]
+    ray_cpu_count = detected_cpus if configured_cpus is None else configured_cpus
+    warnings = [
+        worker_port_problem(ray_cpu_count, spec["ray_args"]),
+        _get_memory_warning(spec),
+        _get_gpu_warning(spec),
+    ]
     if configured_cpus is None and not detected_cpus:
         warnings.append(
             f"a cgroup limits this node to {usable_cpus:g} CPUs, which Ray rounds down to 0, so no task runs here; "
             "set num_cpus to 1, or raise the limit"
         )
-    elif usable_cpus < (os.cpu_count() or 1) and offered_cpus >= usable_cpus + 1:
+    elif usable_cpus < (os.cpu_count() or 1) and ray_cpu_count >= usable_cpus + 1:
         warnings.append(
-            f"Ray offers {offered_cpus} CPUs, but a cgroup or CPU affinity limits it to {usable_cpus:g}, so tasks are "
+            f"Ray offers {ray_cpu_count} CPUs, but a cgroup or CPU affinity limits it to {usable_cpus:g}, so tasks are "
             f"throttled; set num_cpus to {max(1, int(usable_cpus))}, or raise the limit"
         )
     return list(filter(None, warnings))
@@ -68,13 +72,13 @@ def resource_warnings(spec: StartSpec) -> list[str]:
 
 def _get_memory_warning(spec: StartSpec) -> str:
     usable_bytes, detected_bytes = cgroups.memory()
-    task_bytes = get_resource_amount(spec["memory"], spec["ray_args"], "--memory")
-    store_bytes = get_resource_amount(spec["object_store_memory"], spec["ray_args"], "--object-store-memory")
-    offered_bytes = detected_bytes if task_bytes is None else task_bytes + (store_bytes or 0)
-    if usable_bytes >= MEMORY_WARNING_FRACTION * offered_bytes:
+    task_memory_bytes = get_resource_amount(spec["memory"], spec["ray_args"], "--memory")
+    object_store_bytes = get_resource_amount(spec["object_store_memory"], spec["ray_args"], "--object-store-memory")
+    advertised_bytes = detected_bytes if task_memory_bytes is None else task_memory_bytes + (object_store_bytes or 0)
+    if usable_bytes >= MEMORY_WARNING_FRACTION * advertised_bytes:
         return ""
     return (
-        f"Ray counts on {offered_bytes / 1e6:.0f} MB of memory, but this node or its cgroup allows "
+        f"Ray counts on {advertised_bytes / 1e6:.0f} MB of memory, but this node or its cgroup allows "
         f"{usable_bytes / 1e6:.0f} MB, "
         "so the OOM killer may end its processes; set memory and object_store_memory to fit, or raise the limit"
     )

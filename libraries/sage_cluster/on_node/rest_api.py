@@ -92,7 +92,7 @@ class RestApi:
             for job in self.call("GET", JOBS_API_PATH)
             if (job.get("metadata") or {}).get("sage_head") == self.head_id
         ]
-        return sorted(head_jobs, key=run_number)
+        return sorted(head_jobs, key=get_run_number)
 
     def latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
         """Return the latest run of each configured job, keyed by job identifier.
@@ -104,7 +104,7 @@ class RestApi:
         return {job["metadata"]["sage_job"]: job for job in jobs if job}
 
 
-def run_number(run: dict[str, Any]) -> int:
+def get_run_number(run: dict[str, Any]) -> int:
     return int(run["submission_id"].rpartition("-")[2])
 
 

@@ -20,16 +20,18 @@ DEFAULT_OPTIONS = {
 """The values that apply once an option is deleted from a Serve config."""
 
 
-def ignored_changes(new_config: dict[str, Any], previous_config: dict[str, Any], instance: dict[str, Any]) -> list[str]:
+def find_changes_needing_restart(
+    new_config: dict[str, Any], previous_config: dict[str, Any], serve_status: dict[str, Any]
+) -> list[str]:
     """Return the names of the changed options that Ray Serve would ignore until it restarts.
 
-    ``instance`` is the status that Serve reports. The result is empty if Serve is not running.
+    ``serve_status`` is the status that Serve reports. The result is empty if Serve is not running.
     """
-    if not instance.get("http_options"):
+    if not serve_status.get("http_options"):
         return []
     old_options = _extract_startup_options(previous_config)
     new_options = {**{name: DEFAULT_OPTIONS.get(name) for name in old_options}, **_extract_startup_options(new_config)}
-    live_options = {**DEFAULT_OPTIONS, **old_options, **_extract_startup_options(instance)}
+    live_options = {**DEFAULT_OPTIONS, **old_options, **_extract_startup_options(serve_status)}
     # Ray always ignores unknown HTTP options, and it does not report the options of Serve's controller.
     comparable_names = (name for name in new_options if name in live_options or name.startswith("controller_options."))
     return [

@@ -16,9 +16,9 @@ from sage_cluster.on_node import log_limits, state_files
 from sage_cluster.on_node.sessions import (
     DASHBOARD_COMMAND_FILE,
     Process,
+    find_session_symlinks,
     is_owned_by_user,
-    linked_sessions,
-    readable_processes,
+    list_readable_processes,
 )
 
 if TYPE_CHECKING:
@@ -40,9 +40,9 @@ def session_directories(temp_dir: str) -> list[Path]:
     return _find_owned_directories(temp_dir, SESSION_NAME_GLOB)
 
 
-def session_logs(temp_dir: str) -> list[Path]:
+def list_session_log_dirs(temp_dir: str) -> list[Path]:
     """Return the log directories of this user's Ray sessions in ``temp_dir``, newest last."""
-    links = [Path(link) for link, target in linked_sessions(temp_dir).items() if _is_own_directory(Path(target))]
+    links = [Path(link) for link, target in find_session_symlinks(temp_dir).items() if _is_own_directory(Path(target))]
     return [
         session / "logs" for session in sorted(session_directories(temp_dir) + links) if (session / "logs").is_dir()
     ]
@@ -66,7 +66,10 @@ def link_external_sessions(temp_dir: str, processes: Sequence[Process]) -> None:
 
     The symlinks can be missing if an earlier version of sage-cluster-lab started Ray.
     """
-    for session in {process.external_session for process in processes} - {"", *linked_sessions(temp_dir).values()}:
+    for session in {process.external_session for process in processes} - {
+        "",
+        *find_session_symlinks(temp_dir).values(),
+    }:
         if _is_own_directory(Path(session)):
             with suppress(OSError):  # a full disk must not prevent a stop
                 link_session(temp_dir, session)
@@ -97,8 +100,8 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
     The logs of the newest ``keep_count`` sessions are retained. Logs that cannot be moved stay in ``temp_dir`` until
     the next call. The ``limits`` apply to the logs in both directories together.
     """
-    earlier_logs = list_unarchived_logs(temp_dir)
-    links = linked_sessions(temp_dir).items()
+    existing_log_dirs = list_unarchived_logs(temp_dir)
+    links = find_session_symlinks(temp_dir).items()
     removed_names = [
         Path(link).name for link, session in links if _unlink_session(Path(link), Path(session), bool(log_dir))
     ]
@@ -113,7 +116,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
             removed_names.append(directory.name)
     _remove_leftovers(Path(temp_dir))
     state_files.remove(temp_dir, DASHBOARD_COMMAND_FILE)
-    for logs in set(list_unarchived_logs(temp_dir)).difference(earlier_logs):
+    for logs in set(list_unarchived_logs(temp_dir)).difference(existing_log_dirs):
         with suppress(OSError):
             os.utime(logs)  # their age counts from now
     if log_dir and limits:  # before the move, which could fill the disk of log_dir
@@ -152,7 +155,9 @@ def _unlink_session(link: Path, session: Path, should_save_logs: bool) -> bool:
             marker_path.parent.rmdir()  # fails for all nodes but the last
     except OSError:
         return False
-    live_sessions = {process.session for process in readable_processes(str(session.parent)) if process.role == "raylet"}
+    live_sessions = {
+        process.session for process in list_readable_processes(str(session.parent)) if process.role == "raylet"
+    }
     if session.name in live_sessions or (session / "logs" / "gcs_server.out").exists():  # a head removes its own
         return False
     _remove_session_directory(session)

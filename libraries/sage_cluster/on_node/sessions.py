@@ -1,17 +1,19 @@
-"""Finds the processes of the Ray sessions below one temporary directory, and their owners.
+"""Finds the processes that belong to the Ray sessions in a ``temp_dir``, and the users who own them.
 
-A process of this user belongs to a session if any of the following is true:
+One of this user's processes belongs to a session if any of the following is true:
 
-- It is a Ray program, and one of its Ray options names the session directory or the node id of such a program.
-- It is a Ray agent with a file of the session open. (The process title overwrites its options and environment.)
-- Its environment has the pid of a raylet of the session, or shows that `sage-cluster` started it for this directory.
-  Child processes inherit both variables.
+- It is a Ray program whose options name the session directory.
+- It is a Ray program whose options give the same node id as such a program.
+- It is a Ray agent that has one of the session's files open. (Agents overwrite their options and environment when
+  they set their process title.)
+- It has an environment variable, possibly inherited, that holds the pid of the session's raylet or shows that
+  `sage-cluster` started it for this ``temp_dir``.
 - It descends from one of these processes.
 
 A process whose command line merely mentions Ray, such as a log reader, does not belong. Nor does another user's Ray.
 
-Before Ray 2.55 a worker's session is below the head's directory. Its processes belong to the directory that they were
-started for, also where the head is on the same machine.
+Before Ray 2.55, a worker's session directory is under the head's ``temp_dir`` path. The worker's processes are still
+attributed to its own ``temp_dir``, even if the head runs on the same machine.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ from sage_cluster.on_node.processes import (
     get_process_uid,
     get_variable,
     open_files,
-    read_strings,
+    read_proc_strings,
 )
 
 if TYPE_CHECKING:
@@ -75,7 +77,7 @@ class Process(ProcessStat):
         super().__init__(**vars(process))
         options = _parse_options(argv)
         self.argv = argv
-        self.environ = read_strings(self.pid, "environ")
+        self.environ = read_proc_strings(self.pid, "environ")
         self.role = _detect_role(argv)
         self.session = ""
         self.node_temp_dir = get_variable(self.environ, TEMP_DIR_VARIABLE)
@@ -115,7 +117,7 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
 
     Returns two lists: this user's processes, and the processes of other users.
     """
-    process_by_pid = {process.pid: process for process in readable_processes(temp_dir)}
+    process_by_pid = {process.pid: process for process in list_readable_processes(temp_dir)}
     uid = os.geteuid()
     processes_in_session = [
         process
@@ -163,7 +165,7 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
     ), foreign_processes
 
 
-def linked_sessions(temp_dir: str) -> dict[str, str]:
+def find_session_symlinks(temp_dir: str) -> dict[str, str]:
     """Return a ``{link: target}`` dict of this user's symlinks in ``temp_dir`` that point to Ray sessions.
 
     A symlink is included only if it has the same name as its target.
@@ -187,13 +189,13 @@ def check_no_foreign_ray(other_user_processes: Sequence[Process], temp_dir: str)
     if other_user_processes:
         first_process = other_user_processes[0]
         raise ForeignRayError(
-            f"the Ray of user {user_name(get_process_uid(first_process.pid))} runs in {temp_dir} "
+            f"the Ray of user {describe_user(get_process_uid(first_process.pid))} runs in {temp_dir} "
             f"({first_process.role}, process {first_process.pid}) and "
             "was left alone; give this cluster a temp_dir of its own"
         )
 
 
-def user_name(uid: int) -> str:
+def describe_user(uid: int) -> str:
     """Return a user's name in quotes, or the uid if the user has no name."""
     try:
         return f"'{pwd.getpwuid(uid).pw_name}'"
@@ -209,15 +211,15 @@ def is_owned_by_user(path: str | os.PathLike[str]) -> bool:
         return False
 
 
-def write_private(path: str, text: str) -> None:
+def create_private_file(path: str, text: str) -> None:
     """Create a file that only this user can read. Raises FileExistsError if the file already exists."""
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
         file.write(text)
 
 
-def readable_processes(temp_dir: str) -> list[Process]:
+def list_readable_processes(temp_dir: str) -> list[Process]:
     """Return every process whose command line can be read, including processes that are unrelated to Ray."""
-    command_lines = ((process, read_strings(process.pid, "cmdline")) for process in all_processes())
+    command_lines = ((process, read_proc_strings(process.pid, "cmdline")) for process in all_processes())
     return [Process(process, argv, temp_dir) for process, argv in command_lines if argv]
 
 
@@ -243,16 +245,17 @@ def _belongs_to_other_node(process: Process, process_by_pid: dict[int, Process],
 
 
 def _find_orphaned_agents(process_by_pid: dict[int, Process], temp_dir: str) -> list[Process]:
-    """Return the Ray agents that have outlived their raylet and use a session symlinked from ``temp_dir``.
+    """Return this node's Ray agent processes whose raylet has exited.
 
-    Without its raylet, an agent can be matched to a session only through its open files.
+    Such an agent can be recognised only by its open files. One of them must be in a Ray session directory that
+    ``temp_dir`` links to.
     """
     orphans = [
         process
         for process in process_by_pid.values()
         if process.role == "agent" and not _find_ancestor_raylet(process, process_by_pid)
     ]
-    prefixes = tuple(f"{os.path.realpath(link)}/" for link in linked_sessions(temp_dir)) if orphans else ()
+    prefixes = tuple(f"{os.path.realpath(link)}/" for link in find_session_symlinks(temp_dir)) if orphans else ()
     return [
         process
         for process in orphans

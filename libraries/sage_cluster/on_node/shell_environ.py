@@ -27,7 +27,7 @@ They either belong to the login that started Ray, or would make `stop` mistake t
 def export_environ(spec: NodeSpec) -> Variables:
     """Write Ray's environment variables to file descriptor 3 as shell `export` commands.
 
-    The response to the controller contains no variables. Raises EnvironmentNotFoundError.
+    The return value is sent to the controller, so it deliberately omits them. Raises EnvironmentNotFoundError.
     """
     raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet:

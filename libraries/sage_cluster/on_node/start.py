@@ -1,4 +1,4 @@
-"""Start Ray on this node: check the preconditions, clear what a crash left, run `ray start`."""
+"""Starts Ray on this node: checks the preconditions, cleans up after any earlier crash, and runs `ray start`."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ from sage_cluster.on_node.deploy.environ import deployed_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.gcs_storage import RECONNECT_TIMEOUT_ENVIRON, make_storage_directory, remove_storage
-from sage_cluster.on_node.interfaces import gloo_variables, network_variables
-from sage_cluster.on_node.keepalive import keepalive_arguments
+from sage_cluster.on_node.interfaces import build_network_variables, gloo_variables
+from sage_cluster.on_node.keepalive import build_keepalive_arguments
 from sage_cluster.on_node.launcher import Launcher, launcher_prefix
 from sage_cluster.on_node.logind import logout_warnings
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_other_local_nodes, with_lock_unless_stopped
 from sage_cluster.on_node.ports import get_raylet_identity, join_host_port, listening_ports, port_owner
-from sage_cluster.on_node.processes import ProcessHandle, get_variable, is_alive, read_strings
+from sage_cluster.on_node.processes import ProcessHandle, get_variable, is_alive, read_proc_strings
 from sage_cluster.on_node.ray_arguments import (
     AGENT_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
@@ -56,14 +56,14 @@ from sage_cluster.on_node.ray_arguments import (
 )
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_dead_raylets
 from sage_cluster.on_node.resources import raise_file_limit, resource_warnings
-from sage_cluster.on_node.session_files import link_external_sessions, remove_sessions, session_logs
+from sage_cluster.on_node.session_files import link_external_sessions, list_session_log_dirs, remove_sessions
 from sage_cluster.on_node.sessions import (
     FINGERPRINT_VARIABLE,
     HEAD_HOST_VARIABLE,
     TEMP_DIR_VARIABLE,
     Process,
     describe_processes,
-    linked_sessions,
+    find_session_symlinks,
     session_processes,
 )
 from sage_cluster.on_node.start_advice import REJECTED_SETTING_PATTERN, get_start_failure_advice
@@ -101,7 +101,7 @@ STAGE_BEGUN, STAGE_REGISTERED = "begun", "registered"
 "begun" means that `ray start` is running. "registered" means that workers can join, but the agents are not ready yet.
 """
 SERVER_EXIT_GRACE_SECONDS = 1.0
-SERVER_GRACE_FRACTION = 1 / 24
+SERVER_SPAWN_TIMEOUT_FRACTION = 1 / 24
 """Fraction of the start timeout for which a server's log may exist without its process.
 
 On a slow machine, the log appears long before the process.
@@ -123,7 +123,7 @@ Tasks inherit these settings.
 
 
 class RayStartFailedError(StartError):
-    """`ray start` failed. Its leftovers were removed."""
+    """The `ray start` command failed, and the node has been cleaned up."""
 
     def __init__(self, message: str, oom_kills_before: int) -> None:
         super().__init__(message)
@@ -158,7 +158,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
         *default_address.write_address_file(join_host_port(address, spec["head_port"])),
     ]
     has_token = bool(stored_token(spec["temp_dir"]))
-    versions = versions_from_environ(read_strings(result["raylet_pid"], "environ"))
+    versions = versions_from_environ(read_proc_strings(result["raylet_pid"], "environ"))
     return {
         **result,
         "warnings": warnings,
@@ -318,18 +318,20 @@ def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str)
             command.append("--include-dashboard=false")
     else:
         command.append(f"--address={join_host_port(spec['head_host'], spec['head_port'])}")
-    amounts = {
+    resource_amounts = {
         "--num-cpus": spec["num_cpus"],
         "--num-gpus": spec["num_gpus"],
         "--memory": spec["memory"],
         "--object-store-memory": spec["object_store_memory"],
     }
-    command += [f"{option}={amount}" for option, amount in amounts.items() if amount is not None]
+    command += [f"{option}={amount}" for option, amount in resource_amounts.items() if amount is not None]
     if spec["resources"]:
         command.append(f"--resources={json.dumps(spec['resources'])}")
     if spec["labels"]:
         command.append(f"--labels={','.join(f'{name}={label}' for name, label in spec['labels'].items())}")
-    keepalive = keepalive_arguments(spec.get("keepalive"), spec["ray_args"], {**os.environ, **environment.environ})
+    keepalive = build_keepalive_arguments(
+        spec.get("keepalive"), spec["ray_args"], {**os.environ, **environment.environ}
+    )
     return [*command, *spec["ray_args"], *keepalive]
 
 
@@ -371,9 +373,9 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
     user_options = {argument.partition("=")[0] for argument in spec["ray_args"]}
     return [
         f"{option}=0"
-        for override, group in options.items()
+        for overriding_option, group in options.items()
         for option in group
-        if user_options.isdisjoint({override, *group})
+        if user_options.isdisjoint({overriding_option, *group})
     ]
 
 
@@ -408,7 +410,7 @@ def _run_ray_start(
 
     def on_raylet_started(raylet: Process) -> None:
         if has_port_files:
-            agent_ports.announce_listen_port(temp_dir, raylet, command)
+            agent_ports.write_agent_port_file(temp_dir, raylet, command)
 
     environ = build_ray_environ(
         spec,
@@ -419,9 +421,11 @@ def _run_ray_start(
             **ray_environ(temp_dir),
         },
     )
-    environ |= network_variables(address)
+    environ |= build_network_variables(address)
     environ |= gloo_variables(environ)
-    earlier_logs = _find_server_logs(temp_dir) if linked_sessions(temp_dir) else {}  # of other nodes on this machine
+    existing_logs = (
+        _find_server_logs(temp_dir) if find_session_symlinks(temp_dir) else {}
+    )  # of other nodes on this machine
     if launcher and not launcher.release(command, environ):
         launcher.discard()
         launcher = None
@@ -430,7 +434,7 @@ def _run_ray_start(
             launcher.process if launcher else _spawn_ray_start(command, preflight_result.environment, environ, output)
         )
         _report_stage(spec, STAGE_BEGUN)
-        problem = _await_ray_start(process, temp_dir, float(spec["timeout"]), on_raylet_started, earlier_logs)
+        problem = _await_ray_start(process, temp_dir, float(spec["timeout"]), on_raylet_started, existing_logs)
         if not problem:
             _report_stage(spec, STAGE_REGISTERED)
         if has_port_files and not problem:
@@ -487,7 +491,7 @@ def _await_ray_start(
     temp_dir: str,
     timeout: float,
     on_raylet_started: Callable[[Process], None],
-    earlier_logs: Collection[str],
+    existing_logs: Collection[str],
 ) -> str:
     """Wait for `ray start` to exit. Returns an error message, or "" on success.
 
@@ -505,7 +509,7 @@ def _await_ray_start(
             POLL_SECONDS if "raylet" in servers else min(POLL_SECONDS, timeout / STARTUP_POLLS_PER_TIMEOUT),
         ):
             now = time.monotonic()
-            started_roles = {role for log, role in _find_server_logs(temp_dir).items() if log not in earlier_logs}
+            started_roles = {role for log, role in _find_server_logs(temp_dir).items() if log not in existing_logs}
             live_roles = {role for role, server in servers.items() if is_alive(server)}
             if started_roles - live_roles:
                 servers |= {
@@ -519,7 +523,7 @@ def _await_ray_start(
             missing_since = {role: missing_since.get(role, now) for role in started_roles - live_roles}
             for role, first_missing_time in missing_since.items():
                 if now - first_missing_time >= (
-                    SERVER_EXIT_GRACE_SECONDS if role in servers else timeout * SERVER_GRACE_FRACTION
+                    SERVER_EXIT_GRACE_SECONDS if role in servers else timeout * SERVER_SPAWN_TIMEOUT_FRACTION
                 ):
                     return _abort_start(process, now - start_time, f": the {ROLE_NAMES[role]} had ended")
             if now - start_time >= timeout:
@@ -535,7 +539,7 @@ def _find_server_logs(temp_dir: str) -> dict[str, str]:
 
     This includes numbered logs such as raylet.1.out, which Ray creates if several nodes share a session.
     """
-    log_dirs = session_logs(temp_dir)  # only this user's: the servers of other users are unrelated
+    log_dirs = list_session_log_dirs(temp_dir)  # only this user's: the servers of other users are unrelated
     patterns = {role: name.replace(".", "*.") for role, name in LOG_NAME_BY_SERVER_ROLE.items()}
     return {
         str(log): role for log_dir in log_dirs for role, pattern in patterns.items() for log in log_dir.glob(pattern)
@@ -559,13 +563,15 @@ def _read_fatal_log_lines(temp_dir: str) -> str:
 
     The whole log is searched, because its end holds only the stack trace.
     """
-    logs = [log_dir / name for log_dir in session_logs(temp_dir)[-1:] for name in LOG_NAME_BY_SERVER_ROLE.values()]
+    logs = [
+        log_dir / name for log_dir in list_session_log_dirs(temp_dir)[-1:] for name in LOG_NAME_BY_SERVER_ROLE.values()
+    ]
     lines = [FATAL_LINE_PATTERN.search(log.read_text(errors="replace")) for log in logs if log.is_file()]
     return "".join(f"\n{line[0]}" for line in lines if line)
 
 
 def _read_log_tails(temp_dir: str) -> str:
-    log_tails, log_dirs = "", session_logs(temp_dir)
+    log_tails, log_dirs = "", list_session_log_dirs(temp_dir)
     for name in ("raylet.out", "gcs_server.out", "dashboard_agent.log"):
         for log in [log_dir / name for log_dir in log_dirs if (log_dir / name).is_file()][-1:]:
             log_tails += f"\n--- {log}\n{_get_last_lines(log.read_text(errors='replace'))}"

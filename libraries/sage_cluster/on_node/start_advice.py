@@ -29,14 +29,14 @@ def get_start_failure_advice(output: str, oom_kills: int) -> str:
             f"the OOM killer ended a process during the start, with {cgroups.memory()[0] / 1e6:.0f} MB allowed here: "
             "free or add memory, lower num_cpus, or set head.dashboard to false"
         )
-    if advice := limit_advice(output):
+    if advice := get_system_limit_advice(output):
         return advice
     if REJECTED_SETTING_PATTERN.search(output):
         return "Ray refused a setting: correct this node's ray_args, env or resources as its message says"
     return _get_timeout_advice() if TIMEOUT_PATTERN.search(output) else ""
 
 
-def limit_advice(output: str) -> str:
+def get_system_limit_advice(output: str) -> str:
     """Return advice if ``output`` shows that a system limit was hit, such as a full disk. Otherwise return ""."""
     return next((advice for pattern, advice in ADVICE_BY_LIMIT_ERROR.items() if re.search(pattern, output)), "")
 

@@ -11,7 +11,7 @@ import os
 import zlib
 from contextlib import suppress
 
-from sage_cluster.on_node.sessions import is_owned_by_user, write_private
+from sage_cluster.on_node.sessions import create_private_file, is_owned_by_user
 
 STATE_ROOT = "~/.sage/state"
 
@@ -34,10 +34,10 @@ def write(temp_dir: str, name: str, text: str) -> str:
     remove(temp_dir, name)
     try:
         os.makedirs(get_state_directory(temp_dir), mode=0o700, exist_ok=True)
-        write_private(path := f"{get_state_directory(temp_dir)}/{name}", text)
+        create_private_file(path := f"{get_state_directory(temp_dir)}/{name}", text)
     except OSError:
         remove(temp_dir, name)
-        write_private(path := f"{temp_dir}/{name}", text)
+        create_private_file(path := f"{temp_dir}/{name}", text)
     return path
 
 

@@ -63,9 +63,15 @@ def stop(spec: StopSpec) -> StopResponse:
     }
     for process in initial_processes:
         # An autoscaler with no nodes to stop has nothing to do, yet takes 1 s to exit (Ray 2.60).
-        is_idle = process.role == "autoscaler" and get_option_value(process.argv, "--autoscaling-config") is None
+        is_unused_autoscaler = (
+            process.role == "autoscaler" and get_option_value(process.argv, "--autoscaling-config") is None
+        )
         # If the GCS is gone, a raylet and its agents would wait for it until the grace period ends.
-        if is_idle or process.pid in orphaned_raylet_pids or (process.role == "agent" and orphaned_raylet_pids):
+        if (
+            is_unused_autoscaler
+            or process.pid in orphaned_raylet_pids
+            or (process.role == "agent" and orphaned_raylet_pids)
+        ):
             send_signals(process, signal.SIGKILL)
     # The GCS ends last: the raylet unregisters there, and the autoscaler's monitor hangs when it is gone.
     _terminate([process for process in initial_processes if process.role == "raylet"], deadline)

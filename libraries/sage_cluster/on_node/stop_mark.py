@@ -26,15 +26,15 @@ class StoppedMeanwhileError(CannotError):
 
 def list_stop_versions(spec: NodeSpec) -> list[list[int]]:
     """Return the logical timestamps of the stop requests recorded on this node. There is normally at most one."""
-    names = cluster_files.names_with_prefix(spec, MARKER_FILE_PREFIX)
+    names = cluster_files.list_names_with_prefix(spec, MARKER_FILE_PREFIX)
     return [[int(part) for part in name.split("-")] for name in names if re.fullmatch(r"[0-9]+-[0-9]+", name)]
 
 
 def write_stop_marker(spec: NodeSpec) -> None:
     """Create a marker file which records that an operator stopped this node.
 
-    Does nothing if the request has no ``version``, because only deliberate stops have one. Write errors are ignored, so
-    that the node can still be stopped.
+    Does nothing for a temporary stop, such as in a restart, whose ``spec`` has no ``version`` timestamp. Write errors
+    are ignored, so that the node can still be stopped.
     """
     if version := spec.get("version"):
         old_versions = [old_version for old_version in list_stop_versions(spec) if old_version != version]

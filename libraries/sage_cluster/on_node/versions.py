@@ -118,7 +118,7 @@ def why_option_unsupported(environment: RayEnvironment, option: str) -> str:
 
 
 def _check_versions_match(
-    local_versions: Versions, required_versions: Versions, source_phrase: str, environment: RayEnvironment
+    local_versions: Versions, required_versions: Versions, requirement_source: str, environment: RayEnvironment
 ) -> None:
     if local_versions == required_versions:
         return
@@ -135,7 +135,7 @@ def _check_versions_match(
     )
     raise VersionMismatchError(
         f"Ray {local_versions['ray']} on Python {local_versions['python']} would run here, "
-        f"but {source_phrase} Ray {required_versions['ray']} on Python "
+        f"but {requirement_source} Ray {required_versions['ray']} on Python "
         f"{required_versions['python']}; nothing was started. "
         "All nodes need the same Ray and Python versions: install them, or "
         f"let ray_command, python_path or conda_env name the right one{hint}. To have both installed, set "

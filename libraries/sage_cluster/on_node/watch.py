@@ -1,9 +1,12 @@
-"""The node's side of the supervisor: sends heartbeats, and reports at once when a Ray process exits.
+"""Monitors Ray on a node for the supervisor: sends heartbeats, and reports at once when a Ray process exits.
 
-Exits are detected through pidfd_open(2) if the kernel supports it, and by polling otherwise. A network failure that
-only blocks packets to the node also stops its heartbeats, because TCP sends no new data while the last heartbeat is
-unacknowledged. If the controller's pings stop, the controller is gone or cut off, so the watch exits. TCP alone would
-take hours to notice that.
+Exits are detected through pidfd_open(2) if the kernel supports it, and by polling otherwise.
+
+The heartbeats also reveal a one-way network failure. If no packets reach the node, its last heartbeat is never
+acknowledged, and TCP sends no further ones.
+
+The controller pings this process regularly, and the process exits when the pings stop. TCP alone would take hours to
+notice that the controller is gone.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ POLL_SECONDS = 0.5
 MIN_QUERY_INTERVAL_SECONDS = 1.0
 DISABLE_FRONTEND_FLAG = "--disable-frontend"
 """The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
-OOM_WINDOW_HEARTBEATS = 3
+OOM_HISTORY_LENGTH = 3
 """A process exit is reported as a possible OOM kill if the OOM killer acted within this many heartbeats."""
 STDIN_FD = 0
 # Errors of pidfd_open for a pid without a process, or of a thread: ENOENT, before Linux 6.9 EINVAL.
@@ -55,7 +58,7 @@ class Watch:
         self._poller = select.poll()
         self._known: dict[int, Process] = {}
         """The watched processes, keyed by pidfd or, without one, by negated pid."""
-        self._recent_oom_counts = [oom_kills()] * OOM_WINDOW_HEARTBEATS
+        self._recent_oom_counts = [oom_kills()] * OOM_HISTORY_LENGTH
         self._health = "none"
         self._nodes: list[RayNodeInfo] | None = None
 
@@ -66,7 +69,7 @@ class Watch:
         threading.Thread(target=self._run_query_loop, daemon=True).start()
         last_poll_time = time.monotonic()
         next_heartbeat = 0.0
-        self._reset_silence_timer()
+        self._reset_idle_timer()
         while True:
             now = time.monotonic()
             if now >= next_heartbeat:
@@ -78,7 +81,7 @@ class Watch:
                     pings = os.read(STDIN_FD, 4096)
                     if not pings:
                         return
-                    self._reset_silence_timer()
+                    self._reset_idle_timer()
                     if b"respawn dashboard\n" in pings:
                         self._respawn_dashboard()
                 else:
@@ -89,7 +92,7 @@ class Watch:
                 self._find_processes()
                 last_poll_time = time.monotonic()
 
-    def _reset_silence_timer(self) -> None:
+    def _reset_idle_timer(self) -> None:
         """Restart the timer that kills this process if the controller stops sending pings.
 
         The timer uses a signal, so it works even if this process is blocked in a write.
@@ -138,8 +141,8 @@ class Watch:
     def _save_dashboard_command(self, dashboard: Process) -> None:
         """Save the dashboard's command line and environment, so that it can be restarted after a crash.
 
-        They are saved in a file, because the restart may fall to a later monitor process that never saw the dashboard
-        alive. Only this user can read the file.
+        They go into a file, because this monitoring process may have been replaced by then. Only this user can read the
+        file.
         """
         environ = dict(variable.split("=", 1) for variable in dashboard.environ if "=" in variable)
         with suppress(OSError):  # If the disk is this full, a restarted dashboard would fail anyway.

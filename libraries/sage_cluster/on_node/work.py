@@ -13,17 +13,17 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.job_runs import get_job_identity, read_failures, submit, success_key, write_failures
-from sage_cluster.on_node.record import finished_jobs
+from sage_cluster.on_node.job_runs import get_job_identity, get_job_success_key, read_failures, submit, write_failures
+from sage_cluster.on_node.record import read_succeeded_job_keys
 from sage_cluster.on_node.rest_api import (
     JOBS_API_PATH,
     SERVE_API_PATH,
     RestApi,
     WorkError,
-    run_number,
+    get_run_number,
     shorten_ray_message,
 )
-from sage_cluster.on_node.serve_options import ignored_changes
+from sage_cluster.on_node.serve_options import find_changes_needing_restart
 from sage_cluster.on_node.sessions import session_processes
 from sage_cluster.on_node.waiting import wait_until
 from sage_cluster.on_node.work_packages import publish_packages, remove_unused_packages, reuse_uploads
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import Any
 
-    from sage_cluster.on_node.protocol import NodeSpec, WorkRow, WorkSpec, WorkState
+    from sage_cluster.on_node.protocol import NodeSpec, WorkSpec, WorkState, WorkStatusRow
     from sage_cluster.on_node.sessions import Process
 
     Work = dict[str, Any]
@@ -42,24 +42,24 @@ RECORDED_WORK_KEY = "recorded"
 """The ``env`` key for the work that is saved in the cluster's shared state. A new head falls back on that work."""
 PREVIOUS_WORK_NOTE = "the work that was accepted before stays in effect"
 ACTIVE_JOB_STATES = ("PENDING", "RUNNING")
-UNSETTLED_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
+TRANSITIONAL_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
 POLL_SECONDS = 0.25
 
 
 def apply_work(spec: WorkSpec) -> WorkState:
     """Start the configured Serve applications and jobs, and wait until they are running.
 
-    Those that already run as configured are left alone. If Ray rejects the new configuration or cannot start a changed
-    part of it, the previous configuration is restored. Raises WorkError.
+    Those that are running and unchanged are left alone. If Ray rejects a change or fails to start it, the previous
+    configuration is restored. Raises WorkError.
 
-    ``spec["restores"]`` is set after the head was repaired. In that case this function does not wait.
+    If ``spec["restores"]`` is true, as it is after a repair of the head, the function returns without waiting.
     """
     raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet is None:
         raise WorkError("the head does not run, so the declared work was not started; start the head")
     ray_api, declared_work = RestApi(spec, raylet, spec["timeout"]), json.loads(spec["env"][WORK_FILE_NAME])
-    with locked_work(spec) as stored_state:
-        is_applied = stored_state.get("applied_on") == ray_api.node_id
+    with lock_work_file(spec) as stored_state:
+        is_previous_work_running = stored_state.get("applied_on") == ray_api.node_id
         declared_work = stored_state.get("declared", declared_work) if spec["restores"] else declared_work
         if missing_uploads := reuse_uploads(declared_work, stored_state.get("declared")):
             raise WorkError(
@@ -69,19 +69,24 @@ def apply_work(spec: WorkSpec) -> WorkState:
         if spec["restores"]:
             return {
                 "work": []
-                if is_applied
+                if is_previous_work_running
                 else _build_status_rows(spec, ray_api, declared_work, _replace_work(spec, ray_api, declared_work, None))
             }
         previous_work = (
             stored_state["declared"]
-            if is_applied
+            if is_previous_work_running
             else json.loads(spec["env"][RECORDED_WORK_KEY]) or stored_state.get("declared")
         )
         if previous_work and reuse_uploads(previous_work, stored_state.get("declared")):
             previous_work = None  # its files were lost with the former head
-        last_good_work = (stored_state.get("working") if is_applied else None) or previous_work
+        last_good_work = (stored_state.get("working") if is_previous_work_running else None) or previous_work
         runs = _replace_work_or_revert(
-            spec, ray_api, declared_work, previous_work, last_good_work, is_applied=is_applied
+            spec,
+            ray_api,
+            declared_work,
+            previous_work,
+            last_good_work,
+            is_previous_work_running=is_previous_work_running,
         )
     rows = _wait_until_settled(spec, ray_api, declared_work, runs)
     failed_row = (
@@ -89,11 +94,11 @@ def apply_work(spec: WorkSpec) -> WorkState:
         if last_good_work and any(last_good_work.values())
         else None
     )
-    with locked_work(spec) as stored_state:
+    with lock_work_file(spec) as stored_state:
         if stored_state.get("declared") != declared_work:  # this call's controller is gone, and another has taken over
             return {"work": rows}
         if not (failed_row and last_good_work):
-            if all(row["state"] not in UNSETTLED_STATES for row in rows):
+            if all(row["state"] not in TRANSITIONAL_STATES for row in rows):
                 _save_work(spec, ray_api, declared_work, runs)
                 remove_unused_packages(spec, raylet.address, declared_work, previous_work)
             return {"work": rows}
@@ -110,13 +115,13 @@ def _replace_work_or_revert(
     previous_work: Work | None,
     last_good_work: Work | None,
     *,
-    is_applied: bool,
+    is_previous_work_running: bool,
 ) -> list[str]:
     """Apply the jobs and Serve applications in ``declared_work``, and restore ``previous_work`` on failure.
 
-    ``is_applied`` says whether this head is currently running ``previous_work``.
+    ``is_previous_work_running`` says whether this head is currently running ``previous_work``.
     """
-    current_work = previous_work if is_applied else None
+    current_work = previous_work if is_previous_work_running else None
     try:
         if declared_work["serve"]:
             _check_options(ray_api, declared_work["serve"], current_work["serve"] if current_work else None)
@@ -124,7 +129,7 @@ def _replace_work_or_revert(
     except WorkError as error:
         if previous_work == declared_work:
             raise
-        if ray_api.was_changed or (previous_work and not is_applied):
+        if ray_api.was_changed or (previous_work and not is_previous_work_running):
             try:
                 _replace_work(
                     spec,
@@ -157,16 +162,18 @@ def _replace_work(
 
 
 def _check_options(ray_api: RestApi, serve_config: dict[str, Any], previous_work: dict[str, Any] | None) -> None:
-    if changed_options := ignored_changes(serve_config, previous_work or {}, ray_api.call("GET", SERVE_API_PATH)):
+    if changed_options := find_changes_needing_restart(
+        serve_config, previous_work or {}, ray_api.call("GET", SERVE_API_PATH)
+    ):
         raise WorkError(
             f"Serve reads {', '.join(changed_options)} only when it starts, so this Serve config was not applied; "
             "apply it with 'sage-cluster restart', which ends running jobs"
         )
 
 
-def _wait_until_settled(spec: WorkSpec, ray_api: RestApi, declared_work: Work, runs: list[str]) -> list[WorkRow]:
-    def is_settled(rows: list[WorkRow]) -> bool:
-        return all(row["state"] not in UNSETTLED_STATES for row in rows)
+def _wait_until_settled(spec: WorkSpec, ray_api: RestApi, declared_work: Work, runs: list[str]) -> list[WorkStatusRow]:
+    def is_settled(rows: list[WorkStatusRow]) -> bool:
+        return all(row["state"] not in TRANSITIONAL_STATES for row in rows)
 
     deadline = time.monotonic() + spec["timeout"]
     return wait_until(
@@ -175,26 +182,26 @@ def _wait_until_settled(spec: WorkSpec, ray_api: RestApi, declared_work: Work, r
 
 
 def _find_failed_change(
-    ray_api: RestApi, rows: list[WorkRow], runs: list[str], declared_work: Work, last_good_work: Work
-) -> WorkRow | None:
+    ray_api: RestApi, rows: list[WorkStatusRow], runs: list[str], declared_work: Work, last_good_work: Work
+) -> WorkStatusRow | None:
     """Return the status of a new or changed job or application that Ray could not start, or None.
 
     This check is needed because Ray accepts such a request with HTTP 200 and reports the failure only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
-    failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
+    failed_state_name_pairs = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
     latest_runs = ray_api.latest_runs(runs)
     for name, job in declared_work["jobs"].items():
         if (
             job != last_good_work["jobs"].get(name)
             and latest_runs.get(get_job_identity(name, job), {}).get("driver_exit_code") is None
         ):
-            failure_keys.add(("FAILED", name))
-    return next((row for row in rows if (row["state"], row["name"]) in failure_keys), None)
+            failed_state_name_pairs.add(("FAILED", name))
+    return next((row for row in rows if (row["state"], row["name"]) in failed_state_name_pairs), None)
 
 
 @contextmanager
-def locked_work(spec: NodeSpec) -> Iterator[dict[str, Any]]:
+def lock_work_file(spec: NodeSpec) -> Iterator[dict[str, Any]]:
     """Lock the file that stores the head's jobs and Serve applications, and yield its content. Raises WorkError.
 
     The lock is needed because a command from an interrupted controller may still be running.
@@ -209,11 +216,10 @@ def locked_work(spec: NodeSpec) -> Iterator[dict[str, Any]]:
         ) from error
 
 
-def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkRow]:
+def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]:
     """Return the status of each configured job and Serve application. Raises WorkError.
 
-    Ray is not queried if nothing was submitted to this head, because the first Serve query makes the dashboard load
-    Serve.
+    If nothing has been submitted to this head, Ray is not queried. That saves the dashboard from importing Ray Serve.
     """
     stored_work = cluster_files.read(spec, WORK_FILE_NAME)
     ray_api = (
@@ -232,23 +238,28 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_work: dict[str, Any],
 
     for submission_id in list_outdated_runs():
         ray_api.call("POST", f"{JOBS_API_PATH}{submission_id}/stop")
-    if unstopped_jobs := wait_until(list_outdated_runs, deadline, lambda jobs: not jobs, interval=POLL_SECONDS):
-        raise WorkError(f"the job {unstopped_jobs[0]} did not stop in time, so no job was submitted; try again")
+    if still_running_jobs := wait_until(list_outdated_runs, deadline, lambda jobs: not jobs, interval=POLL_SECONDS):
+        raise WorkError(f"the job {still_running_jobs[0]} did not stop in time, so no job was submitted; try again")
     all_runs = ray_api.jobs()
-    finished_keys = finished_jobs(spec)  # after listing, so a job that ends in between is not missed
+    # Read after listing the runs, so that a job that ends in between is not missed.
+    succeeded_job_keys = read_succeeded_job_keys(spec)
     latest_ids, failures = {}, read_failures(spec)
     for identity, job in jobs_by_identity.items():
         runs = [run for run in all_runs if run["metadata"]["sage_job"] == identity]
         states = [run["status"] for run in runs]
         if runs:
             latest_ids[identity] = runs[-1]["submission_id"]
-        key = success_key(identity.rpartition("-")[0], job)
-        if key in finished_keys or {*ACTIVE_JOB_STATES, "SUCCEEDED"} & set(states) or (states and spec["restores"]):
+        key = get_job_success_key(identity.rpartition("-")[0], job)
+        if (
+            key in succeeded_job_keys
+            or {*ACTIVE_JOB_STATES, "SUCCEEDED"} & set(states)
+            or (states and spec["restores"])
+        ):
             continue
         if spec["restores"] and failures.get(identity, {}).get("is_exhausted"):
             continue
         latest_ids[identity] = submit(
-            spec, ray_api, identity.rpartition("-")[0], job, run_number(runs[-1]) if runs else 0
+            spec, ray_api, identity.rpartition("-")[0], job, get_run_number(runs[-1]) if runs else 0
         )
         if not spec["restores"] and failures.pop(identity, None):  # an operator's start renews the retries
             write_failures(spec, failures)
@@ -257,8 +268,8 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_work: dict[str, Any],
 
 def _build_status_rows(
     spec: NodeSpec, ray_api: RestApi | None, declared_work: dict[str, Any], runs: list[str] | None
-) -> list[WorkRow]:
-    rows: list[WorkRow] = []
+) -> list[WorkStatusRow]:
+    rows: list[WorkStatusRow] = []
     deployed_apps = ray_api.applications() if ray_api and declared_work["serve"] else {}
     for application in (declared_work["serve"] or {}).get("applications", ()):
         name = application.get("name", "default")
@@ -267,10 +278,12 @@ def _build_status_rows(
             _build_status_row("application", name, app_status.get("status", "NOT_STARTED"), app_status.get("message"))
         )
     latest_runs = ray_api.latest_runs(runs) if ray_api and declared_work["jobs"] else {}
-    finished_keys, failures = finished_jobs(spec), read_failures(spec)
+    succeeded_job_keys, failures = read_succeeded_job_keys(spec), read_failures(spec)
     for name, job in declared_work["jobs"].items():
         run = latest_runs.get(get_job_identity(name, job), {})
-        state = "SUCCEEDED" if success_key(name, job) in finished_keys else run.get("status", "NOT_STARTED")
+        state = (
+            "SUCCEEDED" if get_job_success_key(name, job) in succeeded_job_keys else run.get("status", "NOT_STARTED")
+        )
         row = _build_status_row("job", name, state, run.get("message"))
         if failure := failures.get(get_job_identity(name, job)):
             was_retried = state == "SUCCEEDED" or run.get("submission_id", failure["run"]) != failure["run"]
@@ -284,7 +297,7 @@ def _build_status_rows(
     return rows
 
 
-def _build_status_row(kind: str, name: str, state: str, message: str | None) -> WorkRow:
+def _build_status_row(kind: str, name: str, state: str, message: str | None) -> WorkStatusRow:
     detail = "" if state in ("RUNNING", "SUCCEEDED") else shorten_ray_message(message)
     return {"kind": kind, "name": name, "state": state, "message": detail}
 
@@ -294,8 +307,8 @@ def _save_work(
 ) -> None:
     """Save the configuration of the jobs and Serve applications that Ray has accepted.
 
-    ``last_good_work`` is the last configuration that started successfully. It is kept until the new one has started
-    too. The key ``has_serve`` is written because release 0.2.0 reads it.
+    ``last_good_work`` is the last configuration that started successfully. It is saved too, as a fallback in case the
+    new one fails to start. The file includes a ``has_serve`` key for compatibility with release 0.2.0.
     """
     content = {
         "declared": declared_work,

@@ -51,9 +51,10 @@ def store_package(spec: PackageSpec) -> StoredPackage:
 
 
 def reuse_uploads(work: dict[str, Any], stored_work: dict[str, Any] | None) -> list[str]:
-    """Replace the local paths in ``work`` with the matching uploads from ``stored_work``.
+    """Replace the local paths in ``work`` with references to archives that were uploaded earlier.
 
-    Returns the names of the jobs and Serve applications for which no earlier upload exists.
+    ``work`` is a configuration of jobs and Serve applications, and ``stored_work`` is an earlier one that supplies the
+    references. Returns the names of the jobs and applications that have no earlier upload.
     """
     stored_references, missing_uploads = find_path_references(stored_work) if stored_work else {}, []
     for location, reference in find_path_references(work).items():
@@ -79,12 +80,13 @@ def publish_packages(spec: NodeSpec, ray_api: RestApi, work: dict[str, Any]) -> 
 
 
 def remove_unused_packages(spec: NodeSpec, address: str, *active_declarations: dict[str, Any] | None) -> None:
-    """Delete the uploaded code archives that none of the ``active_declarations`` refers to.
+    """Delete the uploaded code archives that no job or Serve application in ``active_declarations`` uses.
 
-    The archives are deleted from the disk and from the GCS. A GCS that uses TLS keeps its copies until it restarts.
+    The archives are deleted from the disk and from the GCS. If the GCS uses TLS, its copies cannot be deleted from
+    here, and remain until it restarts.
     """
     used_names = {name for work in active_declarations if work for name in _get_package_names(work)}
-    for name in set(cluster_files.names_with_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:
+    for name in set(cluster_files.list_names_with_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:
         with suppress(OSError, ValueError):
             os.unlink(_get_package_path(spec, name))
             request, token = (

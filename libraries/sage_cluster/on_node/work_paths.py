@@ -32,16 +32,16 @@ class PathReference:
 
     @property
     def is_local(self) -> bool:
-        """Return whether the value is a path on the controller.
+        """Return whether this setting names a file or directory on the controller's machine.
 
-        The absolute path of a requirements file does not count, because Ray reads that file on the head.
+        Returns False for an absolute path to a requirements file, because Ray reads such a file on the head.
         """
         is_path = isinstance(self.value, str) and "://" not in self.value
         return is_path and bool(self.value) and (self.is_code or not self.value.startswith("/"))
 
     @property
     def package(self) -> str:
-        """Return the name of the uploaded archive that the value refers to, or "" if it refers to none."""
+        """Return the archive's name if this setting refers to an uploaded archive, and "" otherwise."""
         is_uploaded = isinstance(self.value, str) and self.value.startswith(PACKAGE_URI_PREFIX)
         return self.value[len(PACKAGE_URI_PREFIX) :] if is_uploaded else ""
 
@@ -57,12 +57,12 @@ def find_path_references(work: dict[str, Any]) -> dict[tuple[str, ...], PathRefe
     reference_by_location = {}
     for location, environment in _iter_runtime_envs(work):
         for field in ("working_dir", "py_modules", "pip", "uv"):
-            value = _get_if_dict(environment, field)
+            value = _get_value_or_none(environment, field)
             if field == "py_modules":
                 for index in range(len(value) if isinstance(value, list) else 0):
                     reference_by_location[(*location, field, str(index))] = PathReference(environment, field, index)
             elif value is not None:
-                item = None if _get_if_dict(value, "packages") is None else "packages"
+                item = None if _get_value_or_none(value, "packages") is None else "packages"
                 reference_by_location[(*location, field)] = PathReference(environment, field, item)
     return reference_by_location
 
@@ -76,10 +76,10 @@ def _iter_runtime_envs(work: dict[str, Any]) -> Iterator[tuple[tuple[str, ...], 
         deployments = application.get("deployments")
         for deployment in deployments if isinstance(deployments, list) else ():
             yield (
-                (*location, str(_get_if_dict(deployment, "name"))),
-                _get_if_dict(_get_if_dict(deployment, "ray_actor_options"), "runtime_env"),
+                (*location, str(_get_value_or_none(deployment, "name"))),
+                _get_value_or_none(_get_value_or_none(deployment, "ray_actor_options"), "runtime_env"),
             )
 
 
-def _get_if_dict(mapping: object, key: str) -> Any:  # noqa: ANN401 - Ray validates these values later
+def _get_value_or_none(mapping: object, key: str) -> Any:  # noqa: ANN401 - Ray validates these values later
     return mapping.get(key) if isinstance(mapping, dict) else None
