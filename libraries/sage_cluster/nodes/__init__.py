@@ -1,1 +1,1 @@
-"""Runs the managers' commands on nodes over SSH."""
+"""Runs commands that start, stop and query Ray on nodes, over SSH."""

@@ -16,13 +16,13 @@ from typing import Protocol, TypeVar
 
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.answers import (
-    InputTakenError,
     NoPythonError,
+    RemoteStdinConsumedError,
     WatchStream,
     find_answer,
+    make_excerpt,
     make_message_reader,
     new_nonce,
-    output_excerpt,
     parse_answer,
 )
 from sage_cluster.nodes.clock import warn_on_clock_skew
@@ -37,7 +37,7 @@ from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
 from sage_cluster.on_node.record import DEFINITION_KEY, exchange
 from sage_cluster.on_node.start import plan_start, start, start_head
-from sage_cluster.on_node.start_advice import limit_advice
+from sage_cluster.on_node.start_advice import get_system_limit_advice
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.watch import watch
 from sage_cluster.ssh.pool import SshPool
@@ -52,29 +52,35 @@ MAX_RAYLETS_PER_QUERY = 250
 
 Each raylet adds 200 to 300 bytes to a single shell argument, and Linux limits an argument to 128 KiB.
 """
-MIN_IDLE_HEARTBEATS = 10
+MIN_HEARTBEATS_BEFORE_TIMEOUT = 10
 WATCH_IDLE_TIMEOUT_SECONDS = 20.0
 """How long a node's monitoring process waits for input from the controller before it exits.
 
-The timeout is extended if necessary to cover MIN_IDLE_HEARTBEATS heartbeat intervals.
+The timeout is extended if necessary to cover MIN_HEARTBEATS_BEFORE_TIMEOUT heartbeat intervals.
 """
 REPEATED_PROBE_MARKER = f"{ANSWER_PREFIX}{new_nonce()}"
-PROBE_IDLE_SECONDS = 3.0
+PROBE_IDLE_TIMEOUT_SECONDS = 3.0
 """Idle timeout of the Python process that a node keeps running for repeated probes."""
 
 
 class Versions(Protocol):
-    """A source of version numbers for start and stop requests. Nodes use them to tell which request is newer."""
+    """A source of logical timestamps for start and stop requests, so that a node can tell which is newer."""
 
     @property
     def is_repairing(self) -> bool:
-        """Whether the running operation is a repair by a supervisor."""
+        """Whether the current cluster operation is an automatic repair by the supervisor."""
 
     def version_to_start(self, node: str) -> list[int]:
-        """Return the version number for a new start request, or an empty list if no operation is running."""
+        """Return the logical timestamp to send with a request to start ``node``.
+
+        Return an empty list if called outside a cluster operation.
+        """
 
     def version_to_stop(self, node: str) -> list[int]:
-        """Return the version number for a stop request, or an empty list if the node will be started again."""
+        """Return the logical timestamp to send with a request to stop ``node``.
+
+        Return an empty list if the stop is only temporary, as in a restart.
+        """
 
 
 @dataclass(frozen=True)
@@ -96,7 +102,10 @@ class StartRequest:
 
     @classmethod
     def from_head_plan(cls, head: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:
-        """Create a request for planning a worker's start, using the address and versions in the head's plan."""
+        """Create a request for a dry run of a worker's start. ``head`` is the result of the head's dry run.
+
+        That result supplies the head's address and its Ray and Python versions.
+        """
         address, versions, network = head["address"], head.get("versions"), head.get("network", "")
         return cls(fence, session=session, head_address=address, head_versions=versions, head_network=network)
 
@@ -127,8 +136,8 @@ class RayNodes:
         if prepared_start and _try_send(
             prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_load_auth_token(node)}\n"
         ):
-            return prepared_start.answer(_total_start_timeout(spec))
-        return self._call_with_env(node, start, spec, _total_start_timeout(spec), _load_auth_token(node))
+            return prepared_start.answer(_get_total_start_timeout(spec))
+        return self._call_with_env(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
 
     def hold_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.StartResponse]:
         """Prepare to start Ray on a worker, and leave the remote process waiting until `start` is called.
@@ -136,7 +145,7 @@ class RayNodes:
         ``timeout`` applies separately to the wait and to the start.
         """
         spec = self._build_start_spec(node, StartRequest(), timeout)
-        prepared_start = PromptedCall(self._pool, node, held_start, spec, 2 * _total_start_timeout(spec))
+        prepared_start = PromptedCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
         prepared_start.send(f"{json.dumps(spec['env'])}\n")
         return prepared_start
 
@@ -164,7 +173,7 @@ class RayNodes:
         if on_stage:
             spec["stage_frame"] = marker = f"{ANSWER_PREFIX}{new_nonce()}"
             on_output = make_message_reader(on_stage, marker)
-        seconds = _total_start_timeout(spec)
+        seconds = _get_total_start_timeout(spec)
         return self._call_with_env(node, start_head, spec, seconds, _load_auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
@@ -184,26 +193,26 @@ class RayNodes:
         """Query the state of a node. If ``versions`` is true, include its Python and Ray versions."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
         if not versions:
-            repeated_spec: protocol.RepeatedProbeSpec = {
+            repeated_probe_spec: protocol.RepeatedProbeSpec = {
                 **spec,
                 "message_frame": REPEATED_PROBE_MARKER,
-                "silence": PROBE_IDLE_SECONDS,
+                "silence": PROBE_IDLE_TIMEOUT_SECONDS,
             }
-            argv = build_command_line(node.spec["pythons"], probe_repeatedly, repeated_spec, "")
+            argv = build_command_line(node.spec["pythons"], probe_repeatedly, repeated_probe_spec, "")
             if line := self._pool.ask_again(node.target, argv, REPEATED_PROBE_MARKER):
                 answer = line.partition(REPEATED_PROBE_MARKER)[2]
-                log.debug("%s: probe answered again: %s", node.name, output_excerpt(answer))
+                log.debug("%s: probe answered again: %s", node.name, make_excerpt(answer))
                 return parse_answer(probe, answer, node.name)
         return self._call(node, probe, spec, node.spec["answer_timeout"])
 
     def ray_view(
         self, head: RayNode, *, address: str, joined: Sequence[protocol.RayletEndpoint] = (), timeout: float = 0.0
     ) -> protocol.RayView:
-        """Fetch Ray's node table. The query runs on the head, and ``address`` is the head's own address.
+        """Fetch Ray's node table from the head, whose IP address is ``address``.
 
-        ``joined`` lists newly started raylets. Wait up to ``timeout`` seconds for them to become ALIVE, and report any
-        that the head cannot reach. On a timeout, return the latest table. A long list is split into batches, and the
-        timeout applies to each batch.
+        ``joined`` lists newly started raylets. The call waits up to ``timeout`` seconds for them to become ALIVE, and
+        then returns the table even if some have not. The result also names any that the head cannot reach. If
+        ``joined`` is long, it is split into batches, each with its own timeout.
         """
         nodes: list[protocol.RayNodeInfo] = []
         unreachable_raylets: dict[str, str] = {}
@@ -265,7 +274,7 @@ class RayNodes:
         ``entries`` holds the serialized entries to merge. If ``lease`` is given, that lease is requested too.
         """
         private_env = {DEFINITION_KEY: definition} if definition else {}
-        spec: protocol.ExchangeSpec = {
+        spec: protocol.StateSyncSpec = {
             **node.spec,
             "entries": entries,
             "lease": lease,
@@ -316,7 +325,7 @@ class RayNodes:
 
     def await_raylet_end(self, node: RayNode, timeout: float) -> bool:
         """Wait up to ``timeout`` seconds for the node's raylet to exit by itself, and return whether it did."""
-        spec: protocol.TimedSpec = {**node.spec, "timeout": timeout}
+        spec: protocol.SpecWithTimeout = {**node.spec, "timeout": timeout}
         return self._call(node, ray_view.await_raylet_end, spec, timeout + node.spec["answer_timeout"])["ended"]
 
     def forget(self, node: RayNode) -> None:
@@ -332,7 +341,7 @@ class RayNodes:
 
         The process sends heartbeats. It exits when the controller stops writing to the stream.
         """
-        idle_timeout = max(WATCH_IDLE_TIMEOUT_SECONDS, MIN_IDLE_HEARTBEATS * node.spec["heartbeat_interval"])
+        idle_timeout = max(WATCH_IDLE_TIMEOUT_SECONDS, MIN_HEARTBEATS_BEFORE_TIMEOUT * node.spec["heartbeat_interval"])
         nonce = new_nonce()
         marker = f"{ANSWER_PREFIX}{nonce}"
         spec: protocol.WatchSpec = {**node.spec, "message_frame": marker, "silence": idle_timeout}
@@ -381,7 +390,7 @@ class RayNodes:
             return self._call(
                 node, command, spec, timeout, stdin_with_env, {private_input.ENV_PROMPT_KEY: ""}, on_output
             )
-        except InputTakenError:
+        except RemoteStdinConsumedError:
             with closing(PromptedCall(self._pool, node, command, spec, timeout)) as call:
                 call.send(stdin_with_env)
                 return call.answer(timeout)
@@ -402,7 +411,7 @@ class RayNodes:
         result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
         answer = find_answer(result.stdout, nonce)
         # The cluster record contains secrets, so it is not logged.
-        log_text = "the record" if command.__name__ == exchange.__name__ else output_excerpt(answer or "nothing")
+        log_text = "the record" if command.__name__ == exchange.__name__ else make_excerpt(answer or "nothing")
         log.debug("%s: %s answered after %.2f s: %s", node.name, command.__name__, result.elapsed, log_text)
         if answer is not None:
             return parse_answer(command, answer, node.name)
@@ -413,8 +422,8 @@ class RayNodes:
                 fix="'sage-cluster start' installs one if cluster.python_version and cluster.ray_version are set; "
                 "for the node's own, set python_path or ray_command",
             )
-        output = escape_control_characters(result.stderr.strip()[-2000:]) or output_excerpt(result.stdout)
-        if advice := limit_advice(output):
+        output = escape_control_characters(result.stderr.strip()[-2000:]) or make_excerpt(result.stdout)
+        if advice := get_system_limit_advice(output):
             raise NodeError(
                 f"the node has run out of a resource: {output}", where=node.name, fix=f"{advice}; then try again"
             )
@@ -426,7 +435,7 @@ class RayNodes:
         )
 
 
-def _total_start_timeout(spec: protocol.StartSpec) -> float:
+def _get_total_start_timeout(spec: protocol.StartSpec) -> float:
     return spec["timeout"] + 3 * spec["answer_timeout"] + health_check_timeout(spec)
 
 

@@ -30,8 +30,8 @@ class NoPythonError(NodeError):
     """The node answers over SSH, but has none of the configured Pythons."""
 
 
-class InputTakenError(NodeError):
-    """A login script has read the input of a command, which therefore did nothing."""
+class RemoteStdinConsumedError(NodeError):
+    """A remote command did not run, because a shell login script consumed its standard input."""
 
 
 def new_nonce() -> str:
@@ -75,7 +75,9 @@ def parse_answer(command: Callable[[Spec], Answer], text: str, node_name: str) -
             fix = answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
             raise RayStartError(answer["problem"], where=node_name, fix=fix)
         if answer["kind"] == InputLostError.__name__:
-            raise InputTakenError(answer["problem"], where=node_name, fix="let it do so in interactive shells only")
+            raise RemoteStdinConsumedError(
+                answer["problem"], where=node_name, fix="let it do so in interactive shells only"
+            )
         raise NodeError(answer["problem"], where=node_name)
     return cast(Answer, answer)
 
@@ -91,7 +93,7 @@ def validate_answer(answer_type: Any, text: str, node_name: str) -> Any:  # noqa
         detail = error.errors(include_url=False, include_input=False, include_context=False)[-1]
         field_path = ".".join(map(str, detail["loc"]))
         raise NodeError(
-            f"the node's answer is invalid: {field_path or 'JSON'}: {detail['msg']}; it begins: {output_excerpt(text)}",
+            f"the node's answer is invalid: {field_path or 'JSON'}: {detail['msg']}; it begins: {make_excerpt(text)}",
             where=node_name,
             fix="check which program python_path runs there, then try again",
         ) from error
@@ -107,7 +109,7 @@ def _escape_strings(value: Any) -> Any:  # noqa: ANN401 - whatever is in an answ
     return type(value)(map(_escape_strings, value)) if isinstance(value, list | tuple) else value
 
 
-def output_excerpt(text: str) -> str:
+def make_excerpt(text: str) -> str:
     """Return the beginning of a node's output, with control characters escaped."""
     return ascii(text[:MAX_EXCERPT_LENGTH])
 

@@ -9,11 +9,11 @@ from typing import Any
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.protocol import StartResponse
 
-NODE_KEYS = (
+NODE_SETTING_NAMES = (
     *("ray_command", "python_path", "conda_env", "setup_commands", "bind_host", "ray_args", "env"),
     *("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels"),
 )
-HEAD_KEYS = ("head_port", "ray_client_server_port", "dashboard", "dashboard_host", "dashboard_port")
+HEAD_SETTING_NAMES = ("head_port", "ray_client_server_port", "dashboard", "dashboard_host", "dashboard_port")
 
 
 def fingerprint(node: RayNode) -> str:
@@ -22,7 +22,7 @@ def fingerprint(node: RayNode) -> str:
     Each hash has 16 bits. That is enough to detect a change, but too short to reveal a secret in ``env``.
     """
     spec: Any = node.spec
-    settings = {key: spec[key] for key in (*NODE_KEYS, *(HEAD_KEYS if node.role == "head" else ()))}
+    settings = {key: spec[key] for key in (*NODE_SETTING_NAMES, *(HEAD_SETTING_NAMES if node.role == "head" else ()))}
     settings |= {"keep_workers": spec["gcs_storage"], "auth_token_path": node.auth_token_path is not None}
     if node.role == "head":
         settings["keepalive"] = spec.get("keepalive")
@@ -39,5 +39,5 @@ def changed_settings(node: RayNode, start_fingerprint: str) -> list[str]:
 
 
 def runs_as_configured(node: RayNode, start_result: StartResponse) -> bool:
-    """Return whether Ray is running with the node's current settings, according to the result of a start."""
+    """Return whether ``start_result`` shows that Ray is running with the node's current settings."""
     return not changed_settings(node, start_result.get("fingerprint", ""))

@@ -82,9 +82,9 @@ def build_command_line(
     The node uses the first interpreter in ``pythons`` that exists. Its reply is tagged with a fixed prefix and
     ``nonce``. ``spec["env"]`` is left out, because it may contain secrets.
     """
-    specification = json.dumps({**spec, "env": {}} if "env" in spec else spec)
+    spec_json = json.dumps({**spec, "env": {}} if "env" in spec else spec)
     for character, escape_sequence in SHELL_SAFE_ESCAPES.items():
-        specification = specification.replace(character, escape_sequence)
+        spec_json = spec_json.replace(character, escape_sequence)
     return [
         "sh",
         "-c",
@@ -92,7 +92,7 @@ def build_command_line(
         "sh",
         build_program(command.__module__),
         command.__name__,
-        specification,
+        spec_json,
         nonce,
         *pythons,
     ]

@@ -21,7 +21,7 @@ A failed repair can create two sessions. This limit preserves the logs of a cras
 DEFAULT_SAGE_HOME = "~/.sage"
 MAX_PEERS = 5
 DEFAULT_HEALTH_CHECK = HealthCheck()
-FORMER_TEMP_DIRS = {"head": "/tmp/ray_head", "worker": "/tmp/ray_worker"}  # noqa: S108 - on the nodes
+LEGACY_TEMP_DIRS = {"head": "/tmp/ray_head", "worker": "/tmp/ray_worker"}  # noqa: S108 - on the nodes
 """The default temp_dir values in this project's first release. Clusters started by that release may still use them."""
 
 
@@ -70,9 +70,10 @@ def select_peer_hosts(config: Config) -> list[str]:
 def worker_node(config: Config, worker: Worker, *, beside: Sequence[Worker] = ()) -> RayNode:
     """Build the `RayNode` for a worker, which need not be in the configuration yet.
 
-    ``beside`` lists other workers that are being added at the same time. The name comes from `Config.worker_names`, and
-    does not change when another worker is added. Raises ConfigError if several configured workers match, or if a new
-    worker's name is already in use.
+    ``beside`` lists other workers that are being added at the same time. The node's name comes from
+    `Config.worker_names`; adding workers later does not change it.
+
+    Raises ConfigError if ``worker`` matches several configured workers, or if it is new and its name is taken.
     """
     worker = config.configured(worker)
     return _build_worker_node(config, worker, config.name_of(worker, beside=beside))
@@ -111,7 +112,7 @@ def _build_node(
         "role": role,
         "name": name,
         "temp_dir": temp_dir,
-        "former_temp_dir": _former_temp_dir(role, name, ssh_address, settings),
+        "former_temp_dir": _get_legacy_temp_dir(role, name, ssh_address, settings),
         "log_dir": f"{settings.log_dir}/{name}",  # homes may be shared
         "sage_home": (settings.sage_home or DEFAULT_SAGE_HOME).replace("{name}", short_name(name)),
         "ray_command": settings.ray_command or "",
@@ -184,13 +185,14 @@ def _use_environment(spec: NodeSpec, name: str) -> None:
         spec["python_path"], spec["ray_command"] = f"{root}/{name}/bin/python", f"{root}/{name}/bin/ray"
 
 
-def _former_temp_dir(role: Role, name: str, ssh_address: tuple[str, int], settings: NodeSettings) -> str:
-    """Return the default temp_dir that this project's first release used for the node.
+def _get_legacy_temp_dir(role: Role, name: str, ssh_address: tuple[str, int], settings: NodeSettings) -> str:
+    """Return the ``temp_dir`` that the node had by default in the first release of sage-cluster-lab.
 
-    Return an empty string if the node has a custom temp_dir or a custom name. That release had no custom names.
+    Return "" if the node has a custom ``temp_dir``. Also return "" if it has a custom name, which that release did not
+    support.
     """
     has_default_name = name in (ssh_address[0], f"{ssh_address[0]}:{ssh_address[1]}")
-    return FORMER_TEMP_DIRS[role] if has_default_name and "temp_dir" not in settings.model_fields_set else ""
+    return LEGACY_TEMP_DIRS[role] if has_default_name and "temp_dir" not in settings.model_fields_set else ""
 
 
 def _list_python_candidates(settings: NodeSettings) -> list[str]:

@@ -121,9 +121,9 @@ class UnknownNode:
 def unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeStatus]) -> tuple[UnknownNode, ...]:
     """Return the nodes that are ALIVE in Ray but missing from ``statuses``.
 
-    A row may have a configured node's name but an unknown node id. Such a row is normally skipped, because it is an old
-    raylet whose death Ray has not noticed yet. It is included if its address differs from the configured node's,
-    because it then belongs to another machine that used to have the name.
+    Ray may list an unknown node id under the name of a configured node. If the addresses match, the entry is skipped:
+    it is an old raylet whose death Ray has not noticed yet. If they differ, it is included: it is another machine that
+    used to have that name.
     """
     known_node_ids = {status.node_id for status in statuses}
     addresses = {status.name: status.address for status in statuses}
