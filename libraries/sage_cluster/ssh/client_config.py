@@ -1,6 +1,7 @@
 """Reads the user's SSH configuration by running `ssh -G`, so that it is interpreted exactly as ssh does.
 
-Settings in the cluster configuration take precedence. The exception is port 22, which ssh_config(5) may override.
+Settings in the cluster configuration take precedence. However, port 22 counts as unset, so a port in ssh_config(5)
+overrides it.
 """
 
 from __future__ import annotations
@@ -117,13 +118,13 @@ def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str
     program = shutil.which("ssh")
     if not program or not _has_relevant_options(user_config, tuple(file_versions)):
         return {}
-    argv = [program, "-G", *_config_file_option()]
+    argv = [program, "-G", *_get_config_file_arguments()]
     argv += ["-p", str(port)] if port != SSH_PORT else []
     argv += ["-l", settings.user] if "user" in settings.model_fields_set else []
     return _read_options((*argv, "--", host), tuple(file_versions))
 
 
-def _config_file_option() -> tuple[str, ...]:
+def _get_config_file_arguments() -> tuple[str, ...]:
     """Return the `-F` arguments that ssh needs to find ~/.ssh/config, if any.
 
     They are needed when HOME differs from the home directory in the passwd database, because ssh ignores HOME.
@@ -177,12 +178,14 @@ def _expand_tokens(text: str, tokens: Mapping[str, str]) -> str:
     return re.sub(r"%(.)", lambda match: tokens.get(match[1], match[0]), text)
 
 
-def _expand_paths(texts: list[str] | tuple[str, ...], tokens: Mapping[str, str]) -> tuple[Path, ...]:
+def _expand_paths(path_strings: list[str] | tuple[str, ...], tokens: Mapping[str, str]) -> tuple[Path, ...]:
     """Convert ssh_config values to paths, skipping the value "none".
 
     Environment variables are expanded here, because `ssh -G` leaves some unexpanded.
     """
-    expanded_paths = (os.path.expandvars(_expand_tokens(text.strip('"'), tokens)) for text in texts if text != "none")
+    expanded_paths = (
+        os.path.expandvars(_expand_tokens(text.strip('"'), tokens)) for text in path_strings if text != "none"
+    )
     return tuple(Path(path).expanduser() for path in expanded_paths)
 
 
@@ -208,7 +211,7 @@ def _build_proxy_command(options: Mapping[str, str], tokens: Mapping[str, str]) 
         raise SshError(f"ProxyJump {last_hop} cannot be read", where=tokens["n"], fix="write it as user@host:port")
     argv = [
         "ssh",
-        *_config_file_option(),
+        *_get_config_file_arguments(),
         "-o",
         "BatchMode=yes",
         *(("-l", hop_match["user"]) if hop_match["user"] else ()),

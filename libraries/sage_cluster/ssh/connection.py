@@ -44,7 +44,7 @@ GENERIC_CHANNEL_ERROR = "Unable to open channel."
 
 This also happens when another thread has already consumed the reason.
 """
-TIMEOUT_STATUSES = (124, 137, KILLED_EXIT_STATUS)
+TIMEOUT_EXIT_STATUSES = (124, 137, KILLED_EXIT_STATUS)
 """The exit statuses of timeout(1) when the time limit is reached.
 
 The status is 124 after SIGTERM. The other two occur after SIGKILL, which also kills timeout(1) itself.
@@ -170,7 +170,9 @@ class SshConnection:
                     raise
             finally:
                 self._sessions.end()
-        raise self._timeout_error(argv, timeout, "it did not begin: others run, and the node allows no more at once")
+        raise self._make_timeout_error(
+            argv, timeout, "it did not begin: others run, and the node allows no more at once"
+        )
 
     def _run(
         self, argv: Sequence[str], timeout: float, stdin: str | Iterable[bytes], on_output: Callable[[str], None] | None
@@ -191,7 +193,9 @@ class SshConnection:
                     self._transport.global_request("keepalive@openssh.com")
             except CONNECTION_ERRORS as error:
                 if watchdog.has_fired:
-                    raise self._timeout_error(argv, timeout, "the node did not answer the request to run it") from error
+                    raise self._make_timeout_error(
+                        argv, timeout, "the node did not answer the request to run it"
+                    ) from error
                 raise self.lost(error) from error
             finally:
                 with contextlib.suppress(*CONNECTION_ERRORS):
@@ -199,8 +203,8 @@ class SshConnection:
         elapsed = time.monotonic() - start_time
         returncode = channel.recv_exit_status() if has_exited and channel.exit_status_ready() else None
         # A command may also exit with these statuses itself.
-        if not has_exited or (returncode in TIMEOUT_STATUSES and elapsed >= timeout and self.is_open):
-            raise self._timeout_error(argv, timeout, f"last output: {reader.tail()}")
+        if not has_exited or (returncode in TIMEOUT_EXIT_STATUSES and elapsed >= timeout and self.is_open):
+            raise self._make_timeout_error(argv, timeout, f"last output: {reader.tail()}")
         if returncode is None or (returncode == KILLED_EXIT_STATUS and not self.is_open):
             raise self.lost("the connection closed before the command ended")
         return CommandResult(returncode, reader.text("stdout"), reader.text("stderr"), elapsed, reader.truncated)
@@ -252,7 +256,7 @@ class SshConnection:
                 raise self.lost(error) from error
         return SshStream(self, channel, self._transport)
 
-    def _timeout_error(self, argv: Sequence[str], timeout: float, problem: str) -> CommandTimeoutError:
+    def _make_timeout_error(self, argv: Sequence[str], timeout: float, problem: str) -> CommandTimeoutError:
         return CommandTimeoutError(
             f"'{shlex.join(argv)[:200]}' did not end within {timeout:g} s; {problem}",
             where=str(self.target),
@@ -370,13 +374,13 @@ class SshStream:
         except CONNECTION_ERRORS as error:
             raise self._connection.lost(error) from error
 
-    def upload(self, data: bytes, deadline: Deadline, max_silence: float) -> None:
+    def upload(self, data: bytes, deadline: Deadline, idle_timeout: float) -> None:
         """Write data to a command that may be slow to read it.
 
         A blocked write is retried until ``deadline``, provided that the command produces output at least every
-        ``max_silence`` seconds. Raises ConnectionLostError.
+        ``idle_timeout`` seconds. Raises ConnectionLostError.
         """
-        seconds = max(max_silence, self._connection.answer_timeout)
+        seconds = max(idle_timeout, self._connection.answer_timeout)
         self._channel.settimeout(seconds)
         while data:
             buffered_bytes = len(self._channel.in_buffer)

@@ -43,7 +43,7 @@ from sage_cluster.waiting import POLL_SECONDS, Deadline
 KEEPALIVE_SECONDS = 5
 IDLE_WAKEUP_SECONDS = 1.0
 MAX_SLOT_WAIT_SECONDS = 10.0
-PENALTY_BANNER = "Not allowed at this time"
+CLIENT_BLOCKED_BANNER = "Not allowed at this time"
 """The message that OpenSSH 9.8 and later sends to a client that it has blocked after failed logins."""
 log = logging.getLogger(__name__)
 MAX_BANNER_BYTES = 8192  # OpenSSH's limit for a line before the banner
@@ -128,7 +128,9 @@ def _handshake(target: Target, route: Route, sock: socket.socket, settings: SshC
         raise
     except CONNECTION_ERRORS as error:
         _close_transport(transport)
-        raise _handshake_error(str(target), escape_control_characters(str(error)) or type(error).__name__) from error
+        raise _make_handshake_error(
+            str(target), escape_control_characters(str(error)) or type(error).__name__
+        ) from error
     return transport
 
 
@@ -182,10 +184,10 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
             fix="start sshd on the node, or correct the port",
         ) from error
     except TimeoutError as error:
-        raise _timeout_error(host_label, f"no answer within {timeout:g} s") from error
+        raise _make_timeout_error(host_label, f"no answer within {timeout:g} s") from error
     except OSError as error:
         if error.errno in UNREACHABLE_ERRNOS:
-            raise _timeout_error(host_label, error.strerror or str(error)) from error
+            raise _make_timeout_error(host_label, error.strerror or str(error)) from error
         raise ConnectionLostError(f"cannot connect: {error}", where=host_label) from error
     try:
         _await_banner(target, sock, timeout)
@@ -193,12 +195,12 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
         error_output = sock.error_output() if isinstance(sock, _ProxySocket) else ""
         sock.close()
         if error_output:
-            raise _handshake_error(host_label, f"'{route.proxy}' says: {error_output}") from error
+            raise _make_handshake_error(host_label, f"'{route.proxy}' says: {error_output}") from error
         if isinstance(error, OSError) and error.errno in UNREACHABLE_ERRNOS:
-            raise _timeout_error(host_label, error.strerror or str(error)) from error
+            raise _make_timeout_error(host_label, error.strerror or str(error)) from error
         if isinstance(error, SshError):
             raise
-        raise _handshake_error(host_label, str(error)) from error
+        raise _make_handshake_error(host_label, str(error)) from error
     if isinstance(sock, _ProxySocket):
         return sock
     # Unacknowledged data ends the connection after this time: without it a cut-off node is noticed after 15 minutes.
@@ -239,17 +241,17 @@ def _resolve(target: Target, route: Route, deadline: Deadline) -> list[_Address]
         return list(query(flags=socket.AI_NUMERICHOST))
     result_queue: queue.SimpleQueue[list[_Address] | OSError | UnicodeError] = queue.SimpleQueue()
 
-    def look_up() -> None:
+    def resolve_in_background() -> None:
         try:
             result_queue.put(list(query()))
         except (OSError, UnicodeError) as error:
             result_queue.put(error)
 
-    threading.Thread(target=look_up, name=f"resolve-{route.host}", daemon=True).start()
+    threading.Thread(target=resolve_in_background, name=f"resolve-{route.host}", daemon=True).start()
     try:
         result = result_queue.get(timeout=deadline.left())
     except queue.Empty:
-        raise _timeout_error(str(target), "the resolver (DNS) did not answer in time") from None
+        raise _make_timeout_error(str(target), "the resolver (DNS) did not answer in time") from None
     if isinstance(result, Exception):
         raise result
     return result
@@ -273,26 +275,26 @@ def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
             )
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(data) + 1)  # so that poll waits for more
         if deadline.passed() or not (events := poller.poll(deadline.left() * 1000)):
-            raise _timeout_error(
+            raise _make_timeout_error(
                 str(target), f"it accepts connections, but sent no SSH banner within {seconds:g} s{detail}"
             )
         previous_data, data = data, sock.recv(MAX_BANNER_BYTES, socket.MSG_PEEK)
         if len(data) > len(previous_data):
             continue
         if events[0][1] & (select.POLLRDHUP | select.POLLHUP | select.POLLERR):
-            if PENALTY_BANNER in detail:
+            if CLIENT_BLOCKED_BANNER in detail:
                 raise ConnectionLostError(
                     "sshd temporarily refuses logins from this machine, because earlier ones failed",
                     where=str(target),
                     fix="correct the user or key that failed, wait a minute, then try again (PerSourcePenalties in "
                     "sshd_config(5)); sshd also refuses while too many logins are pending (MaxStartups)",
                 )
-            raise _handshake_error(str(target), f"it closed the connection before its banner{detail}")
+            raise _make_handshake_error(str(target), f"it closed the connection before its banner{detail}")
         time.sleep(POLL_SECONDS)  # a proxy's socket ignores SO_RCVLOWAT
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 1)
 
 
-def _handshake_error(host_label: str, reason: str) -> ConnectionLostError:
+def _make_handshake_error(host_label: str, reason: str) -> ConnectionLostError:
     return ConnectionLostError(
         f"the SSH handshake failed: {reason}",
         where=host_label,
@@ -300,7 +302,7 @@ def _handshake_error(host_label: str, reason: str) -> ConnectionLostError:
     )
 
 
-def _timeout_error(host_label: str, reason: str) -> ConnectTimeoutError:
+def _make_timeout_error(host_label: str, reason: str) -> ConnectTimeoutError:
     return ConnectTimeoutError(
         f"the node does not answer: {reason}",
         where=host_label,
@@ -341,7 +343,7 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
                 if required_methods:
                     break
     if watchdog.has_fired:
-        raise _timeout_error(host_label, f"the login had no answer in {seconds:g} s")
+        raise _make_timeout_error(host_label, f"the login had no answer in {seconds:g} s")
     if required_methods:
         raise AuthenticationError(
             f"the node requires more than a key from user '{user}': "

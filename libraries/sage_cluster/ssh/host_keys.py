@@ -305,7 +305,7 @@ def _lock_file(file: int) -> bool:
 def _find_host_lines(path: Path, name: str) -> list[_KnownHostsLine]:
     try:
         file_stat = path.stat()
-        lines_by_name, pattern_lines = _index_file(
+        lines_by_name, pattern_lines = _build_known_hosts_index(
             path, (file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)
         )
     except OSError:  # as in OpenSSH, an unreadable file is ignored
@@ -314,8 +314,8 @@ def _find_host_lines(path: Path, name: str) -> list[_KnownHostsLine]:
 
 
 @lru_cache(maxsize=8)
-def _index_file(
-    path: Path, _version: tuple[int, ...]
+def _build_known_hosts_index(
+    path: Path, _file_version: tuple[int, ...]
 ) -> tuple[dict[str, list[_KnownHostsLine]], list[_KnownHostsLine]]:
     """Parse a known_hosts file for fast lookup.
 

@@ -75,14 +75,14 @@ class Identities:
             file_stat = path.stat()
             data = path.read_bytes()
         except OSError as error:
-            raise self._unusable_key_error(path, error.strerror or str(error), "correct ssh.key_path") from error
+            raise self._make_unusable_key_error(path, error.strerror or str(error), "correct ssh.key_path") from error
         public_blob = _read_public_key(path, data)
         if (
             file_stat.st_uid == os.getuid()
             and stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_BITS
             and b"PRIVATE KEY" in data
         ):
-            raise self._unusable_key_error(
+            raise self._make_unusable_key_error(
                 path,
                 f"its mode is {stat.S_IMODE(file_stat.st_mode):04o}, so that others can read it",
                 f"chmod 600 {path}",
@@ -95,11 +95,11 @@ class Identities:
                     return key
             if isinstance(error, TypeError):  # cryptography's error for a missing passphrase
                 raise PassphraseWantedError.of(path, self._host_label) from error
-            raise self._unusable_key_error(
+            raise self._make_unusable_key_error(
                 path, str(error) or type(error).__name__, "set ssh.key_path to a private key"
             ) from error
 
-    def _unusable_key_error(self, path: Path, reason: str, fix: str) -> AuthenticationError:
+    def _make_unusable_key_error(self, path: Path, reason: str, fix: str) -> AuthenticationError:
         return AuthenticationError(
             f"the key file {path} cannot be used: {reason}", where=self._host_label, fix=f"{fix}; or use the SSH agent"
         )

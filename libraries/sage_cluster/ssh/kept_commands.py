@@ -26,11 +26,11 @@ class PersistentCommands:
     def ask(self, argv: Sequence[str], marker: str) -> str | None:
         """Request a reply from a long-lived command, and return the output line that contains ``marker``.
 
-        The command replies once when it starts, and once for each input line. It is not started until the second
-        request, because most requests are never repeated.
+        The command must print a reply when it starts, and another for each line of input. Most requests are never
+        repeated, so the first call with a given ``argv`` starts nothing and returns None.
 
-        Return None if no reply is available. The caller must then run a one-off command, which also reports why a node
-        is not responding. Raises StaleConnectionError.
+        None is also returned if the command does not reply. In both cases, the caller should fall back on an ordinary
+        SSH command, which reports any error. Raises StaleConnectionError.
         """
         command = tuple(argv)
         if self._is_disabled or command not in self._requested_commands:

@@ -29,7 +29,7 @@ PARAMIKO_KEY_CLASSES: dict[type, type[paramiko.PKey]] = {
 KEY_LOAD_ERRORS = (OSError, ValueError, TypeError, UnsupportedAlgorithm, paramiko.SSHException)
 decrypted_keys: dict[str, str] = {}
 """Maps key file paths to decrypted keys in OpenSSH format. These keys are also passed to the supervisor process."""
-_parse_lock = threading.Lock()
+_key_parsing_lock = threading.Lock()
 
 
 def load_private_key(path: Path, data: bytes) -> paramiko.PKey:
@@ -38,7 +38,7 @@ def load_private_key(path: Path, data: bytes) -> paramiko.PKey:
     Raises TypeError if the key needs a passphrase. Raises ValueError, UnsupportedAlgorithm or SSHException if the key
     is invalid.
     """
-    with _parse_lock:  # parallel connections would all miss the cache
+    with _key_parsing_lock:  # parallel connections would all miss the cache
         key = _parse_key(decrypted_keys[str(path)].encode() if str(path) in decrypted_keys else data)
     return copy.copy(key)  # a login attaches its certificate to the key
 

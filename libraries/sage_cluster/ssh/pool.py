@@ -104,11 +104,11 @@ class SshPool:
         called_at = time.monotonic()
         with attempt.state_changed:
             # A plain lock is unfair: each new caller could take it first, and add its own timeout to this wait.
-            attempt.state_changed.wait_for(lambda: not attempt.is_connecting or attempt.error_since(called_at))
+            attempt.state_changed.wait_for(lambda: not attempt.is_connecting or attempt.get_error_since(called_at))
             existing_connection = self._connections.get(target)
             if existing_connection and existing_connection.is_open:
                 return existing_connection
-            if concurrent_error := attempt.error_since(called_at):
+            if concurrent_error := attempt.get_error_since(called_at):
                 raise copy.copy(concurrent_error)
             attempt.is_connecting = True
         failure: SshError | None = None
@@ -170,7 +170,7 @@ class _ConnectionAttempt:
     error: SshError | None = None
     ended_at: float = 0.0
 
-    def error_since(self, monotonic_time: float) -> SshError | None:
+    def get_error_since(self, monotonic_time: float) -> SshError | None:
         """Return the error of the last connection attempt if it ended after ``monotonic_time``, otherwise None."""
         return self.error if self.ended_at > monotonic_time else None
 

@@ -128,7 +128,7 @@ class _BoundedPacketizer(Packetizer):
         """
 
     def read_message(self) -> tuple[int, paramiko.Message]:
-        """Notify the transport's listeners of the messages handled so far, then read the next message."""
+        """Call the transport's listeners, then read the next SSH message."""
         self._transport.call_listeners()
         return super().read_message()
 
@@ -143,10 +143,10 @@ class _BoundedPacketizer(Packetizer):
         return bytes(super().read_all(n, check_rekey))
 
 
-def _with_buffer_limit(feed: ChannelHandler) -> ChannelHandler:
-    def feed_with_limit(channel: paramiko.Channel, message: paramiko.Message) -> None:
+def _with_buffer_limit(data_handler: ChannelHandler) -> ChannelHandler:
+    def handle_data_with_limit(channel: paramiko.Channel, message: paramiko.Message) -> None:
         if len(channel.in_buffer) + len(channel.in_stderr_buffer) > MAX_UNREAD_BYTES:
             raise paramiko.SSHException("the node sends more than it was given room for")
-        feed(channel, message)
+        data_handler(channel, message)
 
-    return feed_with_limit
+    return handle_data_with_limit
