@@ -50,9 +50,10 @@ def parse_holder(text: str) -> Holder | None:
 
 
 def holder_by_pid(pid: int, lock_stat: os.stat_result) -> Holder | None:
-    """Build a holder record from a lock file that contains only a pid, as written by the first release.
+    """Describe the holder of an old-style lock file, which contains only a pid.
 
-    The pid may have been reused, so the process counts as alive only if the kernel shows that it holds the lock.
+    The first release of this package wrote such files. The pid may have been reused since, so the holder counts as
+    alive only if the kernel confirms that it has the lock.
     """
     if not 0 < pid <= MAX_PID:
         return None
@@ -82,9 +83,10 @@ def describe(holder: Holder) -> str:
 
 
 def runs_earlier_release(holder: Holder) -> bool:
-    """Return whether the lock holder runs an earlier release of this package.
+    """Return whether the process that holds the lock is running an older version of this package.
 
-    Release 0.2.0 writes the current format version, so it is recognised by the missing ``kind`` field.
+    The lock file's format version usually shows this. Version 0.2.0 has the same format version as today, but can be
+    recognised because it writes no ``kind`` field.
     """
     return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
 

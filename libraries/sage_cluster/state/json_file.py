@@ -1,4 +1,4 @@
-"""A JSON state file. An unreadable file is reported and moved aside, so that it never blocks the managers."""
+"""A JSON state file. If the file is unreadable, it is renamed with a warning, so that commands keep working."""
 
 from __future__ import annotations
 
@@ -32,15 +32,14 @@ class JsonFile(Generic[Value]):
     A file written by a newer release raises NewerFormatError, and is left unchanged.
 
     ``parse`` converts the decoded JSON, and raises ValueError if it is invalid. ``empty`` is the value to use if the
-    file is missing or unreadable. ``consequence`` is added to the warning about an unreadable file, to explain the
-    effect to the user.
+    file is missing or unreadable. ``data_loss_warning`` tells the user what is lost if the file is unreadable.
     """
 
-    def __init__(self, path: Path, parse: Callable[[Any], Value], empty: Value, consequence: str) -> None:
+    def __init__(self, path: Path, parse: Callable[[Any], Value], empty: Value, data_loss_warning: str) -> None:
         self.path = path
         self._parse = parse
         self._empty_value = empty
-        self._consequence = consequence
+        self._data_loss_warning = data_loss_warning
 
     def read(self) -> Value:
         """Return the file's parsed content. An unreadable file is moved aside and treated as empty.
@@ -57,7 +56,7 @@ class JsonFile(Generic[Value]):
             with lock_for_writing(self.path, LOCK_SECONDS):
                 return self._read_or_move_aside()  # under the lock: it may have been replaced by a good one meanwhile
         except ConfigError as error:
-            log.warning("%s: it cannot be read, %s; and %s", self.path, self._consequence, error)
+            log.warning("%s: it cannot be read, %s; and %s", self.path, self._data_loss_warning, error)
             return self._empty_value
 
     def change(self, change: Callable[[Value], Value]) -> Value:
@@ -90,7 +89,7 @@ class JsonFile(Generic[Value]):
             backup_path = self.path.with_name(f"{self.path.name}.unreadable")
             with suppress(OSError):  # it stays, and is reported again
                 self.path.replace(backup_path)
-            log.warning("%s: %s; it was moved to %s, and %s", self.path, error, backup_path, self._consequence)
+            log.warning("%s: %s; it was moved to %s, and %s", self.path, error, backup_path, self._data_loss_warning)
             return self._empty_value
 
     def _load_value(self) -> Value:

@@ -25,7 +25,7 @@ FILE_MODE = 0o600
 MAX_LOCK_FILE_BYTES = 1 << 16
 HOLDER_ENTRY_WAIT_SECONDS = 1.0
 """Extra time to wait for a new holder to identify itself in the lock file, so that a timeout error can name it."""
-NO_LOCKING_ADVICE = dict.fromkeys(
+LOCKING_UNSUPPORTED_ADVICE = dict.fromkeys(
     (errno.ENOLCK, errno.ENOSYS),
     "keep the configuration on a file system with locks, such as a local disk, or mount this one with locking",
 )
@@ -44,8 +44,8 @@ class LockTimeoutError(Exception):
 class Lock:
     """A file lock for threads and processes. The lock file is never removed.
 
-    Machines that share a home directory may not see each other's locks. If ``believes_other_hosts`` is true, the lock
-    is therefore considered held whenever the file names a process on another machine.
+    File locks may not work across machines that share a home directory. If ``believes_other_hosts`` is true, the lock
+    also counts as held whenever the file names a process on another machine.
     """
 
     def __init__(self, path: Path, *, believes_other_hosts: bool = False) -> None:
@@ -135,11 +135,11 @@ class Lock:
         return is_alive(holder) or (self._believes_other_hosts and not is_local_holder(holder))
 
     def _acquire(self, wait: float) -> int:
-        deadline, holder_deadline = Deadline(wait), Deadline(wait + HOLDER_ENTRY_WAIT_SECONDS)
+        deadline, holder_lookup_deadline = Deadline(wait), Deadline(wait + HOLDER_ENTRY_WAIT_SECONDS)
         while (descriptor := self._try_acquire()) is None:
             holder = self.current()
             # A holder that is just starting has not written its name yet; one that is ending has removed it.
-            if deadline.passed() and (holder or holder_deadline.passed()):
+            if deadline.passed() and (holder or holder_lookup_deadline.passed()):
                 raise LockTimeoutError(holder)
             time.sleep(POLL_SECONDS)
         return descriptor
@@ -201,7 +201,7 @@ def make_open_error(subject: str, path: Path, error: OSError) -> SageError:
     return SageError(
         f"the {subject}'s lock cannot be opened: {error.strerror}",
         where=str(path),
-        fix=NO_LOCKING_ADVICE.get(
+        fix=LOCKING_UNSUPPORTED_ADVICE.get(
             error.errno or 0, "give this user write access to the configuration file's directory"
         ),
     )

@@ -1,4 +1,4 @@
-"""The paths of the state files that the managers keep beside a configuration file."""
+"""The paths of the state files that sage-cluster stores next to a configuration file."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from sage_cluster.errors import ConfigBusyError, ConfigError
-from sage_cluster.state.lock import FILE_MODE, NO_LOCKING_ADVICE, Lock, LockTimeoutError
+from sage_cluster.state.lock import FILE_MODE, LOCKING_UNSUPPORTED_ADVICE, Lock, LockTimeoutError
 
 
 class ConcurrentWriteError(Exception):
@@ -143,7 +143,7 @@ def make_file_error(action: str, path: Path, error: OSError | RuntimeError) -> C
         errno.EACCES: "give this user write access to the file and its directory",
         errno.EPERM: "make this user the owner of the file and its directory",
         errno.ENOSPC: "free space on that disk",
-        **NO_LOCKING_ADVICE,
+        **LOCKING_UNSUPPORTED_ADVICE,
     }
     fix = fixes.get(error.errno or 0, "") if isinstance(error, OSError) else ""
     return ConfigError(f"cannot {action}: {reason}", where=str(path), fix=fix or "check the path, then try again")
