@@ -87,9 +87,9 @@ class Installer:
         return on_all(self._context, nodes, install, doing="preparing Python and Ray", done="prepared", limit=limit)
 
     def install_current(self, nodes: Sequence[RayNode]) -> list[NodeResult]:
-        """Install the cluster's current environment on the given nodes, and return the failed results.
+        """Install the cluster's Python and Ray environment on ``nodes``, and return a result for each failure.
 
-        For a new cluster, first select the environment that the configuration asks for.
+        A new cluster has no environment yet, so one is first chosen from the versions in the configuration.
         """
         shared_config = self._context.config
         if not shared_config.compare().selection and not self.is_head_running():

@@ -17,8 +17,8 @@ GLIBC_MINOR_VERSIONS = (28, 17)
 # Locks are read back from the nodes, so these patterns must reject URLs and paths into other directories.
 Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 Version = Annotated[str, Field(pattern=r"^[0-9]+(\.[0-9]+)+$")]
-CondaFile = Annotated[str, Field(pattern=r"^[\w-]+/\w[\w.+!-]*\.(conda|tar\.bz2)$")]
-WheelFile = Annotated[str, Field(pattern=r"^\w[\w.]*(-[\w.+!]+){4,5}\.whl$")]
+CondaFileName = Annotated[str, Field(pattern=r"^[\w-]+/\w[\w.+!-]*\.(conda|tar\.bz2)$")]
+WheelFileName = Annotated[str, Field(pattern=r"^\w[\w.]*(-[\w.+!]+){4,5}\.whl$")]
 
 
 class Platform(NamedTuple):
@@ -54,8 +54,8 @@ class EnvironmentLock(BaseModel, frozen=True):
 
     python: Version
     ray: Version
-    conda: dict[CondaFile, Digest]
-    wheels: dict[WheelFile, Digest]
+    conda: dict[CondaFileName, Digest]
+    wheels: dict[WheelFileName, Digest]
 
     @property
     def name(self) -> str:

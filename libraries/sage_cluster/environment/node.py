@@ -24,7 +24,7 @@ DECODE_AND_RUN_SCRIPT = 'eval "$(echo "$0" | base64 -d)"'
 The script is sent as base64, because login shells differ in how they treat quotes and newlines.
 """
 CHUNK_BYTES = 1 << 18
-DISK_SPACE_FACTOR = 5
+PEAK_DISK_USAGE_FACTOR = 5
 """The peak disk space of an installation, as a multiple of the size of its packages."""
 PROGRESS_INTERVAL_SECONDS = 2.0
 
@@ -76,7 +76,7 @@ class NodeEnvironment:
         Raises NodeError if the node does not have enough disk space.
         """
         missing_packages = {path: digest for path, digest in packages.items() if path.name not in state.received_files}
-        min_bytes = (DISK_SPACE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(missing_packages)
+        min_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(missing_packages)
         if state.free_bytes < min_bytes:
             raise NodeError(
                 f"Python and Ray need {min_bytes >> 20} MiB in {self._home}, but {state.free_bytes >> 20} MiB are free",
@@ -99,13 +99,13 @@ class NodeEnvironment:
         self._run("activate", previous_name)
 
     def _stream_packages(self, packages: Mapping[Path, str]) -> Iterator[bytes]:
-        total_bytes, bytes_sent, next_report = _sum_file_sizes(packages), 0, Deadline(0)
+        total_bytes, bytes_sent, next_report_deadline = _sum_file_sizes(packages), 0, Deadline(0)
         for path, digest in packages.items():
             yield f"{path.stat().st_size} {digest} {path.name}\n".encode()
             with path.open("rb") as file:
                 while chunk := file.read(CHUNK_BYTES):
-                    if next_report.passed():
-                        next_report = Deadline(PROGRESS_INTERVAL_SECONDS)
+                    if next_report_deadline.passed():
+                        next_report_deadline = Deadline(PROGRESS_INTERVAL_SECONDS)
                         self._context.report(
                             self._node.name, f"sending {total_bytes >> 20} MiB: {100 * bytes_sent // total_bytes} %"
                         )
