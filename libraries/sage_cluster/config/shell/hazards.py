@@ -10,7 +10,7 @@ from sage_cluster.config.shell.syntax import Command, ShellSyntaxError, Statemen
 
 RAY_CONTROL_HAZARD = "starts or stops Ray"
 _SHELL_PROGRAMS = frozenset({"sh", "bash", "dash", "zsh", "ksh", "eval", "source", ".", "xargs"})
-_COMMAND_START, _COMMAND_END = r"(?:^|(?<=[\s;&|(`'\"]))(?:\S*/)?", r"(?=$|[\s;&|)`'\"])"
+_COMMAND_START_REGEX, _COMMAND_END_REGEX = r"(?:^|(?<=[\s;&|(`'\"]))(?:\S*/)?", r"(?=$|[\s;&|)`'\"])"
 _ANY_ARGS = r"(?: \S++)*? "
 _REGEX_BY_HAZARD = {
     RAY_CONTROL_HAZARD: r"ray[\s'\",]+(?:start|stop|up|down)|(?:(?:re)?start|stop|kill)[_-]?ray\S*"
@@ -24,7 +24,8 @@ _REGEX_BY_HAZARD = {
     rf"(?:{_ANY_ARGS}(?:uninstall|remove|purge)|(?>{_ANY_ARGS}install(?= )){_ANY_ARGS}ray(?:[\[=<>~]\S*)?)",
 }
 _PATTERN_BY_HAZARD = {
-    hazard: re.compile(f"{_COMMAND_START}(?:{pattern}){_COMMAND_END}") for hazard, pattern in _REGEX_BY_HAZARD.items()
+    hazard: re.compile(f"{_COMMAND_START_REGEX}(?:{pattern}){_COMMAND_END_REGEX}")
+    for hazard, pattern in _REGEX_BY_HAZARD.items()
 }
 
 

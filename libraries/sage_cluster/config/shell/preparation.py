@@ -82,7 +82,7 @@ def _is_environment_command(command: Command) -> bool:
     program, arguments = command.program, command.arguments[1:]
     if not command.arguments:
         return bool(command.words)
-    if program in {"source", ".", "eval"} and _runs_hook(command):
+    if program in {"source", ".", "eval"} and _evaluates_shell_hook(command):
         return True
     if program in {"source", "."}:
         file = "".join(arguments[:1]).lower()
@@ -94,7 +94,7 @@ def _is_environment_command(command: Command) -> bool:
     )
 
 
-def _runs_hook(command: Command) -> bool:
+def _evaluates_shell_hook(command: Command) -> bool:
     """Return whether a command only evaluates a known tool's setup code, as in `eval "$(conda shell.bash hook)"`."""
     nested_commands = [nested_command for part in command.substitutions for nested_command in iter_commands(part)]
     substitution_match = re.fullmatch(r"[$<]\([^()]*\)|`[^`]*`", " ".join(command.arguments[1:]))

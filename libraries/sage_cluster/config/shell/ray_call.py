@@ -50,7 +50,7 @@ def find_ray_call(command: Command) -> RayCall | None:
 def find_nested_scripts(command: Command) -> Iterator[tuple[tuple[ShellWord, ...], Statement]]:
     """Yield the scripts that may be nested in a command, such as the argument of `bash -c` or a here-document.
 
-    Each item is a pair of the words that precede the script and the parsed script.
+    Each item is a (preceding words, parsed script) pair. For `bash -c 'ray stop'`, the preceding words are `bash -c`.
     """
     if is_allowlisted(command) or command.program in _NON_WRAPPER_PROGRAMS:
         return

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Literal
 if TYPE_CHECKING:
     from tree_sitter import Node
 
-GroupKind = Literal["sequence", "and", "or", "pipeline", "subshell", "control"]
+CompoundKind = Literal["sequence", "and", "or", "pipeline", "subshell", "control"]
 
 MAX_SCRIPT_LENGTH = 32_768
 """The maximum length of a script or of an expanded word, in characters."""
@@ -24,7 +24,7 @@ MAX_SUBSTITUTION_DEPTH = 6
 Quoted substitutions are parsed a second time as scripts, so each level doubles the parsing time.
 """
 
-_KIND_BY_NODE_TYPE: dict[str, GroupKind] = {
+_KIND_BY_NODE_TYPE: dict[str, CompoundKind] = {
     "program": "sequence",
     "compound_statement": "sequence",
     "pipeline": "pipeline",
@@ -50,11 +50,11 @@ _STATEMENT_TYPES = {
     ),
     *("if_statement", "case_statement", "while_statement", "for_statement", "c_style_for_statement"),
 }
-_DOUBLE_QUOTED = r'"(?:\\.|[^"\\])*"'
-_CONTINUATION_PATTERN = re.compile(rf"(?<!\S)#[^\n]*|'[^']*'|{_DOUBLE_QUOTED}|\\.", re.DOTALL)
+_DOUBLE_QUOTED_REGEX = r'"(?:\\.|[^"\\])*"'
+_CONTINUATION_PATTERN = re.compile(rf"(?<!\S)#[^\n]*|'[^']*'|{_DOUBLE_QUOTED_REGEX}|\\.", re.DOTALL)
 _VARIABLE_REGEX = r"\$(?:\w+|\{\w+\})"
-_WORD_PART = re.compile(rf"'[^']*'|{_DOUBLE_QUOTED}|\\.|{_VARIABLE_REGEX}|.", re.DOTALL)
-_QUOTED_PART = re.compile(rf'\\[$`"\\\n]|{_VARIABLE_REGEX}|.', re.DOTALL)
+_WORD_PART_PATTERN = re.compile(rf"'[^']*'|{_DOUBLE_QUOTED_REGEX}|\\.|{_VARIABLE_REGEX}|.", re.DOTALL)
+_QUOTED_PART_PATTERN = re.compile(rf'\\[$`"\\\n]|{_VARIABLE_REGEX}|.', re.DOTALL)
 _ASSIGNMENT_PATTERN = re.compile(r"[A-Za-z_]\w*\+?=")
 _NON_FILE_TARGET_PATTERN = re.compile(r"\d|-|/dev/(null|stdout|stderr)")
 
@@ -80,7 +80,10 @@ class ShellWord:
         return bool(_ASSIGNMENT_PATTERN.match(self.unquoted))
 
     def value(self, variables: Mapping[str, str] | None = None) -> str | None:
-        """Expand the variables in this shell word. Return None if a value is unknown or the result is too long."""
+        """Return this shell word with its quotes removed and its variables expanded.
+
+        Return None if the word cannot be expanded from ``variables`` alone, or if the result is too long.
+        """
         result = ""
         for part, quote_char in self._split_by_quoting():
             is_tilde_expansion = part == "~" and not quote_char and result[-1:] in {"", "=", ":"}
@@ -98,10 +101,13 @@ class ShellWord:
         return result
 
     def _split_by_quoting(self) -> Iterator[tuple[str, str]]:
-        """Split this shell word into (text, quote character) pairs. An escaped character counts as single-quoted."""
-        for part in _WORD_PART.findall(self.text):
+        """Split this shell word into pieces, and yield each piece with the quote character that encloses it, or "".
+
+        A backslash-escaped character is reported as single-quoted, because the shell takes both literally.
+        """
+        for part in _WORD_PART_PATTERN.findall(self.text):
             if part[0] == '"' and part[1:]:
-                for piece in _QUOTED_PART.findall(part[1:-1]):
+                for piece in _QUOTED_PART_PATTERN.findall(part[1:-1]):
                     yield (piece[1:].strip("\n"), "'") if piece[0] == "\\" and piece[1:] else (piece, '"')
             elif part[0] in "'\\" and part[1:]:
                 yield part[1:-1] if part[0] == "'" else part[1:], "'"
@@ -142,18 +148,19 @@ class Command:
 
 
 @dataclass(frozen=True)
-class Group:
+class CompoundStatement:
     """A compound shell statement, such as a pipeline or an ``&&`` list.
 
-    ``kind`` is "control" for conditionals, loops, negations and function definitions.
+    ``kind`` says how the ``parts`` are combined. Conditionals, loops, negations and function definitions all have the
+    kind "control".
     """
 
     text: str
-    kind: GroupKind
+    kind: CompoundKind
     parts: tuple[Statement, ...]
 
 
-Statement = Command | Group
+Statement = Command | CompoundStatement
 
 
 @lru_cache(maxsize=256)  # a nested script would otherwise be parsed again for each enclosing level
@@ -175,7 +182,7 @@ def parse_script(script: str) -> Statement:
         raise ShellSyntaxError("it is not valid bash, or a quote or bracket is not closed")
     try:
         statement = _SyntaxTreeConverter(source).statement(root)
-        depth = _substitution_depth(statement)
+        depth = _measure_substitution_depth(statement)
     except RecursionError as error:
         raise ShellSyntaxError("it is nested too deeply") from error
     if depth > MAX_SUBSTITUTION_DEPTH:
@@ -183,10 +190,10 @@ def parse_script(script: str) -> Statement:
     return statement
 
 
-def _substitution_depth(statement: Statement) -> int:
-    if isinstance(statement, Group):
-        return max(map(_substitution_depth, statement.parts), default=0)
-    return 1 + max(map(_substitution_depth, statement.substitutions), default=-1)
+def _measure_substitution_depth(statement: Statement) -> int:
+    if isinstance(statement, CompoundStatement):
+        return max(map(_measure_substitution_depth, statement.parts), default=0)
+    return 1 + max(map(_measure_substitution_depth, statement.substitutions), default=-1)
 
 
 def iter_commands(statement: Statement) -> Iterator[Command]:
@@ -208,19 +215,19 @@ class _SyntaxTreeConverter:
         if node.type == "redirected_statement":
             return self._convert_redirected_statement(node, text)
         if node.type == "test_command":
-            return Command(text, (ShellWord("test"),), self._outermost_statements([node], _SUBSTITUTION_TYPES))
+            return Command(text, (ShellWord("test"),), self._find_outermost_statements([node], _SUBSTITUTION_TYPES))
         if node.type in _SIMPLE_COMMAND_TYPES:
             nodes = [node] if node.type == "variable_assignment" else node.children
             words = self._join_into_words(child for child in nodes if not child.type.endswith("_redirect"))
-            command = Command(text, words, self._outermost_statements(nodes, _SUBSTITUTION_TYPES | {"subshell"}))
+            command = Command(text, words, self._find_outermost_statements(nodes, _SUBSTITUTION_TYPES | {"subshell"}))
             return self._with_redirections(command, [child for child in nodes if child.type.endswith("_redirect")])
         kind = _KIND_BY_NODE_TYPE.get(node.type, "sequence" if node.type in _SUBSTITUTION_TYPES else "control")
         if node.type == "list":
             kind = "and" if any(child.type == "&&" for child in node.children) else "or"
         parts: list[Statement] = []
-        for part in self._outermost_statements(node.children, _STATEMENT_TYPES):
-            parts += part.parts if isinstance(part, Group) and part.kind == kind == "and" else [part]
-        return Group(text, kind, tuple(parts))
+        for part in self._find_outermost_statements(node.children, _STATEMENT_TYPES):
+            parts += part.parts if isinstance(part, CompoundStatement) and part.kind == kind == "and" else [part]
+        return CompoundStatement(text, kind, tuple(parts))
 
     def _convert_redirected_statement(self, node: Node, text: str) -> Statement:
         body = node.child_by_field_name("body")
@@ -232,17 +239,17 @@ class _SyntaxTreeConverter:
 
         This corrects tree-sitter, which applies the redirection in `a && b >file` to both commands.
         """
-        if isinstance(statement, Group) and not statement.parts:
+        if isinstance(statement, CompoundStatement) and not statement.parts:
             statement = Command(statement.text, ())
-        if isinstance(statement, Group):
+        if isinstance(statement, CompoundStatement):
             last_statement = statement.parts[-1]
-            last_text = f"{last_statement.text} {self._get_source_text(nodes[0].start_byte, nodes[-1].end_byte)}"
-            return Group(
+            redirected_text = f"{last_statement.text} {self._get_source_text(nodes[0].start_byte, nodes[-1].end_byte)}"
+            return CompoundStatement(
                 text,
                 statement.kind,
-                (*statement.parts[:-1], self._attach_redirections(last_statement, nodes, last_text)),
+                (*statement.parts[:-1], self._attach_redirections(last_statement, nodes, redirected_text)),
             )
-        nested_statements = self._outermost_statements(nodes, _STATEMENT_TYPES)
+        nested_statements = self._find_outermost_statements(nodes, _STATEMENT_TYPES)
         command = replace(statement, text=text, substitutions=(*statement.substitutions, *nested_statements))
         return self._with_redirections(command, nodes)
 
@@ -268,12 +275,12 @@ class _SyntaxTreeConverter:
                 spans.append([node.start_byte, node.end_byte])
         return tuple(ShellWord(self._get_source_text(*span)) for span in spans)
 
-    def _outermost_statements(self, nodes: Iterable[Node], types: set[str]) -> tuple[Statement, ...]:
+    def _find_outermost_statements(self, nodes: Iterable[Node], types: set[str]) -> tuple[Statement, ...]:
         """Find the outermost syntax nodes that have one of the given types, and convert them to statements."""
         statements: list[Statement] = []
         for node in nodes:
             statements += (
-                [self.statement(node)] if node.type in types else self._outermost_statements(node.children, types)
+                [self.statement(node)] if node.type in types else self._find_outermost_statements(node.children, types)
             )
         return tuple(statements)
 
