@@ -9,7 +9,7 @@ from typing import Any
 
 from sage_cluster.config.importers.ansible_cfg import read_ssh_defaults
 from sage_cluster.config.importers.ansible_inventory import Inventory
-from sage_cluster.config.importers.draft import KEY_LOGIN_ADVICE, ConfigData, Draft
+from sage_cluster.config.importers.draft import KEY_LOGIN_ADVICE, ConfigData, DraftConfig
 from sage_cluster.config.importers.limits import MAX_VALUE_LENGTH, check_limit
 from sage_cluster.config.workers import SSH_PORT, make_worker
 from sage_cluster.errors import ConfigError
@@ -41,26 +41,28 @@ _WORKER_GROUP_PATTERN = re.compile(r"worker", re.IGNORECASE)
 _TEMPLATE_VARIABLE_PATTERN = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 
 
-def from_ansible(file_name: str, data: Mapping[Any, Any], group: str) -> Draft:
+def from_ansible(file_name: str, data: Mapping[Any, Any], group: str) -> DraftConfig:
     """Build a draft configuration from the hosts of ``group``, or from all hosts if no group is given.
 
     Raises ConfigError if there are no hosts, or if a host is malformed.
     """
-    inventory, draft = Inventory(file_name, data), Draft()
+    inventory, draft = Inventory(file_name, data), DraftConfig()
     if group and group not in inventory.groups:
         raise ConfigError(
             f"has no group {group}", where=file_name, fix=f"its groups are: {', '.join(inventory.groups)}"
         )
     selected_hosts = inventory.hosts(group or "all")
     if other_hosts := sorted(set(inventory.hosts()) - set(selected_hosts)):
-        draft.leave_out(", ".join(other_hosts), f"not in the group {group}")
+        draft.record_omission(", ".join(other_hosts), f"not in the group {group}")
     defaults = read_ssh_defaults(Path(file_name), draft)
     variables = {host: defaults | inventory.variables(host) for host in selected_hosts}
     nodes = {
         host: node for host in selected_hosts if (node := _build_node_entry(file_name, host, variables[host], draft))
     }
     for name in dict.fromkeys(name for host in nodes for name in variables[host] if name not in _IMPORTED_VARIABLES):
-        draft.leave_out(name, next(reason for pattern, reason in _OMISSION_REASONS.items() if re.match(pattern, name)))
+        draft.record_omission(
+            name, next(reason for pattern, reason in _OMISSION_REASONS.items() if re.match(pattern, name))
+        )
     if inventory.groups == ["all", "ungrouped"] and {node.get("port", SSH_PORT) for node in nodes.values()} - {
         SSH_PORT
     }:
@@ -68,7 +70,7 @@ def from_ansible(file_name: str, data: Mapping[Any, Any], group: str) -> Draft:
     if not nodes:
         raise ConfigError("is an Ansible inventory without SSH hosts", where=file_name, fix="add the machines there")
     for file in inventory.unreadable_files:
-        draft.leave_out(str(file), "it is encrypted or not plain YAML; check the addresses, users and keys below")
+        draft.record_omission(str(file), "it is encrypted or not plain YAML; check the addresses, users and keys below")
     for key in ("user", "key_path"):
         if len(values := {node.get(key) for node in nodes.values()}) == 1 and None not in values:
             draft.sections["ssh"][key] = values.pop()
@@ -80,20 +82,22 @@ def from_ansible(file_name: str, data: Mapping[Any, Any], group: str) -> Draft:
     return draft
 
 
-def _choose_head(inventory: Inventory, hosts: list[str], draft: Draft) -> str:
+def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> str:
     def find_hosts_in_groups(pattern: re.Pattern[str]) -> set[str]:
         return {host for group in inventory.groups if pattern.search(group) for host in inventory.hosts(group)}
 
-    heads, controllers, workers = (
+    head_hosts, control_plane_hosts, worker_hosts = (
         find_hosts_in_groups(_HEAD_NAME_PATTERN),
         find_hosts_in_groups(_CONTROL_PLANE_PATTERN),
         find_hosts_in_groups(_WORKER_GROUP_PATTERN),
     )
     candidates = {
-        "the first host in a group named for the head": [host for host in hosts if host in heads],
+        "the first host in a group named for the head": [host for host in hosts if host in head_hosts],
         "the first host named for the head": [host for host in hosts if _HEAD_NAME_PATTERN.search(host)],
-        "the first host in the control plane": [host for host in hosts if host in controllers],
-        "the first host outside the groups of workers": [host for host in hosts if workers and host not in workers],
+        "the first host in the control plane": [host for host in hosts if host in control_plane_hosts],
+        "the first host outside the groups of workers": [
+            host for host in hosts if worker_hosts and host not in worker_hosts
+        ],
         "the first host": hosts,
     }
     reason, head = next((reason, matching_hosts[0]) for reason, matching_hosts in candidates.items() if matching_hosts)
@@ -101,12 +105,14 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: Draft) -> str:
     return head
 
 
-def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], draft: Draft) -> ConfigData:
+def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], draft: DraftConfig) -> ConfigData:
     """Build the configuration entry for a host. The entry is empty if Ansible does not reach the host over SSH."""
     if (
-        connection := _to_checked_string(file_name, variables.get("ansible_connection", "ssh")).rpartition(".")[2]
+        connection := _to_length_checked_string(file_name, variables.get("ansible_connection", "ssh")).rpartition(".")[
+            2
+        ]
     ) not in _SUPPORTED_CONNECTIONS:
-        draft.leave_out(name, f"its connection is {connection}, not SSH")
+        draft.record_omission(name, f"its connection is {connection}, not SSH")
         return {}
     template_values = {**variables, "inventory_hostname": name, "inventory_dir": str(Path(file_name).absolute().parent)}
     node: ConfigData = {"host": name}
@@ -115,17 +121,17 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
             variable := next((candidate for candidate in names if variables.get(candidate) not in (None, "")), None)
         ):
             continue
-        template = _to_checked_string(file_name, variables[variable])
-        value = _to_checked_string(
+        template = _to_length_checked_string(file_name, variables[variable])
+        value = _to_length_checked_string(
             file_name,
             _TEMPLATE_VARIABLE_PATTERN.sub(
-                lambda match: _to_checked_string(file_name, template_values.get(match[1], match[0])), template
+                lambda match: _to_length_checked_string(file_name, template_values.get(match[1], match[0])), template
             ),
         )
         if not re.search(r"\{[{%]", value):
             node[key] = int(value) if key == "port" and value.isdecimal() else value
         elif key in {"user", "key_path"}:
-            draft.leave_out(variable, f"it is a template that only Ansible can evaluate; set ssh.{key}")
+            draft.record_omission(variable, f"it is a template that only Ansible can evaluate; set ssh.{key}")
         else:
             raise ConfigError(
                 f"{variable} of {name} is a template that only Ansible can evaluate",
@@ -141,7 +147,7 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
     return node
 
 
-def _to_checked_string(file_name: str, value: object) -> str:
+def _to_length_checked_string(file_name: str, value: object) -> str:
     text = str(value)
     check_limit(file_name, len(text), MAX_VALUE_LENGTH, "characters in an SSH setting")
     return text

@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 from sage_cluster.config.document import read_text
-from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.errors import ConfigError
 
 _VARIABLE_BY_OPTION = {
@@ -17,7 +17,7 @@ _VARIABLE_BY_OPTION = {
 }
 
 
-def read_ssh_defaults(inventory: Path, draft: Draft) -> dict[str, str]:
+def read_ssh_defaults(inventory: Path, draft: DraftConfig) -> dict[str, str]:
     """Return the SSH defaults in ansible.cfg as Ansible variables.
 
     Adds a note to ``draft`` that says which file was used, or that the file could not be read.
@@ -28,7 +28,7 @@ def read_ssh_defaults(inventory: Path, draft: Draft) -> dict[str, str]:
     try:
         parser.read_string(read_text(file))
     except (ConfigError, configparser.Error):
-        draft.leave_out(str(file), "it cannot be read; check the users, ports and keys below")
+        draft.record_omission(str(file), "it cannot be read; check the users, ports and keys below")
         return {}
     values = {
         key: value for key in _VARIABLE_BY_OPTION if (value := parser.get("defaults", key, fallback="").strip("'\""))
@@ -39,7 +39,7 @@ def read_ssh_defaults(inventory: Path, draft: Draft) -> dict[str, str]:
         draft.notes.append(f"Defaults from {file}: {', '.join(values)}.")
     for key in ("ssh_args", "ssh_common_args", "ssh_extra_args"):
         if parser.has_option("ssh_connection", key):
-            draft.leave_out(f"{key} of {file}", "write these options into ~/.ssh/config")
+            draft.record_omission(f"{key} of {file}", "write these options into ~/.ssh/config")
     return {_VARIABLE_BY_OPTION[key]: value for key, value in values.items()}
 
 

@@ -98,9 +98,9 @@ class Inventory:
                 fix="move it below one of these",
             )
         self._variables.setdefault(name, {}).update(self._require_mapping(group.get("vars"), f"{name}.vars"))
-        for pattern, variables in self._entries_by_name(group.get("hosts"), f"{name}.hosts").items():
+        for pattern, variables in self._index_entries_by_name(group.get("hosts"), f"{name}.hosts").items():
             self._add_hosts(name, pattern, self._require_mapping(variables, pattern))
-        for child, child_content in self._entries_by_name(group.get("children"), f"{name}.children").items():
+        for child, child_content in self._index_entries_by_name(group.get("children"), f"{name}.children").items():
             self._children[name].add(child)
             self._add_group(child, child_content)
 
@@ -148,13 +148,13 @@ class Inventory:
             self._file_name, self._value_count, MAX_VALUE_COUNT, "group memberships and variables over all hosts"
         )
 
-    def _entries_by_name(self, value: object, label: str) -> dict[str, Any]:
+    def _index_entries_by_name(self, value: object, label: str) -> dict[str, Any]:
         """Normalise a group's ``hosts`` or ``children`` value to a mapping keyed by name.
 
         The value may be a mapping, a list of names or a single name.
         """
         names = [value] if isinstance(value, str) else value
-        names = [_unwrap_unsafe(name) for name in names] if isinstance(names, list) else names
+        names = [_unwrap_ansible_unsafe(name) for name in names] if isinstance(names, list) else names
         if isinstance(names, list) and all(isinstance(name, str) for name in names):
             return dict.fromkeys(names)
         return self._require_mapping(value, label)
@@ -164,7 +164,7 @@ class Inventory:
             raise ConfigError(
                 f"{label} is not a mapping", where=self._file_name, fix="write 'key: value' lines below it"
             )
-        return {str(key): _unwrap_unsafe(item) for key, item in (value or {}).items()}
+        return {str(key): _unwrap_ansible_unsafe(item) for key, item in (value or {}).items()}
 
     def _load_variable_files(self, directory: str, name: str) -> dict[str, Any]:
         if (directory, name) not in self._variable_file_cache:
@@ -180,21 +180,21 @@ class Inventory:
 def _find_variable_files(directory: Path, name: str) -> list[Path]:
     if "/" in name or not name.strip(".") or not directory.is_dir():
         return []
-    base = directory / name
+    base_path = directory / name
     # Use os.path, because pathlib's checks raise an error if a file name is too long.
     files = (
-        sorted(base.rglob("*"))
-        if os.path.isdir(base)  # noqa: PTH112
-        else [Path(f"{base}{suffix}") for suffix in _VARIABLE_FILE_SUFFIXES]
+        sorted(base_path.rglob("*"))
+        if os.path.isdir(base_path)  # noqa: PTH112
+        else [Path(f"{base_path}{suffix}") for suffix in _VARIABLE_FILE_SUFFIXES]
     )
     return [
         file
         for file in filter(os.path.isfile, files)
-        if (file == base or file.suffix in _VARIABLE_FILE_SUFFIXES) and not file.name.startswith(".")
+        if (file == base_path or file.suffix in _VARIABLE_FILE_SUFFIXES) and not file.name.startswith(".")
     ]
 
 
-def _unwrap_unsafe(value: object) -> object:
+def _unwrap_ansible_unsafe(value: object) -> object:
     """Remove the ``__ansible_unsafe`` wrapper that `ansible-inventory --list` puts around untrusted text."""
     return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
 
@@ -204,12 +204,12 @@ def _expand_ranges(pattern: str) -> Iterator[str]:
     parts: list[list[str]] = []
     end = 0
     for match in _HOST_RANGE_PATTERN.finditer(pattern):
-        parts += [[pattern[end : match.start()]], list(islice(_range_values(match), MAX_HOSTS + 1))]
+        parts += [[pattern[end : match.start()]], list(islice(_iter_range_values(match), MAX_HOSTS + 1))]
         end = match.end()
     return map("".join, product(*parts, [pattern[end:]]))
 
 
-def _range_values(match: re.Match[str]) -> Iterator[str]:
+def _iter_range_values(match: re.Match[str]) -> Iterator[str]:
     first_number, last_number, first_letter, last_letter, step = match.groups()
     if last_number:
         width = len(first_number) if first_number.startswith("0") else 0

@@ -40,7 +40,7 @@ _MODEL_BY_SECTION: dict[str, type[HeadConfig | WorkerConfig | SshConfig | Remote
 
 
 @dataclass
-class Draft:
+class DraftConfig:
     """A configuration under construction during `config import`.
 
     ``notes`` explain the importer's decisions. ``left_out`` has one line for each item that was not imported.
@@ -60,26 +60,29 @@ class Draft:
         if value is None or value == "":
             return
         if key not in model.model_fields:
-            self.leave_out(source, f"there is no {section}.{key}")
+            self.record_omission(source, f"there is no {section}.{key}")
             return
         try:
             # Disable the dashboard, so that a port is not rejected for clashing with a default port that a later option
             # may change.
             model.model_validate({"dashboard": False, key: value})
         except ValidationError:
-            self.leave_out(source, f"{section}.{key} has to be {model.model_fields[key].description}")
+            self.record_omission(source, f"{section}.{key} has to be {model.model_fields[key].description}")
         else:
             self.sections[section][key] = value
 
-    def leave_out(self, item: str, reason: str) -> None:
+    def record_omission(self, item: str, reason: str) -> None:
         """Record that a key, command or option was not imported, and why. Secrets in ``item`` are masked."""
         self.left_out.append(f"{redact_secrets(item)}: {reason}")
 
-    def leave_out_keys(self, data: Mapping[Any, Any], imported_keys: Collection[str], prefix: str = "") -> None:
-        """Record each non-empty key of ``data`` as not imported, unless it is in ``imported_keys``."""
+    def record_omitted_keys(self, data: Mapping[Any, Any], imported_keys: Collection[str], prefix: str = "") -> None:
+        """Record the keys of ``data`` that were not imported, that is, those missing from ``imported_keys``.
+
+        Keys with empty values are skipped.
+        """
         for key, value in data.items():
             if key not in imported_keys and value not in (None, "", [], {}):
-                self.leave_out(
+                self.record_omission(
                     f"{prefix}{key}", _OMISSION_REASONS.get(str(key), "the configuration has no such setting")
                 )
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.importers.limits import check_limit
 from sage_cluster.config.importers.start_commands import StartCommandImporter
 from sage_cluster.config.shell.redaction import redact_secrets
@@ -19,12 +19,12 @@ _SSH_SETTING_BY_AUTH_KEY = {"ssh_user": "user", "ssh_private_key": "key_path", "
 _ROLE_BY_COMMANDS_KEY = {"head_start_ray_commands": "head", "worker_start_ray_commands": "worker"}
 
 
-def from_ray_launcher(file_name: str, data: Mapping[Any, Any]) -> Draft:
+def from_ray_launcher(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     """Build a draft configuration from a parsed `ray up` cluster file.
 
     Raises ConfigError if the file lists no machines or is malformed.
     """
-    draft = Draft()
+    draft = DraftConfig()
     _import_machines(file_name, data["provider"], draft)
     auth = get_section(file_name, data, "auth")
     for auth_key, ssh_setting in _SSH_SETTING_BY_AUTH_KEY.items():
@@ -45,8 +45,8 @@ def from_ray_launcher(file_name: str, data: Mapping[Any, Any]) -> Draft:
                     where=file_name,
                     fix="correct it there: a command with ': ' in it needs quotes",
                 ) from error
-    draft.leave_out_keys(data, {"provider", "auth", *_ROLE_BY_COMMANDS_KEY})
-    draft.leave_out_keys(auth, _SSH_SETTING_BY_AUTH_KEY)
+    draft.record_omitted_keys(data, {"provider", "auth", *_ROLE_BY_COMMANDS_KEY})
+    draft.record_omitted_keys(auth, _SSH_SETTING_BY_AUTH_KEY)
     return draft
 
 
@@ -64,7 +64,7 @@ def _to_script_text(command: object) -> str:
     return "" if command is None else str(command)
 
 
-def _import_machines(file_name: str, provider: Mapping[Any, Any], draft: Draft) -> None:
+def _import_machines(file_name: str, provider: Mapping[Any, Any], draft: DraftConfig) -> None:
     if not provider.get("head_ip"):
         kind = provider.get("type", "unknown")
         raise ConfigError(
@@ -80,4 +80,4 @@ def _import_machines(file_name: str, provider: Mapping[Any, Any], draft: Draft) 
     head["host"] = provider.get("external_head_ip") or provider["head_ip"]
     if head["host"] != provider["head_ip"]:
         head["bind_host"] = provider["head_ip"]  # SSH uses the external address, Ray the internal one
-    draft.leave_out_keys(provider, {"type", "head_ip", "external_head_ip", "worker_ips"}, "provider.")
+    draft.record_omitted_keys(provider, {"type", "head_ip", "external_head_ip", "worker_ips"}, "provider.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
-from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.shell.syntax import ShellWord
 from sage_cluster.config.values import KEY_BY_RAY_OPTION
 from sage_cluster.on_node.ray_arguments import (
@@ -56,7 +56,7 @@ _BOOLEAN_BY_TEXT = {
 }
 
 
-def import_options(draft: Draft, role: str, options: Sequence[ShellWord], variables: Mapping[str, str]) -> None:
+def import_options(draft: DraftConfig, role: str, options: Sequence[ShellWord], variables: Mapping[str, str]) -> None:
     """Convert `ray start` options into settings for ``role``, which is "head" or "worker".
 
     Options that cannot be converted are recorded in ``draft`` as not imported. Raises ValueError if an option contains
@@ -74,25 +74,27 @@ def import_options(draft: Draft, role: str, options: Sequence[ShellWord], variab
         if option == "--head":
             continue
         if option in _OMISSION_REASONS:
-            draft.leave_out(source, _OMISSION_REASONS[option])
+            draft.record_omission(source, _OMISSION_REASONS[option])
         elif len(values) < len(option_words):
             key = _KEY_BY_OPTION.get(option, "ray_args")
-            draft.leave_out(source, f"only the node's shell knows its value; set {role}.{key} if it is needed")
+            draft.record_omission(source, f"only the node's shell knows its value; set {role}.{key} if it is needed")
         else:
             _import_option(draft, role, "=".join(values), source)
 
 
-def _import_option(draft: Draft, role: str, argument: str, source: str) -> None:
+def _import_option(draft: DraftConfig, role: str, argument: str, source: str) -> None:
     option, _, value = argument.partition("=")
     key = _KEY_BY_OPTION.get(option)
     if key == "bind_host" and role == "worker" and len(draft.workers) > 1:
-        draft.leave_out(source, "several workers cannot have one address; set bind_host for each")
+        draft.record_omission(source, "several workers cannot have one address; set bind_host for each")
     elif key and value:
         draft.set(role, key, _parse_value(key, value), source=source)
     elif argument in _PASSTHROUGH_FLAGS or (option in _PASSTHROUGH_OPTIONS and value):
         draft.sections[role].setdefault("ray_args", []).append(argument)
     else:
-        draft.leave_out(source, f"not a known option of `ray start`; add it to {role}.ray_args if your Ray has it")
+        draft.record_omission(
+            source, f"not a known option of `ray start`; add it to {role}.ray_args if your Ray has it"
+        )
 
 
 def _parse_value(key: str, value: str) -> object:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.importers.ray_launcher import from_ray_launcher, get_section
 
 SECTIONS_UNIQUE_TO_SAGE = ("ray", "remote")
@@ -27,7 +27,7 @@ _TARGETS_BY_SAGE_KEY = {
 _PLACEHOLDER_ADDRESSES = ("0.0.0.0", "localhost")  # noqa: S104 - SAGE's defaults, which are compared and never bound
 
 
-def from_sage(file_name: str, data: Mapping[Any, Any]) -> Draft:
+def from_sage(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     """Build a draft configuration from a parsed SAGE file.
 
     Raises ConfigError if the file lists no machines or is malformed.
@@ -39,9 +39,9 @@ def from_sage(file_name: str, data: Mapping[Any, Any]) -> Draft:
         section = get_section(file_name, data, name)
         for sage_key, targets in keys.items():
             if sage_key == "worker_bind_host" and section.get(sage_key) in _PLACEHOLDER_ADDRESSES:
-                draft.leave_out(f"{name}.{sage_key}", "each worker uses the address that leads to the head")
+                draft.record_omission(f"{name}.{sage_key}", "each worker uses the address that leads to the head")
                 continue
             for target_section, key in targets:
                 draft.set(target_section, key, section.get(sage_key), source=f"{name}.{sage_key}")
-        draft.leave_out_keys(section, keys, f"{name}.")
+        draft.record_omitted_keys(section, keys, f"{name}.")
     return draft

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from sage_cluster.config.importers.draft import ConfigData, Draft
+from sage_cluster.config.importers.draft import ConfigData, DraftConfig
 from sage_cluster.errors import ConfigError
 
 
-def from_skypilot(file_name: str, data: Mapping[Any, Any], name: str) -> Draft:
+def from_skypilot(file_name: str, data: Mapping[Any, Any], name: str) -> DraftConfig:
     """Build a draft configuration from a SkyPilot node pool. The pool's first host becomes the head.
 
     ``name`` selects the pool, and may be empty if the file has only one. Raises ConfigError.
@@ -23,7 +23,7 @@ def from_skypilot(file_name: str, data: Mapping[Any, Any], name: str) -> Draft:
             where=file_name,
             fix="choose one: sage-cluster config import FILE --pool NAME",
         )
-    draft, pool = Draft(), data[name or next(iter(data))]
+    draft, pool = DraftConfig(), data[name or next(iter(data))]
     if not pool["hosts"] or not isinstance(pool["hosts"], list):
         raise ConfigError("names no hosts", where=file_name, fix="list them below 'hosts:'")
     hosts = [_convert_host(host, draft) for host in pool["hosts"]]
@@ -32,13 +32,13 @@ def from_skypilot(file_name: str, data: Mapping[Any, Any], name: str) -> Draft:
     draft.sections["head"], draft.workers = hosts[0], hosts[1:]
     draft.set("ssh", "user", pool.get("user"), source="user")
     draft.set("ssh", "key_path", pool.get("identity_file"), source="identity_file")
-    draft.leave_out_keys(pool, {"hosts", "user", "identity_file"})
+    draft.record_omitted_keys(pool, {"hosts", "user", "identity_file"})
     return draft
 
 
-def _convert_host(host: object, draft: Draft) -> ConfigData:
+def _convert_host(host: object, draft: DraftConfig) -> ConfigData:
     if not isinstance(host, dict):
         return {"host": str(host)}
-    draft.leave_out_keys(host, {"ip", "user", "identity_file"})
+    draft.record_omitted_keys(host, {"ip", "user", "identity_file"})
     settings = {"host": host.get("ip"), "user": host.get("user"), "key_path": host.get("identity_file")}
     return {key: value for key, value in settings.items() if value}

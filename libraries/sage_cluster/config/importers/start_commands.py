@@ -9,12 +9,19 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from sage_cluster.config.importers.draft import Draft
+from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.importers.ray_options import import_options
 from sage_cluster.config.shell.hazards import RAY_CONTROL_HAZARD, find_hazard
 from sage_cluster.config.shell.preparation import CONDA_PROGRAMS, is_condition, is_harmless, prepares_environment
 from sage_cluster.config.shell.ray_call import RayCall, find_nested_scripts, find_ray_call
-from sage_cluster.config.shell.syntax import Command, Group, ShellWord, Statement, iter_commands, parse_script
+from sage_cluster.config.shell.syntax import (
+    Command,
+    CompoundStatement,
+    ShellWord,
+    Statement,
+    iter_commands,
+    parse_script,
+)
 
 _CONDA_ACTIVATE_PATTERN = re.compile(rf"(?:(?:\S*/)?(?:{'|'.join(CONDA_PROGRAMS)})|source) activate ([\w./~-]+)")
 _CONDA_RUN_PATTERN = re.compile(
@@ -27,7 +34,7 @@ _HEAD_IP_VARIABLE = "RAY_HEAD_IP"
 class StartCommandImporter:
     """Imports the shell commands that start Ray on the head or on the workers. Commands must be passed in order."""
 
-    def __init__(self, draft: Draft, role: str) -> None:
+    def __init__(self, draft: DraftConfig, role: str) -> None:
         self._draft = draft
         self._role = role
         self._settings = draft.sections[role]
@@ -45,55 +52,57 @@ class StartCommandImporter:
             self._visit(statement)
 
     def _visit(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
-        if isinstance(statement, Group) and statement.kind in {"sequence", "and"}:
+        if isinstance(statement, CompoundStatement) and statement.kind in {"sequence", "and"}:
             for part in statement.parts:
                 if statement.kind == "and" and is_condition(part) and part is not statement.parts[-1]:
                     conditions += (part.text,)
                 else:
                     self._visit(part, conditions)
         elif self._has_seen_ray_start:
-            self._draft.leave_out(statement.text, "it runs after `ray start`")
+            self._draft.record_omission(statement.text, "it runs after `ray start`")
         elif (start_count := _count_ray_starts(statement)) > 1:
-            self._draft.leave_out(statement.text, f"it has several `ray start`; set their options in {self._role}")
+            self._draft.record_omission(
+                statement.text, f"it has several `ray start`; set their options in {self._role}"
+            )
         elif start_count:
             for condition in conditions:
-                self._draft.leave_out(condition, "Ray is started without a condition")
-            self._visit_start(statement)
+                self._draft.record_omission(condition, "Ray is started without a condition")
+            self._visit_ray_start(statement)
         elif prepares_environment(statement):
             self._keep_setup_command(statement, conditions)
         else:
             self._omit_statement(statement, conditions)
 
-    def _visit_start(self, statement: Statement) -> None:
-        if isinstance(statement, Group):
+    def _visit_ray_start(self, statement: Statement) -> None:
+        if isinstance(statement, CompoundStatement):
             if statement.kind == "control":
-                self._draft.leave_out(statement.text, "only its `ray start` is taken, without a condition")
+                self._draft.record_omission(statement.text, "only its `ray start` is taken, without a condition")
             for part in statement.parts:
                 if statement.kind == "subshell" or _count_ray_starts(part):
                     self._visit(part)
                 elif statement.kind == "pipeline" and not self._has_seen_ray_start:
                     # Keep the "|", so that a password piped into sudo is recognised and masked.
-                    self._draft.leave_out(f"{part.text} | ...", "Ray is started without input")
+                    self._draft.record_omission(f"{part.text} | ...", "Ray is started without input")
                 elif statement.kind != "control":
                     self._omit_statement(part)
             return
         if call := find_ray_call(statement):
             self._import_wrapper(call.wrapper)
-            self._import_call(call)
+            self._import_ray_call(call)
         for wrapper, script in () if call else find_nested_scripts(statement):
             if _count_ray_starts(script):
                 self._import_wrapper(wrapper)
                 self._visit(script)
         for redirection in statement.redirections:
-            self._draft.leave_out(redirection, "Ray's logs are kept in temp_dir and log_dir")
+            self._draft.record_omission(redirection, "Ray's logs are kept in temp_dir and log_dir")
 
-    def _import_call(self, call: RayCall) -> None:
+    def _import_ray_call(self, call: RayCall) -> None:
         self._has_seen_ray_start = True
         program = call.program.value(self._variables) or re.sub(r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted)
         if re.fullmatch(r"~?/[^$`]*", program):
             self._draft.set(self._role, "ray_command", program, source=call.program.text)
         elif re.search("[/$`]", program):
-            self._draft.leave_out(call.program.text, f"set {self._role}.ray_command to its absolute path")
+            self._draft.record_omission(call.program.text, f"set {self._role}.ray_command to its absolute path")
         import_options(self._draft, self._role, call.options, self._variables)
 
     def _import_wrapper(self, wrapper: Sequence[ShellWord]) -> None:
@@ -116,7 +125,7 @@ class StartCommandImporter:
         else:
             reason = "Ray is started directly, as the SSH user"
         if text and text != "env":
-            self._draft.leave_out(text, reason)
+            self._draft.record_omission(text, reason)
 
     def _import_variable(self, word: ShellWord) -> None:
         name, _, value = (word.value(self._variables) or "").partition("=")
@@ -134,9 +143,9 @@ class StartCommandImporter:
         ):
             self._settings["conda_env"] = match[1]
         elif re.search(rf"\$\{{?{_HEAD_IP_VARIABLE}\b", text):
-            self._draft.leave_out(text, f"only `ray up` sets {_HEAD_IP_VARIABLE}")
+            self._draft.record_omission(text, f"only `ray up` sets {_HEAD_IP_VARIABLE}")
         elif not text.isprintable():
-            self._draft.leave_out(text, f"write it on one line in {self._role}.setup_commands")
+            self._draft.record_omission(text, f"write it on one line in {self._role}.setup_commands")
         elif text not in self._settings.setdefault("setup_commands", []):
             self._settings["setup_commands"].append(text)
 
@@ -165,12 +174,12 @@ class StartCommandImporter:
             reason = f"it {hazard}"
         else:
             reason = f"not known to prepare an environment; if it only does that, add it to {self._role}.setup_commands"
-        self._draft.leave_out(" && ".join([*conditions, statement.text]), reason)
+        self._draft.record_omission(" && ".join([*conditions, statement.text]), reason)
 
 
 def _count_ray_starts(statement: Statement) -> int:
     """Count the `ray start` calls in a shell statement. Calls inside ``$(...)`` are not counted."""
-    if isinstance(statement, Group):
+    if isinstance(statement, CompoundStatement):
         return sum(map(_count_ray_starts, statement.parts))
     if call := find_ray_call(statement):
         return int(call.action == "start")
