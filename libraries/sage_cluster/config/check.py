@@ -25,14 +25,14 @@ from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, RENAMED_KEYS, Con
 from sage_cluster.config.setup_guard import SkippedCommand, find_skipped_commands, remove_skipped_commands
 from sage_cluster.config.shell.redaction import redact_secrets
 from sage_cluster.config.unexpanded import unexpanded_variable_warnings
-from sage_cluster.config.unread_hosts import find_ignored_host_keys
+from sage_cluster.config.unread_hosts import find_unknown_keys_with_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.on_node.keepalive import is_keepalive_interval_set
 from sage_cluster.on_node.ray_arguments import gpu_problem, worker_port_problem
 
 MAX_SHOWN_VALUE_LENGTH = 80
 BOOLEAN_STRINGS = frozenset({"true", "false", "yes", "no", "on", "off"})
-KEY_ERROR_MARKER = "[key]"
+PYDANTIC_KEY_MARKER = "[key]"
 """The marker that pydantic adds to an error's location when a mapping's key is invalid, rather than its value."""
 
 _issued_warnings: set[tuple[str, str]] = set()
@@ -67,29 +67,30 @@ def check(path: Path, document: Document) -> Config:
             fix="correct the file; nothing was changed",
         ) from error
     for section, note in notes:
-        _warn_once(path, note, f"{path}:{document.line_of((section, 'ray_args'))}: in {section}.ray_args, {note}")
+        _warn_once(
+            path, note, f"{path}:{document.get_line_number((section, 'ray_args'))}: in {section}.ray_args, {note}"
+        )
     for text in unexpanded_variable_warnings(config):
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
     skipped_entries = find_skipped_commands(document)
     for entry in skipped_entries:
-        text = _skipped_command_message(path, document, entry)
+        text = _format_skipped_command(path, document, entry)
         _warn_once(path, text, text)
     return Config.model_validate(remove_skipped_commands(data, skipped_entries)) if skipped_entries else config
 
 
 def check_strictly(path: Path, document: Document, config: Config) -> None:
-    """Raise ConfigError if hosts or setup commands in the configuration file would be ignored.
+    """Raise ConfigError if the configuration lists hosts under an unknown key, or has unsafe setup commands.
 
-    Hosts are ignored if they are listed under an unknown key, and setup commands if they are unsafe. Normal loading
-    only warns about both, so that a running cluster can still be queried and stopped.
+    Loading the file merely warns about these entries and ignores them, so that `status` and `stop` keep working.
     """
-    problems = [_skipped_command_message(path, document, entry) for entry in find_skipped_commands(document)]
+    problems = [_format_skipped_command(path, document, entry) for entry in find_skipped_commands(document)]
     problems += [
-        f"{path}:{document.line_of(key)}: {format_key_path(key)} is not read, and neither is any "
+        f"{path}:{document.get_line_number(key)}: {format_key_path(key)} is not read, and neither is any "
         "host in it; name the head in "
         "head.host and the workers in workers_ssh_hosts"
-        for key in find_ignored_host_keys(config, document, _find_unknown_keys(Config, document.data))
+        for key in find_unknown_keys_with_hosts(config, document, _find_unknown_keys(Config, document.data))
     ]
     if problems:
         raise ConfigError(
@@ -99,11 +100,12 @@ def check_strictly(path: Path, document: Document, config: Config) -> None:
         )
 
 
-def _skipped_command_message(path: Path, document: Document, entry: SkippedCommand) -> str:
-    effect = "only its parts that prepare the environment are run" if entry.safe_parts else "it is not run"
+def _format_skipped_command(path: Path, document: Document, entry: SkippedCommand) -> str:
+    consequence = "only its parts that prepare the environment are run" if entry.safe_parts else "it is not run"
     return (
-        f"{path}:{document.line_of(entry.key)}: {format_key_path(entry.key)} is {redact_secrets(entry.command)!r}, "
-        f"which {entry.reason}, so {effect}; {entry.fix}"
+        f"{path}:{document.get_line_number(entry.key)}: "
+        f"{format_key_path(entry.key)} is {redact_secrets(entry.command)!r}, "
+        f"which {entry.reason}, so {consequence}; {entry.fix}"
     )
 
 
@@ -162,20 +164,21 @@ def format_value(value: object) -> str:
 
 def _format_problem(path: Path, document: Document, key: tuple[Any, ...], item: Mapping[str, Any]) -> str:
     reason = item.get("ctx", {}).get("error")
-    field = _describe_field(key)
-    expected = str(reason) if reason else (field or item["msg"].removeprefix("Input should be "))
-    key = key[:-1] if key[-1:] == (KEY_ERROR_MARKER,) else key
-    location = f"{path}:{document.line_of(key)}"
+    field_description = _describe_field(key)
+    expectation = str(reason) if reason else (field_description or item["msg"].removeprefix("Input should be "))
+    key = key[:-1] if key[-1:] == (PYDANTIC_KEY_MARKER,) else key
+    location = f"{path}:{document.get_line_number(key)}"
     if not key:
-        return f"{location}: expected {expected}"
+        return f"{location}: expected {expectation}"
     if item["type"] == "missing":
-        return f"{location}: {format_key_path(key)} is missing in {format_value(item['input'])}, expected {expected}"
+        return f"{location}: {format_key_path(key)} is missing in {format_value(item['input'])}, expected {expectation}"
     return (
-        f"{location}: {format_key_path(key)} is {format_value(item['input'])}, expected {expected}{_quoting_hint(item)}"
+        f"{location}: {format_key_path(key)} is {format_value(item['input'])}, "
+        f"expected {expectation}{_get_quoting_hint(item)}"
     )
 
 
-def _quoting_hint(item: Mapping[str, Any]) -> str:
+def _get_quoting_hint(item: Mapping[str, Any]) -> str:
     """Return a hint to add or remove quotes if that would fix a type error. Otherwise, return ""."""
     value = item["input"]
     if item["type"] == "string_type":
@@ -189,15 +192,15 @@ def _describe_field(key: KeyPath) -> str:
     if format_key_path(key) in RENAMED_KEYS:
         key = tuple(RENAMED_KEYS[format_key_path(key)].split("."))
     annotation: Any = Config
-    description = name_description = ""
+    description = key_description = ""
     for part in key:
-        if part == KEY_ERROR_MARKER:
-            return name_description
+        if part == PYDANTIC_KEY_MARKER:
+            return key_description
         if isinstance(part, int):
             description = "a mapping with host and port" if _find_model(annotation) else "text"
             continue
         if get_origin(annotation) is dict:
-            name_description, annotation = _describe_annotation(get_args(annotation)[0]), get_args(annotation)[1]
+            key_description, annotation = _describe_annotation(get_args(annotation)[0]), get_args(annotation)[1]
             description = _describe_annotation(annotation) or "a mapping of keys and values"
             continue
         model = _find_model(annotation)
@@ -250,13 +253,13 @@ def _warn_about_unknown_keys(path: Path, document: Document) -> None:
     for key, suggestion in _find_unknown_keys(Config, document.data):
         name = format_key_path(key)
         hint = f"; did you mean {suggestion}?" if suggestion else ""
-        text = f"{path}:{document.line_of(key)}: {name} is not a known key, it is kept and not used{hint}"
+        text = f"{path}:{document.get_line_number(key)}: {name} is not a known key, it is kept and not used{hint}"
         _warn_once(path, name, text)
 
 
-def _warn_once(path: Path, subject: str, text: str) -> None:
+def _warn_once(path: Path, warning_key: str, text: str) -> None:
     with _issued_warnings_lock:
-        if (str(path), subject) in _issued_warnings:
+        if (str(path), warning_key) in _issued_warnings:
             return
-        _issued_warnings.add((str(path), subject))
+        _issued_warnings.add((str(path), warning_key))
     warnings.warn(text, ConfigWarning, stacklevel=3)

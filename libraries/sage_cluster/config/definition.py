@@ -1,9 +1,10 @@
 """Converts between a configuration and the cluster definition.
 
-The cluster definition is a flat mapping of the settings that all operators share. Its keys are fine-grained, so that
-two operators can change different workers, variables, jobs or applications independently.
+Several people can manage one cluster, each with their own configuration file. The cluster definition holds the settings
+that they share. It is a flat mapping with one key per worker, variable, job and application, so that changes to
+different items do not conflict.
 
-The definition excludes SSH credentials, timeouts, and paths and commands on the operator's own machine.
+SSH credentials, timeouts, and local paths and commands are not shared.
 """
 
 from __future__ import annotations
@@ -43,11 +44,14 @@ _SHARED_KEYS = {
     "recovery": {"keep_workers"},
     "cluster": {"auth_fallback", "keepalive", "python_version", "ray_version"},
 }
-_MEMBER_KEYS = {*_NODE_KEYS, "host", "port", "user", "group"}
+_SHARED_WORKER_KEYS = {*_NODE_KEYS, "host", "port", "user", "group"}
 
 
 def extract_definition(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: ANN401 - a Serve config, or None
-    """Return the settings that all operators share, as a flat mapping. Default values are omitted."""
+    """Return the settings that are shared by everyone who manages the cluster.
+
+    The result is a flat mapping with keys such as ``("head", "num_cpus")``. Default values are omitted.
+    """
     values: dict[Key, Any] = {AUTH_TOKEN_KEY: True} if config.cluster.auth_token_path else {}
     for name, keys in _SHARED_KEYS.items():
         values.update(_flatten_settings((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True)))
@@ -56,7 +60,10 @@ def extract_definition(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: A
             _flatten_settings((GROUP_SECTION, name), group.model_dump(include=_NODE_KEYS, exclude_unset=True))
         )
     values.update(
-        {(MEMBER_SECTION, name): _shared_settings(member) for name, member in _collect_workers(config).items()}
+        {
+            (MEMBER_SECTION, name): _select_shared_settings(worker_entry)
+            for name, worker_entry in _collect_workers(config).items()
+        }
     )
     for name, job in config.work.jobs.items():
         values[JOB_SECTION, name] = job.definition
@@ -78,24 +85,29 @@ def extract_work(values: Mapping[Key, Any]) -> dict[str, Any]:
 def apply_overrides(
     config: Config, file_definition: Mapping[Key, Any], changes: Mapping[Key, Any], *, flags: bool
 ) -> dict[str, Any]:
-    """Return a configuration as plain data, with ``changes`` applied. A value of None removes a setting.
+    """Apply changes that were read from the cluster to a local configuration, and return the result as a dict.
 
-    ``file_definition`` holds the shared settings of ``config`` before the changes. The changes are read from remote
-    nodes, so they may only affect settings that operators share; other keys are ignored.
+    A value of None in ``changes`` removes the setting. Changes to local settings, such as SSH keys, are ignored,
+    because remote nodes must not control them. ``file_definition`` is the result of `extract_definition` for
+    ``config``.
 
-    If ``flags`` is true, each worker whose SSH address and user are not in ``config`` is marked ``is_learned``.
+    If ``flags`` is true, workers whose SSH address or user came from the cluster rather than from ``config`` are marked
+    with ``is_learned``.
     """
-    data, members = _explicit_settings(config), _collect_workers(config)
-    logins = {_get_ssh_login(member) for member in members.values()}
+    data, worker_entries = _dump_explicit_settings(config), _collect_workers(config)
+    configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
     for key, value in changes.items():
         if key == AUTH_TOKEN_KEY:
             _set_nested_value(
                 data, key, f"{TOKENS_DIRECTORY}/{zlib.crc32(config.head.host.encode()):08x}" if value else None
             )
         elif key[0] == MEMBER_SECTION and value is None:
-            members.pop(key[1], None)
+            worker_entries.pop(key[1], None)
         elif key[0] == MEMBER_SECTION and key[1] != config.head.host:
-            members[key[1]] = {**_shared_settings(value), "key_path": members.get(key[1], {}).get("key_path")}
+            worker_entries[key[1]] = {
+                **_select_shared_settings(value),
+                "key_path": worker_entries.get(key[1], {}).get("key_path"),
+            }
         elif key[1] in _SHARED_KEYS.get(key[0], ()) or (key[0] == GROUP_SECTION and key[2] in _NODE_KEYS):
             _set_nested_value(data, key, value)
     if any(key[0] in WORK_SECTIONS for key in changes):
@@ -103,16 +115,21 @@ def apply_overrides(
     data.get("ssh", {}).pop("workers", None)
     data["workers_ssh_hosts"] = []
     groups = data[GROUP_SECTION] = {name: {**group, "hosts": []} for name, group in data.get(GROUP_SECTION, {}).items()}
-    for name, member in members.items():
-        group = member.pop("group", None)
+    for name, worker_entry in worker_entries.items():
+        group = worker_entry.pop("group", None)
         hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
-        learned_flag = {IS_LEARNED_KEY: True} if flags and _get_ssh_login(member) not in logins else {}
-        hosts.append({**member, "name": None if name == member["host"] else name, **learned_flag})
+        origin_marker = (
+            {IS_LEARNED_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
+        )
+        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **origin_marker})
     return data
 
 
 def describe_key(key: Key) -> str:
-    """Format the key of a shared setting for display, for example as "worker node7" or "head.num_cpus"."""
+    """Format a setting's key tuple for display. For example, ``("head", "num_cpus")`` becomes "head.num_cpus".
+
+    The key of a worker, job or application becomes a phrase such as "worker node7".
+    """
     if key[0] in (MEMBER_SECTION, JOB_SECTION, APPLICATION_SECTION):
         return f"{'worker' if key[0] == MEMBER_SECTION else key[0]} {key[1]}"
     return ".".join(key)
@@ -126,21 +143,21 @@ def _collect_workers(config: Config) -> dict[str, dict[str, Any]]:
     }
     names = config.names_by_place
     return {
-        names[worker.place]: {**groups.get(worker.place, {}), **_explicit_settings(worker), "port": worker.port}
+        names[worker.place]: {**groups.get(worker.place, {}), **_dump_explicit_settings(worker), "port": worker.port}
         for worker in config.workers
     }
 
 
-def _explicit_settings(section: Section) -> dict[str, Any]:
+def _dump_explicit_settings(section: Section) -> dict[str, Any]:
     return section.model_dump(mode="json", exclude_unset=True, exclude_none=True)
 
 
-def _shared_settings(member: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in member.items() if key in _MEMBER_KEYS}
+def _select_shared_settings(worker_entry: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in worker_entry.items() if key in _SHARED_WORKER_KEYS}
 
 
-def _get_ssh_login(member: Mapping[str, Any]) -> tuple[object, ...]:
-    return member["host"], member["port"], member.get("user")
+def _get_ssh_login(worker_entry: Mapping[str, Any]) -> tuple[object, ...]:
+    return worker_entry["host"], worker_entry["port"], worker_entry.get("user")
 
 
 def _flatten_settings(prefix: Key, settings: Mapping[str, Any]) -> Iterator[tuple[Key, Any]]:

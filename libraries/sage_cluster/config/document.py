@@ -11,7 +11,7 @@ from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from sage_cli.yaml_reader import FIX_LINE_ADVICE, MAX_BYTES, YamlReader, short_tag
-from sage_cluster.config.typed import Scalar, apply_schema_types
+from sage_cluster.config.typed import YamlScalar, apply_schema_types
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 from sage_cluster.state.writing import make_file_error
 
@@ -21,12 +21,12 @@ KeyPath = tuple[str | int, ...]
 
 
 class _TextPreservingConstructor(SafeConstructor):
-    """A YAML constructor that keeps the original text of each number, boolean and date by wrapping it in a `Scalar`."""
+    """A YAML constructor that wraps each number, boolean and date in a `YamlScalar` to keep its original text."""
 
     def construct_object(self, node: Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value that YAML can hold
         value = super().construct_object(node, deep)
-        is_converted = isinstance(node, ScalarNode) and not isinstance(value, str | None)
-        return Scalar(node.value, value) if is_converted else value
+        is_non_string_scalar = isinstance(node, ScalarNode) and not isinstance(value, str | None)
+        return YamlScalar(node.value, value) if is_non_string_scalar else value
 
 
 _YAML_READER = YamlReader(ConfigError, _TextPreservingConstructor)
@@ -44,7 +44,7 @@ class Document:
     root: Node | None
     lines: dict[KeyPath, int]
 
-    def line_of(self, key: tuple[Any, ...]) -> int:
+    def get_line_number(self, key: tuple[Any, ...]) -> int:
         """Return the line number of a key. For a key that is not in the file, use its nearest parent key."""
         while key and key not in self.lines:
             key = key[:-1]

@@ -62,22 +62,22 @@ def edit_yaml(text: str, root: Node | None, old_data: dict[Any, Any], new_data: 
     if root is None:
         missing_newline = newline if text and not text.endswith("\n") else ""
         return text + missing_newline + _dump_block(new_data, newline) + newline if new_data else text
-    editor = _Editor(text, newline)
+    editor = _YamlEditor(text, newline)
     editor.change_node(root, old_data, new_data, colon_end=None)
     return editor.apply_edits()
 
 
 @dataclass
-class _Editor:
+class _YamlEditor:
     text: str
     newline: str
-    splices: list[tuple[int, int, str]] = field(default_factory=list)
+    text_edits: list[tuple[int, int, str]] = field(default_factory=list)
 
     def apply_edits(self) -> str:
         text = self.text
         # Apply from the end backwards. Insertions at the same position keep their order.
-        sorted_splices = sorted(enumerate(self.splices), key=lambda item: (*item[1][:2], item[0]), reverse=True)
-        for _, (start, end, new_text) in sorted_splices:
+        sorted_edits = sorted(enumerate(self.text_edits), key=lambda item: (*item[1][:2], item[0]), reverse=True)
+        for _, (start, end, new_text) in sorted_edits:
             text = text[:start] + new_text + text[end:]
         return text
 
@@ -86,8 +86,8 @@ class _Editor:
     ) -> None:
         """Record the text edits that change a YAML node's value from ``old_data`` to ``new_data``.
 
-        ``colon_end`` is the offset just after the colon of the node's key. It is None for list items and the root.
-        ``in_flow`` is true if the node is inside brackets, where a comma ends an unquoted string.
+        If the node is the value in ``key: value``, ``colon_end`` is the offset after the colon; otherwise it is None.
+        ``in_flow`` is true inside ``[...]`` or ``{...}``, where strings that contain commas need quotes.
         """
         if strictly_equal(old_data, new_data):
             return
@@ -106,8 +106,8 @@ class _Editor:
             (None if key.tag == _MERGE_TAG else _resolve_key(key, old_data), key, value) for key, value in node.value
         ]
         existing_names = {name for name, key, _ in entries if key.tag != _MERGE_TAG}
-        keep_flags = [key.tag == _MERGE_TAG or name in new_data for name, key, _ in entries]
-        if not any(keep_flags) and not (node.value == [] and node.flow_style):
+        keep_mask = [key.tag == _MERGE_TAG or name in new_data for name, key, _ in entries]
+        if not any(keep_mask) and not (node.value == [] and node.flow_style):
             self._replace_node(node, new_data, colon_end)
             return
         for name, key, value in entries:
@@ -116,15 +116,15 @@ class _Editor:
                 self.change_node(
                     value, old_data[name], new_data[name], colon_end=colon_end, in_flow=bool(node.flow_style)
                 )
-        spans = [(key.start_mark.index, self._find_end(value)) for _, key, value in entries]
-        self._remove_entries(spans, keep_flags, flow=bool(node.flow_style))
+        spans = [(key.start_mark.index, self._find_end_offset(value)) for _, key, value in entries]
+        self._remove_entries(spans, keep_mask, is_flow_collection=bool(node.flow_style))
         new_entries = {
             name: value
             for name, value in new_data.items()
             if name not in existing_names and not (name in old_data and strictly_equal(old_data[name], value))
         }
         if new_entries and node.flow_style:
-            self._insert_in_flow(node, spans, _dump_flow(new_entries)[1:-1])
+            self._append_to_flow_collection(node, spans, _dump_flow(new_entries)[1:-1])
         elif new_entries:
             indent = " " * node.value[0][0].start_mark.column
             self._insert_lines(max(end for _, end in spans), _dump_block(new_entries, self.newline + indent), indent)
@@ -138,49 +138,51 @@ class _Editor:
                 self.change_node(item, old_item, new_item, colon_end=None, in_flow=bool(node.flow_style))
             return
         # Keep the items that recur in the same order, and append the rest of the new list.
-        keep_flags, next_index = [], 0
+        keep_mask, next_index = [], 0
         for old_item in old_data:
-            keep_flags.append(next_index < len(new_data) and strictly_equal(old_item, new_data[next_index]))
-            next_index += keep_flags[-1]
-        if not any(keep_flags) and not (items == [] and node.flow_style):
+            keep_mask.append(next_index < len(new_data) and strictly_equal(old_item, new_data[next_index]))
+            next_index += keep_mask[-1]
+        if not any(keep_mask) and not (items == [] and node.flow_style):
             self._replace_node(node, new_data, colon_end)
             return
         if node.flow_style:
-            spans = [(item.start_mark.index, self._find_end(item)) for item in items]
-            self._remove_entries(spans, keep_flags, flow=True)
+            spans = [(item.start_mark.index, self._find_end_offset(item)) for item in items]
+            self._remove_entries(spans, keep_mask, is_flow_collection=True)
             if new_data[next_index:]:
-                self._insert_in_flow(node, spans, _dump_flow(new_data[next_index:])[1:-1])
+                self._append_to_flow_collection(node, spans, _dump_flow(new_data[next_index:])[1:-1])
             return
         dash_offsets = [self.text.rfind("-", 0, item.start_mark.index) for item in items]
         self._remove_entries(
-            [(dash_offset, self._find_end(item)) for dash_offset, item in zip(dash_offsets, items, strict=True)],
-            keep_flags,
-            flow=False,
+            [(dash_offset, self._find_end_offset(item)) for dash_offset, item in zip(dash_offsets, items, strict=True)],
+            keep_mask,
+            is_flow_collection=False,
         )
         last_item = items[-1]
-        gap = self.text[dash_offsets[-1] + 1 : last_item.start_mark.index]
-        gap = gap if gap and gap.strip(" ") == "" else " "
-        indent = " " * (dash_offsets[-1] - self._line_start(dash_offsets[-1]))
+        space_after_dash = self.text[dash_offsets[-1] + 1 : last_item.start_mark.index]
+        space_after_dash = space_after_dash if space_after_dash and space_after_dash.strip(" ") == "" else " "
+        indent = " " * (dash_offsets[-1] - self._find_line_start(dash_offsets[-1]))
         is_flow_style = isinstance(last_item, CollectionNode) and last_item.flow_style
         for value in new_data[next_index:]:
-            indented_newline = self.newline + indent + " " * (1 + len(gap))
+            indented_newline = self.newline + indent + " " * (1 + len(space_after_dash))
             block = _dump_flow(value) if is_flow_style else _dump_block(value, indented_newline)
-            self._insert_lines(self._find_end(last_item), f"-{gap}{block}", indent)
+            self._insert_lines(self._find_end_offset(last_item), f"-{space_after_dash}{block}", indent)
 
     def _replace_node(self, node: Node, new_data: object, colon_end: int | None, *, in_flow: bool = False) -> None:
-        start, end = node.start_mark.index, self._find_end(node)
+        start, end = node.start_mark.index, self._find_end_offset(node)
         if isinstance(node, CollectionNode) and not node.flow_style:
-            is_same_kind = isinstance(new_data, dict) if isinstance(node, MappingNode) else isinstance(new_data, list)
-            if (new_data and is_same_kind) or colon_end is None:
-                indented_newline = self.newline + " " * (start - self._line_start(start))
-                self.splices.append((start, end, _dump_block(new_data, indented_newline)))
+            is_same_collection_type = (
+                isinstance(new_data, dict) if isinstance(node, MappingNode) else isinstance(new_data, list)
+            )
+            if (new_data and is_same_collection_type) or colon_end is None:
+                indented_newline = self.newline + " " * (start - self._find_line_start(start))
+                self.text_edits.append((start, end, _dump_block(new_data, indented_newline)))
             else:
                 # The value's lines are removed; the new value follows the key, before any comment.
-                self.splices.append((colon_end, colon_end, " " + _dump_flow(new_data)))
-                self._remove_entries([(start, end)], [False], flow=False)
+                self.text_edits.append((colon_end, colon_end, " " + _dump_flow(new_data)))
+                self._remove_entries([(start, end)], [False], is_flow_collection=False)
             return
         if start == end and colon_end is not None and not in_flow and isinstance(new_data, dict) and new_data:
-            line = self.text[self._line_start(colon_end) : colon_end]
+            line = self.text[self._find_line_start(colon_end) : colon_end]
             indent = " " * (len(line) - len(line.lstrip(" -")) + 2)
             self._insert_lines(colon_end, _dump_block(new_data, self.newline + indent), indent)
             return
@@ -190,22 +192,22 @@ class _Editor:
             if isinstance(new_data, str) and (style or not in_flow)
             else _dump_flow(new_data)
         )
-        self.splices.append((start, end, f" {new_text}" if start == end and colon_end is not None else new_text))
+        self.text_edits.append((start, end, f" {new_text}" if start == end and colon_end is not None else new_text))
 
-    def _remove_entries(self, spans: list[tuple[int, int]], keep_flags: list[bool], *, flow: bool) -> None:
+    def _remove_entries(self, spans: list[tuple[int, int]], keep_mask: list[bool], *, is_flow_collection: bool) -> None:
         for index, (start, end) in enumerate(spans):
-            if keep_flags[index]:
+            if keep_mask[index]:
                 continue
-            if flow and any(keep_flags[:index]):
+            if is_flow_collection and any(keep_mask[:index]):
                 start = spans[index - 1][1]  # noqa: PLW2901 - the separator before it goes too
-            elif flow and index + 1 < len(spans):
+            elif is_flow_collection and index + 1 < len(spans):
                 end = spans[index + 1][0]  # noqa: PLW2901 - the separator behind it goes too
-            elif not flow:
+            elif not is_flow_collection:
                 start, end = self._extend_to_whole_lines(start, end, spans[index + 1 :])  # noqa: PLW2901
-            self.splices.append((start, end, ""))
+            self.text_edits.append((start, end, ""))
 
     def _extend_to_whole_lines(self, start: int, end: int, later_spans: list[tuple[int, int]]) -> tuple[int, int]:
-        line_start = self._line_start(start)
+        line_start = self._find_line_start(start)
         if self.text[line_start:start].strip(" "):
             # The entry shares its line with a dash, so the next entry moves up.
             return start, later_spans[0][0] if later_spans else end
@@ -215,63 +217,69 @@ class _Editor:
         newline_length = len(self.newline) if line_start else 0
         return line_start - newline_length, len(self.text)
 
-    def _insert_in_flow(self, node: CollectionNode, spans: list[tuple[int, int]], new_text: str) -> None:
+    def _append_to_flow_collection(self, node: CollectionNode, spans: list[tuple[int, int]], new_text: str) -> None:
         if not spans:
             position = node.end_mark.index - 1
-            self.splices.append((position, position, new_text))
+            self.text_edits.append((position, position, new_text))
             return
-        gap = self.text[spans[-2][1] : spans[-1][0]] if len(spans) > 1 else ""
-        separator = gap if re.fullmatch(r",\s*", gap) else ", "
+        last_separator = self.text[spans[-2][1] : spans[-1][0]] if len(spans) > 1 else ""
+        separator = last_separator if re.fullmatch(r",\s*", last_separator) else ", "
         position = spans[-1][1]
-        self.splices.append((position, position, separator + new_text))
+        self.text_edits.append((position, position, separator + new_text))
 
     def _insert_lines(self, after_offset: int, block: str, indent: str) -> None:
         line_end = self.text.find("\n", after_offset)
         position = len(self.text) if line_end < 0 else line_end - len(self.newline) + 1
-        self.splices.append((position, position, self.newline + indent + block))
+        self.text_edits.append((position, position, self.newline + indent + block))
 
-    def _find_end(self, node: Node) -> int:
+    def _find_end_offset(self, node: Node) -> int:
         """Return the offset at which a YAML node's text ends.
 
         PyYAML's end mark is not used for block collections, because it includes the comments that follow them.
         """
         if isinstance(node, MappingNode) and not node.flow_style:
-            return max(self._find_end(value) for _, value in node.value)
+            return max(self._find_end_offset(value) for _, value in node.value)
         if isinstance(node, SequenceNode) and not node.flow_style:
-            return max(self._find_end(item) for item in node.value)
+            return max(self._find_end_offset(item) for item in node.value)
         end: int = node.end_mark.index
         if isinstance(node, ScalarNode) and node.style in ("|", ">"):
             return len(self.text[:end].rstrip())
         return end
 
-    def _line_start(self, index: int) -> int:
+    def _find_line_start(self, index: int) -> int:
         return self.text.rfind("\n", 0, index) + 1
 
 
-class _Dumper(yaml.SafeDumper):
-    """A YAML dumper that quotes any string that the configuration reader would otherwise reject as a typo."""
+class _QuotingDumper(yaml.SafeDumper):
+    """A YAML dumper that quotes strings that look like YAML typos, so that the configuration reader accepts them."""
 
     def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
         return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))
 
 
 def _resolve_key(key: Node, data: dict[Any, Any]) -> object:
-    """Return the key of ``data`` that corresponds to a YAML key node.
+    """Convert a YAML key node to the matching dict key in ``data``.
 
-    The literal text is tried first, because label names stay strings even if they look like numbers.
+    For example, the node ``1`` gives "1" if ``data`` has that key, and otherwise the integer 1. Both are possible
+    because label names are always read as strings.
     """
     return key.value if key.value in data else yaml.SafeLoader("").construct_object(key)
 
 
 def _dump_flow(value: object) -> str:
     text: str = yaml.dump(
-        [value], Dumper=_Dumper, default_flow_style=True, width=_UNLIMITED_WIDTH, allow_unicode=True, sort_keys=False
+        [value],
+        Dumper=_QuotingDumper,
+        default_flow_style=True,
+        width=_UNLIMITED_WIDTH,
+        allow_unicode=True,
+        sort_keys=False,
     )
     return text.strip()[1:-1]
 
 
 def _dump_scalar(value: str, style: str | None) -> str:
-    text: str = yaml.dump(value, Dumper=_Dumper, default_style=style, width=_UNLIMITED_WIDTH, allow_unicode=True)
+    text: str = yaml.dump(value, Dumper=_QuotingDumper, default_style=style, width=_UNLIMITED_WIDTH, allow_unicode=True)
     return text.removesuffix("\n").removesuffix("\n...")
 
 
@@ -280,6 +288,11 @@ def _dump_block(value: object, newline: str) -> str:
     if not isinstance(value, dict | list) or not value:
         return _dump_flow(value)
     text: str = yaml.dump(
-        value, Dumper=_Dumper, default_flow_style=False, width=_UNLIMITED_WIDTH, allow_unicode=True, sort_keys=False
+        value,
+        Dumper=_QuotingDumper,
+        default_flow_style=False,
+        width=_UNLIMITED_WIDTH,
+        allow_unicode=True,
+        sort_keys=False,
     )
     return text.rstrip("\n").replace("\n", newline)

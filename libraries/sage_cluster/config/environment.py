@@ -32,13 +32,13 @@ class EnvironmentSelection(BaseModel, frozen=True):
 
 def requested_versions(config: Config) -> tuple[str, str] | None:
     """Return the configured Python and Ray versions, or None. Raises ConfigError if only one of the two is set."""
-    python, ray = config.cluster.python_version, config.cluster.ray_version
-    if bool(python) != bool(ray):
+    python_version, ray_version = config.cluster.python_version, config.cluster.ray_version
+    if bool(python_version) != bool(ray_version):
         raise ConfigError(
             "a managed environment needs both cluster.python_version and cluster.ray_version",
             fix="set the other one too, or remove both",
         )
-    return (python, ray) if python and ray else None
+    return (python_version, ray_version) if python_version and ray_version else None
 
 
 def has_requested_versions(name: str, config: Config) -> bool:

@@ -20,7 +20,8 @@ TOKENS_DIRECTORY = "~/.sage/tokens"
 def new_token_path() -> str:
     """Generate a random path for a new cluster's token file.
 
-    The path is under ``~/.sage``, so it is outside the project's repository and works for every team member.
+    The path starts with ``~/.sage``, which keeps the token out of the project's repository. ``~`` is not expanded, so
+    that a team can share one configuration file.
     """
     return f"{TOKENS_DIRECTORY}/{secrets.token_hex(6)}"
 

@@ -13,7 +13,7 @@ _COMMON_REPLACEMENT_KEYS = {
     "--node-name": "",
     "--address": "",
 }
-_REPLACEMENT_KEYS = {
+_REPLACEMENT_KEYS_BY_SECTION = {
     "head": {
         **_COMMON_REPLACEMENT_KEYS,
         "--port": "head_port",
@@ -34,7 +34,7 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
     Each change is a (section name, note) pair. The note tells the user how to update the file.
     """
     result, notes = dict(data), []
-    for name, keys in _REPLACEMENT_KEYS.items():
+    for name, keys in _REPLACEMENT_KEYS_BY_SECTION.items():
         section = data.get(name)
         arguments = section.get("ray_args") if isinstance(section, dict) else None
         if (

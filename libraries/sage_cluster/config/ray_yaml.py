@@ -35,13 +35,13 @@ class RayConstructor(SafeConstructor):
         return mapping
 
 
-def as_ray_data(data: Any) -> Any:  # noqa: ANN401 - any YAML value
+def stringify_dates_and_env_vars(data: Any) -> Any:  # noqa: ANN401 - any YAML value
     """Return a copy of parsed YAML data in which dates and ``env_vars`` entries are converted to strings."""
     if isinstance(data, list):
-        return [as_ray_data(item) for item in data]
+        return [stringify_dates_and_env_vars(item) for item in data]
     if not isinstance(data, dict):
         return as_text(data) if isinstance(data, date) else data
-    mapping = {as_ray_data(key): as_ray_data(value) for key, value in data.items()}
+    mapping = {stringify_dates_and_env_vars(key): stringify_dates_and_env_vars(value) for key, value in data.items()}
     if isinstance(variables := mapping.get(ENV_VARS_KEY), dict):
         mapping[ENV_VARS_KEY] = {as_text(name): as_text(value) for name, value in variables.items()}
     return mapping

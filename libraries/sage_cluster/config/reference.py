@@ -128,12 +128,12 @@ def _read_descriptions(section: type[Section]) -> dict[str, str]:
         if issubclass(base_class, Section):
             tree = ast.parse(inspect.getsource(base_class))
             descriptions |= dict(
-                _field_docstrings(next(node.body for node in tree.body if isinstance(node, ast.ClassDef)))
+                _iter_field_docstrings(next(node.body for node in tree.body if isinstance(node, ast.ClassDef)))
             )
     return descriptions
 
 
-def _field_docstrings(body: list[ast.stmt]) -> Iterator[tuple[str, str]]:
+def _iter_field_docstrings(body: list[ast.stmt]) -> Iterator[tuple[str, str]]:
     for statement, next_statement in pairwise(body):
         if not (isinstance(statement, ast.AnnAssign) and isinstance(statement.target, ast.Name)):
             continue

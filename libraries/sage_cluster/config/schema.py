@@ -26,7 +26,7 @@ from sage_cluster.config.workers import (
     WorkerGroups,
     WorkerIdentity,
     WorkerList,
-    check_unique,
+    check_no_duplicate_workers,
     node_names,
     parse_worker,
     parse_workers,
@@ -62,14 +62,14 @@ def is_loopback(host: str) -> bool:
 
 Seconds = values.Seconds
 UnvalidatedValue = Annotated[Any, Field(description="any value (used only by SAGE)")]
-Patterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
-Specifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
+ExcludePatterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
+PackageSpecifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
 PythonVersion = Annotated[
-    Annotated[str, Field(pattern=r"^3\.(9|[1-9][0-9])(\.[0-9]+)?$"), values.NUMBER_AS_TEXT] | None,
+    Annotated[str, Field(pattern=r"^3\.(9|[1-9][0-9])(\.[0-9]+)?$"), values.COERCE_NUMBER_TO_STRING] | None,
     Field(description="a version from 3.9 on, such as 3.12 or 3.12.11"),
 ]
 RayVersion = Annotated[
-    Annotated[str, Field(pattern=r"^2\.(49|[5-9][0-9])(\.[0-9]+)?$"), values.NUMBER_AS_TEXT] | None,
+    Annotated[str, Field(pattern=r"^2\.(49|[5-9][0-9])(\.[0-9]+)?$"), values.COERCE_NUMBER_TO_STRING] | None,
     Field(description="a version from 2.49 on, such as 2.61 or 2.61.0"),
 ]
 DEFAULT_LOG_DIR = "~/.sage/logs"
@@ -84,7 +84,7 @@ _NON_DICT_AS_EMPTY_SECTION = BeforeValidator(lambda value: value if isinstance(v
 _VALIDATE_DEFAULT = Field(validate_default=True)
 
 
-class _HeadServers(Section):
+class _HeadNetworkSettings(Section):
     host: values.Host = "localhost"
     """Host of the head. It is reached over SSH, even if it is this machine."""
     ssh_port: values.Port = SSH_PORT
@@ -101,7 +101,7 @@ class _HeadServers(Section):
     """Ray Client port, for `ray.init("ray://...")`. Default: Ray's 10001."""
 
 
-class HeadConfig(NodeSettings, _HeadServers):
+class HeadConfig(NodeSettings, _HeadNetworkSettings):
     """The head's address and Ray settings. All node settings are valid here too."""
 
     temp_dir: values.TempDir = "/tmp/ray_{user}_{name}"  # noqa: S108 - on the node, made there with its owner checked
@@ -113,7 +113,7 @@ class HeadConfig(NodeSettings, _HeadServers):
 
     @field_validator("dashboard_port")
     @classmethod
-    def _check_port_differs(cls, port: int, info: ValidationInfo) -> int:
+    def _check_dashboard_port_conflict(cls, port: int, info: ValidationInfo) -> int:
         if info.data.get("dashboard") and port == info.data.get("head_port"):
             raise ValueError("a port other than head.head_port")
         return port
@@ -129,8 +129,8 @@ class HeadConfig(NodeSettings, _HeadServers):
 
     @field_validator("ray_args")
     @classmethod
-    def _check_other_ports(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
-        """Check for port conflicts: Ray refuses to run two of its servers on one port."""
+    def _check_port_conflicts(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+        """Raise ValueError if two of the head's Ray services would use the same port, which Ray does not allow."""
         keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
         used_ports = {info.data[key]: f"head.{key}" for key in keys if key in info.data}
         defaults = DEFAULT_PORT_BY_OPTION | {
@@ -277,9 +277,9 @@ class DeployConfig(Section):
 
     project: values.OptionalLocalPath = None
     """Package directory, plain directory or wheel to deploy."""
-    requirements: Specifiers = ()
+    requirements: PackageSpecifiers = ()
     """Packages to deploy, with or without a project: `["ray[serve]", requirements.txt]`."""
-    replaceable: Specifiers = ()
+    replaceable: PackageSpecifiers = ()
     """Installed packages that a deployment may override with another version. All other packages keep their version."""
     wheels: values.OptionalLocalPath = None
     """Directory with all wheels that the project needs. If set, no package index is used."""
@@ -287,7 +287,7 @@ class DeployConfig(Section):
     """Directory of the package cache."""
     conda_channel: values.Line = "conda-forge"
     """Conda channel from which Python is installed: conda-forge, or the URL of a conda-forge mirror."""
-    exclude: Patterns = ()
+    exclude: ExcludePatterns = ()
     """Files to exclude, in addition to git-ignored files, secrets, caches and data."""
     max_size: values.OptionalBytes = 500 * 1024**2
     """Size limit for the files of a project directory; null for none."""
@@ -387,9 +387,11 @@ class Config(Section):
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:
         """The worker lists, keyed by their dotted names. ``ssh.workers`` overrides ``workers_ssh_hosts``."""
-        lists = {"ssh.workers": self.ssh.workers} if self.ssh.workers else {"workers_ssh_hosts": self.workers_ssh_hosts}
-        lists |= {f"worker_groups.{name}.hosts": group.hosts for name, group in self.worker_groups.items()}
-        return {key: workers or () for key, workers in lists.items()}
+        workers_by_key = (
+            {"ssh.workers": self.ssh.workers} if self.ssh.workers else {"workers_ssh_hosts": self.workers_ssh_hosts}
+        )
+        workers_by_key |= {f"worker_groups.{name}.hosts": group.hosts for name, group in self.worker_groups.items()}
+        return {key: workers or () for key, workers in workers_by_key.items()}
 
     @cached_property
     def workers(self) -> tuple[Worker, ...]:
@@ -397,9 +399,10 @@ class Config(Section):
 
     @cached_property
     def settings_of_lists(self) -> dict[WorkerIdentity, list[tuple[str, Section]]]:
-        """The configuration sections specific to each worker, keyed by (host, port, name).
+        """A mapping from each worker's (host, port, name) to the configuration sections that describe the worker.
 
-        Each value lists the worker's own entry and then its group, as (dotted key, section) pairs.
+        The sections are given as (dotted key, section) pairs. The worker's own entry comes first, followed by its
+        worker group if it has one.
         """
         groups = {
             f"worker_groups.{name}.hosts": [(f"worker_groups.{name}", group)]
@@ -415,15 +418,14 @@ class Config(Section):
         return WorkerConfig.model_construct(**{key: value for key, (value, _) in self.sources(worker).items()})
 
     def sources(self, worker: Worker) -> Mapping[str, tuple[Any, str]]:
-        """Map the name of each of a worker's effective settings to a (value, source section) pair."""
+        """Return a worker's effective settings and where each was set, as ``{name: (value, section name)}``."""
         worker_layers = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
         return merge_settings([*worker_layers, ("worker", self.worker), ("remote", self.remote)])
 
     def configured(self, wanted: Worker) -> Worker:
-        """Return the configured worker that matches ``wanted``, or ``wanted`` itself if none does.
+        """Look up a worker in the configuration by host, port and, if it has one, name.
 
-        Workers are matched by host and port, and also by name if ``wanted`` has one. Raises ConfigError if several
-        workers match.
+        Return ``wanted`` unchanged if there is no match. Raises ConfigError if several workers match.
         """
         names = self.names_by_place
         workers_at_address = [
@@ -439,11 +441,11 @@ class Config(Section):
 
     @cached_property
     def names_by_place(self) -> dict[WorkerIdentity, str]:
-        """The node name of each configured worker, keyed by `Worker.place`."""
+        """A mapping from each configured worker's (host, port, name) tuple to its node name."""
         return self.worker_names()
 
     def worker_names(self, more: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
-        """Return the node name of each worker, keyed by `Worker.place`.
+        """Return a mapping from each worker's (host, port, name) tuple to its node name.
 
         ``more`` lists additional workers that are not in the configuration yet.
         """
@@ -466,7 +468,7 @@ class Config(Section):
 
     @model_validator(mode="after")
     def _check_nodes_are_distinct(self) -> Self:
-        check_unique(self.workers)
+        check_no_duplicate_workers(self.workers)
         names = [self.head.host, *self.names_by_place.values()]
         duplicate_name = next((name for name, count in Counter(names).items() if count > 1), None)
         if duplicate_name:
@@ -487,10 +489,10 @@ class Config(Section):
         return self
 
     def worker_directory(self, worker: Worker) -> str:
-        """Return Ray's temporary directory for a worker, which need not be configured yet.
+        """Return the path of Ray's temporary directory on a worker. The worker need not be in the configuration.
 
-        If the worker might share its machine with another node, its name is appended to make the path unique. Adding or
-        removing other workers on that machine does not change the path.
+        If the worker might share its machine with another node, the path ends with the worker's name to make it unique.
+        Adding or removing other workers on that machine does not change the path.
         """
         directory = self.worker_settings(worker).temp_dir
         name = self.names_by_place.get(worker.place) or self.worker_names([worker])[worker.place]

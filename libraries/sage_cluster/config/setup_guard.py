@@ -15,7 +15,7 @@ from typing import Any
 from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.shell.hazards import find_hazard_in_script
 from sage_cluster.config.shell.preparation import is_condition, is_harmless, prepares_environment
-from sage_cluster.config.shell.syntax import Group, ShellSyntaxError, Statement, parse_script
+from sage_cluster.config.shell.syntax import CompoundStatement, ShellSyntaxError, Statement, parse_script
 
 SETUP_COMMANDS_KEY = "setup_commands"
 _NODE_SECTIONS = ("head", "worker", "ssh", "workers_ssh_hosts", "worker_groups")
@@ -27,7 +27,8 @@ _LEGACY_IMPORT_HEADER = re.compile(r"^# Made of .* by 'sage-cluster config impor
 class SkippedCommand:
     """A setup command that is skipped because it may be harmful.
 
-    ``safe_parts`` lists the parts that still run, because they only prepare the shell environment.
+    ``safe_parts`` lists the subcommands that are run anyway because they only prepare the shell environment, such as
+    the first half of `. venv/bin/activate && ray stop`.
     """
 
     key: KeyPath
@@ -38,19 +39,19 @@ class SkippedCommand:
 
 
 def find_skipped_commands(document: Document) -> list[SkippedCommand]:
-    """Return the setup commands in a configuration that must not run.
+    """Return the configuration's setup commands that are unsafe to run.
 
-    Commands that are recognised as harmful are always returned. If the file was imported by release 0.1.0, all commands
-    that are not known to be harmless are returned too.
+    Normally, a command is unsafe only if it is recognised as harmful. However, `config import` in release 0.1.0 copied
+    commands without checking them. In files that it wrote, a command is unsafe unless it is known to be harmless.
     """
     skipped_entries = []
-    is_imported = bool(_LEGACY_IMPORT_HEADER.search(document.text))
+    is_legacy_import = bool(_LEGACY_IMPORT_HEADER.search(document.text))
     for key, command in (
         entry for name in _NODE_SECTIONS for entry in _iter_setup_commands(document.data.get(name), (name,))
     ):
         if reason := find_hazard_in_script(command):
             fix = "remove it: setup commands run before every operation, including status and dry runs"
-        elif is_imported and not ((script := _try_parse(command)) and is_harmless(script)):
+        elif is_legacy_import and not ((script := _try_parse(command)) and is_harmless(script)):
             reason = "was copied by an earlier 'config import' and is not known to be harmless"
             fix = "remove it; if it only prepares the environment, remove the file's comment 'Made of ...' instead"
         else:
@@ -62,7 +63,10 @@ def find_skipped_commands(document: Document) -> list[SkippedCommand]:
 
 
 def remove_skipped_commands(data: Mapping[str, Any], skipped_entries: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
-    """Return a copy of configuration data in which each skipped setup command is replaced by its safe parts."""
+    """Return a copy of configuration data without the given setup commands.
+
+    Harmless parts of those commands, such as activating a virtual environment, are kept.
+    """
     replacements = {entry.key: entry.safe_parts for entry in skipped_entries}
 
     def copy_with_replacements(value: object, key: KeyPath) -> object:
@@ -101,7 +105,7 @@ def _extract_safe_parts(statement: Statement | None) -> Iterator[str]:
     """
     if statement is None:
         return
-    if isinstance(statement, Group) and statement.kind in {"sequence", "and"}:
+    if isinstance(statement, CompoundStatement) and statement.kind in {"sequence", "and"}:
         for part in statement.parts:
             if statement.kind == "and" and is_condition(part):
                 return

@@ -14,7 +14,7 @@ from sage_cluster.config.schema import RENAMED_KEYS, Config
 
 
 @dataclass(frozen=True)
-class Scalar:
+class YamlScalar:
     """A YAML number, boolean or date. ``text`` is the source text, and ``value`` is the result of YAML 1.1 parsing."""
 
     text: str
@@ -22,9 +22,10 @@ class Scalar:
 
 
 def apply_schema_types(data: object, key: str = "") -> Any:  # noqa: ANN401 - any value that YAML can hold
-    """Replace each `Scalar` in ``data`` with a value of the type that the schema expects.
+    """Convert the unquoted YAML values in ``data`` to the types that the configuration schema expects.
 
-    ``key`` is the dotted configuration key of ``data``, or "" if ``data`` is the whole file.
+    For example, ``3.10`` becomes "3.10" where a string is expected. ``key`` says where ``data`` belongs in the
+    configuration, such as "head.env". It is "" for the whole file.
     """
     expected_type: Any = Config
     for part in RENAMED_KEYS.get(key, key).split(".") if key else ():
@@ -39,12 +40,12 @@ def _resolve_scalars(data: object, expected_type: Any) -> object:  # noqa: ANN40
         has_string_keys = get_origin(expected_type) is dict
         result = {}
         for key, value in data.items():
-            name = (key.text if has_string_keys else key.value) if isinstance(key, Scalar) else key
+            name = (key.text if has_string_keys else key.value) if isinstance(key, YamlScalar) else key
             result[name] = _resolve_scalars(value, _get_item_type(expected_type, name))
         return result
     if isinstance(data, list):
         return [_resolve_scalars(item, _get_item_type(expected_type, index)) for index, item in enumerate(data)]
-    if not isinstance(data, Scalar):
+    if not isinstance(data, YamlScalar):
         return data
     if expected_type in {str, _AlwaysString} and (expected_type is _AlwaysString or not isinstance(data.value, bool)):
         # A value that round-trips to the same text keeps its type, so that `set` of the number 4 reads back as 4.
@@ -55,9 +56,10 @@ def _resolve_scalars(data: object, expected_type: Any) -> object:  # noqa: ANN40
 
 
 class _AlwaysString:
-    """A marker type for values that are always read as strings: environment variables and labels.
+    """A marker type for the values of environment variables and labels, which are always read as strings.
 
-    In these values, ``no`` is the string "no". Elsewhere it is a boolean, so `conda_env: no` is an error.
+    For example, an unquoted ``no`` becomes the string "no". Other settings read ``no`` as a boolean, which is why
+    `conda_env: no` is an error.
     """
 
 

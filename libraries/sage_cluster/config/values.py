@@ -19,16 +19,18 @@ from sage_cli import sizes
 from sage_cli.scalars import as_number, as_text
 from sage_cluster.on_node.ray_arguments import get_option_value
 
-EXPECTED_HOST = "a host name (letters, digits, '.', '-', '_') or an IP address"
-EXPECTED_PORT = "a port from 1 to 65535"
-EXPECTED_DIRECTORY = "an absolute path of a dedicated directory (not a system directory), such as /tmp/ray_head"
-EXPECTED_TEXT = "text of one line"
+VALID_HOST_DESCRIPTION = "a host name (letters, digits, '.', '-', '_') or an IP address"
+VALID_PORT_DESCRIPTION = "a port from 1 to 65535"
+VALID_DIRECTORY_DESCRIPTION = (
+    "an absolute path of a dedicated directory (not a system directory), such as /tmp/ray_head"
+)
+SINGLE_LINE_DESCRIPTION = "text of one line"
 
-_SYSTEM_DIRECTORIES = """
+_SYSTEM_DIRECTORIES_TEXT = """
     / /bin /boot /dev /dev/shm /etc /home /lib /lib32 /lib64 /media /mnt /opt /proc /root /run /sbin /srv /sys /tmp
     /usr /usr/bin /usr/lib /usr/local /usr/sbin /usr/share /var /var/cache /var/lib /var/log /var/run /var/tmp
 """
-SYSTEM_DIRECTORIES = frozenset(_SYSTEM_DIRECTORIES.split())
+SYSTEM_DIRECTORIES = frozenset(_SYSTEM_DIRECTORIES_TEXT.split())
 
 MAX_SOCKET_PATH_BYTES = 107
 """The maximum length of a Unix socket path on Linux; see unix(7).
@@ -81,12 +83,12 @@ def check_host(host: str) -> str:
     with suppress(ValueError):
         if _HOST_NAME_PATTERN.fullmatch(host) or (_IPV6_PATTERN.fullmatch(host) and ipaddress.IPv6Address(host)):
             return host
-    raise ValueError(EXPECTED_HOST)
+    raise ValueError(VALID_HOST_DESCRIPTION)
 
 
-def _check_line(value: str) -> str:
+def _check_single_line(value: str) -> str:
     if not value or not value.isprintable():
-        raise ValueError(EXPECTED_TEXT)
+        raise ValueError(SINGLE_LINE_DESCRIPTION)
     return value
 
 
@@ -95,7 +97,7 @@ def _check_temp_dir(value: str) -> str:
     # normpath keeps a leading "//": strip it, so that "//usr" is seen as "/usr".
     normalized_path = "/" + posixpath.normpath(value).lstrip("/")
     if not value.startswith("/") or not value.isprintable() or ".." in parts or normalized_path in SYSTEM_DIRECTORIES:
-        raise ValueError(EXPECTED_DIRECTORY)
+        raise ValueError(VALID_DIRECTORY_DESCRIPTION)
     if not value.isascii():  # Ray 2.60: UnicodeEncodeError in every client of the cluster
         raise ValueError("a path of ASCII letters: Ray starts with other characters, but every job then fails")
     return check_socket_path_length(value, LONGEST_SOCKET_NAME)
@@ -123,7 +125,8 @@ def check_socket_path_length(temp_dir: str, socket_name: str) -> str:
 def check_arguments(arguments: tuple[str, ...], settings: Mapping[str, object]) -> tuple[str, ...]:
     """Validate and return the extra arguments for `ray start`.
 
-    Raises ValueError if an option is reserved for sage-cluster, or duplicates a key in ``settings``.
+    Raises ValueError for an option that sage-cluster sets itself. This includes options that are derived from
+    ``settings``, such as ``--num-cpus`` if ``num_cpus`` is set.
     """
     configured_options = {
         option: key for option, key in KEY_BY_RAY_OPTION.items() if settings.get(key) not in (None, {})
@@ -145,9 +148,9 @@ def _check_resources(resources: dict[str, float]) -> dict[str, float]:
 
 
 def _number_as_text(value: object) -> object:
-    """Convert a number to a string, as needed for `conda_env: 3.11`.
+    """Convert a number to a string, so that a name such as ``3.11`` needs no quotes in YAML.
 
-    Booleans are unlikely to be meant as names, so they are returned unchanged and fail validation later.
+    A boolean is probably a mistake, so it is returned unchanged and fails validation later.
     """
     return value if isinstance(value, bool) else as_text(value)
 
@@ -158,46 +161,48 @@ def _parse_size(value: object) -> object:
     return value
 
 
-NUMBER_IN_QUOTES = BeforeValidator(as_number)
-NUMBER_AS_TEXT = BeforeValidator(_number_as_text)
-_ANYTHING_AS_TEXT = BeforeValidator(as_text)
+COERCE_STRING_TO_NUMBER = BeforeValidator(as_number)
+COERCE_NUMBER_TO_STRING = BeforeValidator(_number_as_text)
+_COERCE_TO_STRING = BeforeValidator(as_text)
 
-Host = Annotated[str, NUMBER_AS_TEXT, AfterValidator(check_host), Field(description=EXPECTED_HOST)]
+Host = Annotated[str, COERCE_NUMBER_TO_STRING, AfterValidator(check_host), Field(description=VALID_HOST_DESCRIPTION)]
 OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or null")]
-Port = Annotated[int, Field(strict=True, ge=1, le=65535, description=EXPECTED_PORT), NUMBER_IN_QUOTES]
+Port = Annotated[int, Field(strict=True, ge=1, le=65535, description=VALID_PORT_DESCRIPTION), COERCE_STRING_TO_NUMBER]
 Seconds = Annotated[
     float,
     Field(strict=True, gt=0, allow_inf_nan=False, description="a number of seconds above 0"),
-    NUMBER_IN_QUOTES,
+    COERCE_STRING_TO_NUMBER,
 ]
 OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or null")]
 Text = Annotated[str, Field(description="text")]
-Line = Annotated[str, AfterValidator(_check_line), Field(description=EXPECTED_TEXT)]
-Name = Annotated[Line, NUMBER_AS_TEXT]
-OptionalLine = Annotated[Name | None, Field(description=EXPECTED_TEXT)]
-TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=EXPECTED_DIRECTORY)]
-OptionalTempDir = Annotated[TempDir | None, Field(description=EXPECTED_DIRECTORY)]
+Line = Annotated[str, AfterValidator(_check_single_line), Field(description=SINGLE_LINE_DESCRIPTION)]
+Name = Annotated[Line, COERCE_NUMBER_TO_STRING]
+OptionalLine = Annotated[Name | None, Field(description=SINGLE_LINE_DESCRIPTION)]
+TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=VALID_DIRECTORY_DESCRIPTION)]
+OptionalTempDir = Annotated[TempDir | None, Field(description=VALID_DIRECTORY_DESCRIPTION)]
 LocalPath = Annotated[Name, AfterValidator(os.path.expanduser), Field(description="a path")]
 KeyPath = Annotated[Name | None, Field(description="a path, or null")]
 OptionalLocalPath = Annotated[LocalPath | None, Field(description="a path, or null")]
 User = Annotated[
-    str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@\\-]*\$?$", description="a user's login name"), NUMBER_AS_TEXT
+    str,
+    Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@\\-]*\$?$", description="a user's login name"),
+    COERCE_NUMBER_TO_STRING,
 ]
 OptionalUser = Annotated[User | None, Field(description="a user's login name")]
 OptionalCpus = Annotated[
-    int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), NUMBER_IN_QUOTES
+    int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), COERCE_STRING_TO_NUMBER
 ]
 OptionalGpus = Annotated[
-    int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), NUMBER_IN_QUOTES
+    int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), COERCE_STRING_TO_NUMBER
 ]
 OptionalBytes = Annotated[
     int | None, Field(strict=True, ge=1, description=f"{sizes.SIZE_FORMAT_HINT}, or null"), BeforeValidator(_parse_size)
 ]
-Amount = Annotated[
-    float, Field(strict=True, ge=0, allow_inf_nan=False, description="a non-negative number"), NUMBER_IN_QUOTES
+ResourceAmount = Annotated[
+    float, Field(strict=True, ge=0, allow_inf_nan=False, description="a non-negative number"), COERCE_STRING_TO_NUMBER
 ]
 Resources = Annotated[
-    dict[Line, Amount],
+    dict[Line, ResourceAmount],
     AfterValidator(_check_resources),
     Field(description="a mapping of names to non-negative numbers"),
 ]
@@ -207,12 +212,13 @@ LabelName = Annotated[
 Label = Annotated[
     str,
     Field(pattern=rf"^({_LABEL_REGEX})?$", description="up to 63 letters, digits, '.', '-', '_'"),
-    _ANYTHING_AS_TEXT,
+    _COERCE_TO_STRING,
 ]
 Labels = Annotated[dict[LabelName, Label], Field(description="a mapping of names to strings")]
-Variable = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
+EnvVariableName = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
 Environ = Annotated[
-    dict[Variable, Annotated[Text, _ANYTHING_AS_TEXT]], Field(description="a mapping of variable names to strings")
+    dict[EnvVariableName, Annotated[Text, _COERCE_TO_STRING]],
+    Field(description="a mapping of variable names to strings"),
 ]
 Commands = Annotated[tuple[Line, ...], Field(description="a list of one-line commands")]
 Arguments = Annotated[
@@ -221,5 +227,5 @@ Arguments = Annotated[
     Field(description="a list of strings, one per argument of ray start"),
 ]
 StrictBool = Annotated[bool, Field(strict=True, description="true or false")]
-Count = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), NUMBER_IN_QUOTES]
-Retries = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), NUMBER_IN_QUOTES]
+Count = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), COERCE_STRING_TO_NUMBER]
+Retries = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), COERCE_STRING_TO_NUMBER]

@@ -10,10 +10,10 @@ from pydantic import AfterValidator, BeforeValidator, Field
 from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import Section
-from sage_cluster.config.ray_yaml import RayConstructor, as_ray_data
+from sage_cluster.config.ray_yaml import RayConstructor, stringify_dates_and_env_vars
 from sage_cluster.errors import ConfigError
 
-EXPECTED_SERVE = "a Serve config: a mapping with a list 'applications', each with an 'import_path'"
+SERVE_CONFIG_DESCRIPTION = "a Serve config: a mapping with a list 'applications', each with an 'import_path'"
 
 
 def check_serve_config(config: object) -> object:
@@ -27,8 +27,8 @@ def check_serve_config(config: object) -> object:
     if not isinstance(applications, list) or not all(
         isinstance(app, dict) and "import_path" in app for app in applications
     ):
-        raise ValueError(EXPECTED_SERVE)
-    return as_ray_data(config)
+        raise ValueError(SERVE_CONFIG_DESCRIPTION)
+    return stringify_dates_and_env_vars(config)
 
 
 def read_serve_config(config_path: Path, name: str) -> object:
@@ -51,7 +51,7 @@ class DeclaredJob(Section):
     entrypoint: values.Line
     """The shell command, such as `python -m ingest`."""
     runtime_env: Annotated[
-        dict[str, Any], AfterValidator(as_ray_data), Field(description="a Ray runtime environment")
+        dict[str, Any], AfterValidator(stringify_dates_and_env_vars), Field(description="a Ray runtime environment")
     ] = {}  # noqa: RUF012
     """The job's Ray runtime environment. Local directories are relative to the configuration file, and are uploaded."""
     retries: values.Retries = 0

@@ -11,10 +11,10 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.values import (
-    EXPECTED_HOST,
-    EXPECTED_PORT,
+    COERCE_NUMBER_TO_STRING,
     MAX_SHORT_NAME_LENGTH,
-    NUMBER_AS_TEXT,
+    VALID_HOST_DESCRIPTION,
+    VALID_PORT_DESCRIPTION,
     Host,
     Line,
     Port,
@@ -24,14 +24,16 @@ from sage_cluster.errors import ConfigError
 SSH_PORT = 22
 WorkerIdentity = tuple[str, int, str]
 ADDRESS_FORMAT_ADVICE = "name it as host:port, such as worker-1:22, or as name=host:port where several are on one host"
-EXPECTED_NODE_NAME = "a node's name (letters, digits, '.', '-', '_', ':')"
-EXPECTED_WORKERS = 'a list of {host, port}, or text such as "host1:22,[::1]:2222"'
+NODE_NAME_DESCRIPTION = "a node's name (letters, digits, '.', '-', '_', ':')"
+WORKER_LIST_DESCRIPTION = 'a list of {host, port}, or text such as "host1:22,[::1]:2222"'
 
 _ENTRY_PATTERN = re.compile(r"[^\s,\uff0c]+")
 """Matches one worker in a list separated by whitespace or commas, including Chinese commas."""
 
 NodeName = Annotated[
-    str, Field(pattern=r"^[A-Za-z0-9_\[][A-Za-z0-9._:%\]-]{0,270}$", description=EXPECTED_NODE_NAME), NUMBER_AS_TEXT
+    str,
+    Field(pattern=r"^[A-Za-z0-9_\[][A-Za-z0-9._:%\]-]{0,270}$", description=NODE_NAME_DESCRIPTION),
+    COERCE_NUMBER_TO_STRING,
 ]
 
 
@@ -42,7 +44,7 @@ class Worker(NodeSettings):
     """Host name or IP address."""
     port: Port = SSH_PORT
     """SSH port."""
-    name: Annotated[NodeName | None, Field(description=EXPECTED_NODE_NAME)] = None
+    name: Annotated[NodeName | None, Field(description=NODE_NAME_DESCRIPTION)] = None
     """Node name. Default: the host, or host:port if another node already has that name."""
 
     @property
@@ -59,7 +61,7 @@ class Worker(NodeSettings):
         return f"{self.name}=" * bool(self.name) + f"{self.user}@" * bool(self.user) + str(self)
 
 
-def split_worker(text: str) -> dict[str, Any]:
+def split_worker_address(text: str) -> dict[str, Any]:
     """Parse "[name=][user@]host[:port]" into a dict.
 
     The port defaults to 22. A non-numeric port is kept as a string, so that validation can report it later.
@@ -88,7 +90,7 @@ def split_worker(text: str) -> dict[str, Any]:
 def parse_worker(text: str) -> Worker:
     """Parse a worker address such as "host", "host:port", "[::1]:port" or "user@host". Raises ConfigError."""
     try:
-        parts = split_worker(text.strip())
+        parts = split_worker_address(text.strip())
     except ValueError as error:
         raise ConfigError(f"worker {text!r}: expected {error}", fix=ADDRESS_FORMAT_ADVICE) from error
     return make_worker(**parts)
@@ -98,7 +100,7 @@ def parse_workers(text: str) -> tuple[Worker, ...]:
     """Parse a comma-separated list of worker addresses. Raises ConfigError."""
     workers = tuple(parse_worker(part) for part in text.split(","))
     try:
-        return check_unique(workers)
+        return check_no_duplicate_workers(workers)
     except ValueError as error:
         raise ConfigError(f"workers {text!r}: expected {error}", fix=ADDRESS_FORMAT_ADVICE) from error
 
@@ -110,22 +112,22 @@ def make_worker(host: str, port: int, **settings: Any) -> Worker:  # noqa: ANN40
     except ValidationError as error:
         first_error = error.errors(include_url=False)[0]
         field = first_error["loc"][0]
-        expected = {"port": EXPECTED_PORT, "host": EXPECTED_HOST}.get(str(field), first_error["msg"])
+        expected = {"port": VALID_PORT_DESCRIPTION, "host": VALID_HOST_DESCRIPTION}.get(str(field), first_error["msg"])
         value = {"host": host, "port": port, **settings}.get(str(field))
         raise ConfigError(
             f"{field} is {value!r}, expected {expected}", where=f"worker {host}:{port}", fix=ADDRESS_FORMAT_ADVICE
         ) from error
 
 
-def split_workers(value: object) -> object:
+def split_worker_addresses(value: object) -> object:
     """Convert a string or list of worker addresses to a list of dicts. Other values are returned unchanged."""
     entries = _ENTRY_PATTERN.findall(value) if isinstance(value, str) else value
     if not isinstance(entries, list):
         return value
-    return [split_worker(entry.strip()) if isinstance(entry, str) else entry for entry in entries]
+    return [split_worker_address(entry.strip()) if isinstance(entry, str) else entry for entry in entries]
 
 
-def check_unique(workers: tuple[Worker, ...]) -> tuple[Worker, ...]:
+def check_no_duplicate_workers(workers: tuple[Worker, ...]) -> tuple[Worker, ...]:
     """Check that no worker is listed twice, and return the workers. Raises ValueError for a duplicate."""
     seen_workers: set[WorkerIdentity] = set()
     for worker in workers:
@@ -145,7 +147,7 @@ def short_name(name: str) -> str:
 
 
 def node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:
-    """Choose a node name for each worker, and return the names keyed by `Worker.place`.
+    """Choose a node name for each worker. Return a mapping from (host, port, configured name) to node name.
 
     A worker without a configured name is named after its host. If that name is already taken, "host:port" is used.
     """
@@ -159,16 +161,16 @@ def node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str
 
 
 def assign_worker_names(value: object, names: Mapping[WorkerIdentity, str]) -> object:
-    """Return a worker list in which the workers in ``names`` are given explicit names.
+    """Return a worker list with a ``name`` key added to each worker that appears in ``names``.
 
-    If any worker is named, a list in string form is converted to a list of dicts.
+    If the list is a comma-separated string and a name must be added, the result is a list of dicts.
     """
     if not any(_identify_entry(entry) in names for entry in _split_entries(value)):
         return value
     named_entries = []
     for entry in _split_entries(value):
         name = names.get(_identify_entry(entry))
-        entry_fields = split_worker(entry.strip()) if isinstance(entry, str) else entry
+        entry_fields = split_worker_address(entry.strip()) if isinstance(entry, str) else entry
         named_entries.append(
             {**entry_fields, "name": name} if name else entry_fields if isinstance(value, str) else entry
         )
@@ -212,14 +214,14 @@ def _split_entries(value: object) -> list[Any]:
 
 def _identify_entry(entry: object) -> WorkerIdentity:
     """Return the (host, port, name) tuple that identifies an entry of a validated worker list."""
-    return Worker.model_validate(split_worker(entry.strip()) if isinstance(entry, str) else entry).place
+    return Worker.model_validate(split_worker_address(entry.strip()) if isinstance(entry, str) else entry).place
 
 
 WorkerList = Annotated[
     tuple[Worker, ...] | None,
-    BeforeValidator(split_workers),
-    AfterValidator(lambda workers: workers and check_unique(workers)),
-    Field(description=EXPECTED_WORKERS),
+    BeforeValidator(split_worker_addresses),
+    AfterValidator(lambda workers: workers and check_no_duplicate_workers(workers)),
+    Field(description=WORKER_LIST_DESCRIPTION),
 ]
 
 
