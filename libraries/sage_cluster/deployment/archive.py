@@ -15,7 +15,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment.source_tree import (
     SourceTree,
     UploadOptions,
-    read_directory,
+    select_upload_files,
     summarize_omitted_paths,
     upload_too_large_error,
 )
@@ -60,7 +60,9 @@ def pack_archive(
         if source.is_file():
             tree = SourceTree(source.parent, (source.name,), ())
         else:
-            tree = read_directory(source, UploadOptions(ray_excludes=excludes, keeps_data=True, config=config))
+            tree = select_upload_files(
+                source, UploadOptions(ray_excludes=excludes, include_data_files=True, config=config)
+            )
         with zipfile.ZipFile(buffer, "w") as archive:
             for name in tree.files:
                 _add_file(archive, tree.root / name, prefix + name)

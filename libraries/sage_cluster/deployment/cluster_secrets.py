@@ -28,7 +28,10 @@ class ClusterSecrets:
 
     @classmethod
     def of(cls, config: ConfigManager | None) -> ClusterSecrets:
-        """Collect a cluster's private files and token, plus all tokens in ~/.sage/tokens. Raises ConfigError."""
+        """Find a cluster's configuration and state files, and read the local authentication tokens.
+
+        The tokens come from the cluster's token file and from ~/.sage/tokens. Raises ConfigError.
+        """
         token_files, paths, tokens = list(Path(TOKENS_DIRECTORY).expanduser().glob("*")), [], []
         if config:
             paths = [config.path, *StatePaths.beside(config.path).files()]

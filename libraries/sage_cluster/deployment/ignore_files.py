@@ -13,36 +13,36 @@ from pathspec import GitIgnoreSpec
 
 @dataclass(frozen=True)
 class IgnoreRules:
-    """The ignore patterns collected from a directory and its parents.
+    """The gitignore-style patterns collected from a directory and its parents.
 
-    ``levels`` has one entry per ignore file, outermost first. Each entry starts with the absolute directory to which
-    its patterns are relative.
+    ``pattern_sets`` has one (directory, pattern lines, compiled patterns) tuple per ignore file, starting with the
+    outermost. The patterns are relative to the directory, which is an absolute path.
     """
 
-    levels: tuple[tuple[Path, tuple[str, ...], GitIgnoreSpec], ...] = ()
+    pattern_sets: tuple[tuple[Path, tuple[str, ...], GitIgnoreSpec], ...] = ()
 
-    def with_lines(self, directory: Path, lines: Iterable[str]) -> IgnoreRules:
+    def with_patterns(self, directory: Path, lines: Iterable[str]) -> IgnoreRules:
         """Return a copy of these rules with more patterns added. Invalid patterns are skipped, as in git."""
         valid_lines = []
         for line in lines:
             with suppress(ValueError):
                 if any(pattern.include is not None for pattern in GitIgnoreSpec.from_lines([line]).patterns):
                     valid_lines.append(line)
-        return IgnoreRules((*self.levels, (directory, tuple(valid_lines), GitIgnoreSpec.from_lines(valid_lines))))
+        return IgnoreRules((*self.pattern_sets, (directory, tuple(valid_lines), GitIgnoreSpec.from_lines(valid_lines))))
 
-    def with_file(self, directory: Path, name: str) -> IgnoreRules:
+    def with_ignore_file(self, directory: Path, name: str) -> IgnoreRules:
         """Return these rules extended with the patterns in an ignore file. A missing file adds nothing."""
         file = directory / name
         if not file.is_file():
             return self
-        return self.with_lines(directory, file.read_text("utf-8-sig", "replace").splitlines())
+        return self.with_patterns(directory, file.read_text("utf-8-sig", "replace").splitlines())
 
     def match(self, path: Path, *, is_directory: bool) -> str:
         """Return the pattern that decides whether a path is ignored, or "" if no pattern matches.
 
         As in git, the ignore file closest to the path takes precedence.
         """
-        for directory, lines, spec in reversed(self.levels):
+        for directory, lines, spec in reversed(self.pattern_sets):
             index = spec.check_file(path.relative_to(directory).as_posix() + "/" * is_directory).index
             if index is not None:
                 return lines[index].rstrip()
@@ -51,24 +51,24 @@ class IgnoreRules:
     def is_ignored(self, path: Path, *, is_directory: bool) -> bool:
         return self.match(path, is_directory=is_directory)[:1] not in {"", "!"}
 
-    def has_negation_under(self, path: Path) -> bool:
+    def reincludes_paths_under(self, path: Path) -> bool:
         """Return whether a negated pattern, such as ``!models/best.pt``, re-includes something inside a directory."""
         for directory, pattern in self._iter_negated_patterns():
             parts, pattern_parts = path.relative_to(directory).parts, pattern.strip("/").split("/")
-            is_deeper = len(pattern_parts) > len(parts) or "**" in pattern_parts
+            can_match_descendants = len(pattern_parts) > len(parts) or "**" in pattern_parts
             prefix = pattern_parts[: pattern_parts.index("**")] if "**" in pattern_parts else pattern_parts
-            if prefix and prefix[0].strip("*") and is_deeper and all(map(fnmatchcase, parts, prefix)):
+            if prefix and prefix[0].strip("*") and can_match_descendants and all(map(fnmatchcase, parts, prefix)):
                 return True
         return False
 
-    def has_unanchored_negation(self) -> bool:
+    def reincludes_at_any_depth(self) -> bool:
         """Return whether a negated pattern, such as ``!*.pt``, re-includes files at any depth."""
         return any(
             "/" not in pattern.rstrip("/") or pattern.startswith("*") for _, pattern in self._iter_negated_patterns()
         )
 
     def _iter_negated_patterns(self) -> Iterator[tuple[Path, str]]:
-        for directory, lines, _ in self.levels:
+        for directory, lines, _ in self.pattern_sets:
             yield from ((directory, line[1:].rstrip()) for line in lines if line.startswith("!"))
 
 
@@ -80,9 +80,9 @@ def read_inherited_git_rules(root: Path) -> IgnoreRules:
     repository = next((ancestor for ancestor in (root, *root.parents) if (ancestor / ".git").exists()), None)
     if repository is None:
         return IgnoreRules()
-    rules = IgnoreRules().with_file(repository, ".git/info/exclude")
+    rules = IgnoreRules().with_ignore_file(repository, ".git/info/exclude")
     for directory in reversed(root.parents):
         if directory.is_relative_to(repository):
-            rules = rules.with_file(directory, ".gitignore")
+            rules = rules.with_ignore_file(directory, ".gitignore")
     # If the repository ignores the whole directory, treat the directory as a separate project.
     return IgnoreRules() if rules.is_ignored(root, is_directory=True) else rules

@@ -10,17 +10,17 @@ from typing import Any
 
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment.archive import Archive, pack_archive
-from sage_cluster.deployment.requirements import requirement_lines
+from sage_cluster.deployment.requirements import read_requirement_lines
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX, PathReference, find_path_references
 
 
 @dataclass
 class PackedWork:
-    """Jobs and Serve applications that are ready for upload.
+    """The settings of jobs and Serve applications, together with the zipped directories that they need.
 
-    In ``declared``, local directories are replaced by URIs, and requirements files by package lists. ``archives`` holds
-    the zipped directories, keyed by source.
+    ``declared`` holds the settings. They refer to each directory by URI, and list packages instead of naming a
+    requirements file. ``archives`` holds the zip files, keyed by source directory and packing options.
     """
 
     declared: dict[str, Any]
@@ -30,32 +30,32 @@ class PackedWork:
 def pack_work(config: ConfigManager, local_work: dict[str, Any], declared_work: dict[str, Any]) -> PackedWork:
     """Pack the local files that jobs and Serve applications refer to.
 
-    ``declared_work`` is what the cluster should run, and ``local_work`` is what the local configuration file lists. A
-    path is packed only if it appears in both, because settings read from the cluster must not be able to select files
-    on this machine. For other paths, the head keeps its last upload.
+    ``declared_work`` lists the jobs and applications to run, and may include settings read from remote nodes. Those
+    nodes must not be able to request arbitrary local files. A path is therefore packed only if it also appears in
+    ``local_work``, which comes from the local configuration file. For other paths, the head reuses the previous upload.
 
     Raises ConfigError or DeploymentError.
     """
-    packed_work, file_references = PackedWork(deepcopy(declared_work)), find_path_references(local_work)
+    packed_work, local_references = PackedWork(deepcopy(declared_work)), find_path_references(local_work)
     for key, reference in find_path_references(packed_work.declared).items():
-        file_reference = file_references.get(key)
-        if not (file_reference and file_reference.is_local and file_reference.value == reference.value):
+        local_reference = local_references.get(key)
+        if not (local_reference and local_reference.is_local and local_reference.value == reference.value):
             continue
         base_dir = _get_base_directory(config, key[0])
-        if not file_reference.is_code:
-            reference.replace(_read_requirements_file(base_dir, file_reference))
+        if not local_reference.is_code:
+            reference.replace(_read_requirements_file(base_dir, local_reference))
             continue
         path, excludes = (
-            base_dir / Path(file_reference.value).expanduser(),
-            file_reference.environment.get("excludes") or [],
+            base_dir / Path(local_reference.value).expanduser(),
+            local_reference.environment.get("excludes") or [],
         )
         if not path.is_dir():
             raise ConfigError(
-                f"the {file_reference.field} of {key[0]} {key[1]} is not a directory: {path}",
+                f"the {local_reference.field} of {key[0]} {key[1]} is not a directory: {path}",
                 where=str(config.path),
                 fix="give a directory, relative to the file that names it, or a URI that the nodes can reach",
             )
-        is_module = file_reference.field == "py_modules"
+        is_module = local_reference.field == "py_modules"
         if (archive_key := (path, json.dumps(excludes), is_module)) not in packed_work.archives:
             packed_work.archives[archive_key] = pack_archive(path, config, excludes, is_module=is_module)
         reference.replace(PACKAGE_URI_PREFIX + packed_work.archives[archive_key].name)
@@ -75,4 +75,4 @@ def _read_requirements_file(base_dir: Path, reference: PathReference) -> list[st
     """
     name = Path(reference.value).expanduser()
     path_in_working_dir = base_dir / Path(str(reference.environment.get("working_dir", ""))).expanduser() / name
-    return requirement_lines(path_in_working_dir if path_in_working_dir.is_file() else base_dir / name)
+    return read_requirement_lines(path_in_working_dir if path_in_working_dir.is_file() else base_dir / name)

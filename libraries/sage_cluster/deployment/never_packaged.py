@@ -43,15 +43,19 @@ SECRET_KEYWORDS = "credential credentials secret secrets password passwords pass
 SECRET_KEYWORDS += (
     "api_key api_keys api-key api-keys access_key access_keys access-key access-keys accesskeys auth_token".split()
 )
-SECRET_STEMS = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
+SECRET_FILE_STEMS = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
 """File stems that indicate a secret only if they match exactly. For example, tokenizer.json is not a secret."""
-SECRET_ENDINGS = "token pat pass pwd creds api_tokens access_tokens auth_tokens secret_key secretkey".split()
-SECRET_ENDINGS += "apitoken authtoken accesstoken accesskey license_key signing_key encryption_key master_key".split()
+SECRET_FILE_STEM_ENDINGS = "token pat pass pwd creds api_tokens access_tokens auth_tokens secret_key secretkey".split()
+SECRET_FILE_STEM_ENDINGS += (
+    "apitoken authtoken accesstoken accesskey license_key signing_key encryption_key master_key".split()
+)
 """Words that indicate a secret at the end of a file stem.
 
 For example, hf_token.txt matches, but token_ids.json and added_tokens.json do not.
 """
-STAGE_NAMES = "prod production live stage staging dev development test testing qa uat ci local private secret".split()
+DEPLOYMENT_STAGE_NAMES = (
+    "prod production live stage staging dev development test testing qa uat ci local private secret".split()
+)
 """Deployment stage names that identify secret files such as env.prod and prod-env.
 
 Requiring a stage name avoids matching conda files such as env.yaml.
@@ -68,23 +72,23 @@ The content of source files is still checked.
 _ENV_FILE_SUFFIXES = ["", ".local", ".txt", ".sh", ".bak"]
 _FILE_NAME_PATTERNS = [
     *DENIED_FILES,
-    *(f"{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS + SECRET_STEMS, CONFIG_SUFFIXES)),
+    *(f"{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS + SECRET_FILE_STEMS, CONFIG_SUFFIXES)),
     *(f"*[-_.]{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS, ["", *CONFIG_SUFFIXES])),
     *(f"{keyword}[-_.]*{suffix}" for keyword, suffix in product(SECRET_KEYWORDS, CONFIG_SUFFIXES)),
     *(
         f"{prefix}{keyword}{suffix}"
-        for prefix, keyword, suffix in product(["", "*[-_.]"], SECRET_ENDINGS, ["", *CONFIG_SUFFIXES])
+        for prefix, keyword, suffix in product(["", "*[-_.]"], SECRET_FILE_STEM_ENDINGS, ["", *CONFIG_SUFFIXES])
     ),
     *(
         f"{prefix}env[-_.]{stage}{env_suffix}"
-        for prefix, stage, env_suffix in product(["", "*[-_.]"], STAGE_NAMES, _ENV_FILE_SUFFIXES)
+        for prefix, stage, env_suffix in product(["", "*[-_.]"], DEPLOYMENT_STAGE_NAMES, _ENV_FILE_SUFFIXES)
     ),
-    *(f"{stage}[-_.]env{env_suffix}" for stage, env_suffix in product(STAGE_NAMES, _ENV_FILE_SUFFIXES)),
+    *(f"{stage}[-_.]env{env_suffix}" for stage, env_suffix in product(DEPLOYMENT_STAGE_NAMES, _ENV_FILE_SUFFIXES)),
     *(
         f"{prefix}{keyword}.{stage}"
-        for prefix, keyword, stage in product(["", "*[-_.]"], [*SECRET_KEYWORDS, "token"], STAGE_NAMES)
+        for prefix, keyword, stage in product(["", "*[-_.]"], [*SECRET_KEYWORDS, "token"], DEPLOYMENT_STAGE_NAMES)
     ),
-    *(f"*token[-_.]{stage}{suffix}" for stage, suffix in product(STAGE_NAMES, ["", ".txt", ".json"])),
+    *(f"*token[-_.]{stage}{suffix}" for stage, suffix in product(DEPLOYMENT_STAGE_NAMES, ["", ".txt", ".json"])),
     *"env.bak env.old env.backup dotenv *.dotenv .flaskenv *.env.bak *.env.old".split(),
     *SECRET_KEYWORDS,
     *SOURCE_FILE_EXEMPTIONS,
@@ -111,23 +115,23 @@ _BUILD_INPUT_SUFFIXES = (
     "pyproject.toml",
 )
 _MAX_TOKEN_FILE_BYTES = 1 << 16
-_MIN_DIFFERENT_CHARACTERS = 12
+_MIN_DISTINCT_TOKEN_CHARACTERS = 12
 """Minimum number of distinct characters in a token. A placeholder such as hf_xxxx... has fewer."""
 _CHUNK_BYTES = 1 << 20
-_OVERLAP_BYTES = 1 << 10
+_CHUNK_OVERLAP_BYTES = 1 << 10
 
 
 @cache
 def _compile_patterns(for_directories: bool) -> GitIgnoreSpec:
     """Compile the exclusion patterns for directories or for files.
 
-    Compilation is deferred until first use, because it took a quarter of the import time. File patterns are not applied
-    to directories, because a Python package with a name like "secrets" need not contain any.
+    The two sets differ: a file named app_secrets is excluded, but a directory of that name may be a Python package.
     """
+    # Compiled on first use, because compiling at import took a quarter of the import time.
     return GitIgnoreSpec.from_lines(DENIED_DIRECTORIES if for_directories else _FILE_NAME_PATTERNS)
 
 
-def is_never_packaged(path: str) -> bool:
+def is_secret_or_cache_path(path: str) -> bool:
     """Return whether a relative path looks like a secret or a cache, ignoring case.
 
     A directory's path must end with "/".
@@ -163,19 +167,19 @@ def contains_access_token(path: Path) -> bool:
     if path.name.lower().endswith(_BUILD_INPUT_SUFFIXES) or path.stat().st_size > _MAX_TOKEN_FILE_BYTES:
         return False
     return any(
-        len(set(token)) >= _MIN_DIFFERENT_CHARACTERS for token in _ACCESS_TOKEN_PATTERN.findall(path.read_bytes())
+        len(set(token)) >= _MIN_DISTINCT_TOKEN_CHARACTERS for token in _ACCESS_TOKEN_PATTERN.findall(path.read_bytes())
     )
 
 
 def contains_private_key(path: Path) -> bool:
     """Return whether a file contains a private key, even one embedded in JSON or source code. Raises OSError."""
-    overlap = b""
+    previous_chunk_tail = b""
     with path.open("rb") as file:
         while chunk := file.read(_CHUNK_BYTES):
-            text = overlap + chunk
-            if not overlap and _PEM_HEADER_PATTERN.match(text):
+            text = previous_chunk_tail + chunk
+            if not previous_chunk_tail and _PEM_HEADER_PATTERN.match(text):
                 return True
             if any(marker in text for marker in _PRIVATE_KEY_MARKERS) and _PRIVATE_KEY_PATTERN.search(text):
                 return True
-            overlap = chunk[-_OVERLAP_BYTES:]
+            previous_chunk_tail = chunk[-_CHUNK_OVERLAP_BYTES:]
     return False

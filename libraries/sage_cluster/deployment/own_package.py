@@ -62,8 +62,8 @@ def build_sage_cluster_package(platform: NodePlatform, settings: DeployConfig) -
 def fetch_dependency_wheels(platform: NodePlatform, settings: DeployConfig) -> list[Path]:
     """Return the wheels of sage-cluster's dependencies, or an empty list if the node already has them all.
 
-    If any dependency is missing, wheels for all of them are returned. This avoids conflicts with the versions that are
-    installed for Ray.
+    If even one dependency is missing, the full set is returned, so that the wheels need not be compatible with the
+    packages in the node's Ray environment.
     """
     metadata_by_name = {
         normalize_name(requirement.name): requirement

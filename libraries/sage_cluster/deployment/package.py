@@ -27,9 +27,11 @@ LOCAL_DEPLOY_KEYS = {"project", "wheels", "cache", "conda_channel", "exclude", "
 class Package:
     """A project and its dependencies, ready to be sent to nodes of one platform.
 
-    ``name`` ends with a short hash of all files, so identical content always gets the same name. A node must be able to
-    load ``imports`` and ``entry_points`` ("module:attribute") before it activates the package. ``scripts`` maps the
-    commands to create on the node to their entry points. ``left_out`` lists the omitted source files.
+    ``name`` ends with a short hash of all files, so identical content always gets the same name. ``scripts`` maps
+    console script names to their entry points. ``left_out`` lists the omitted source files.
+
+    Before a node activates the package, it tests it by loading the modules in ``imports`` and the "module:attribute"
+    references in ``entry_points``.
     """
 
     name: str

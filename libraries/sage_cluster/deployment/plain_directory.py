@@ -33,10 +33,10 @@ def is_plain_directory(root: Path) -> bool:
 
 
 def directory_as_wheel(tree: SourceTree) -> Wheel:
-    """Represent a directory of plain files as a `Wheel`, without building it.
+    """Wrap a directory of plain files in a `Wheel` object, without building anything.
 
-    The result's ``requires`` holds the path of the directory's requirements file, for use with `read_requirements`. Its
-    ``imports`` is empty, because importing a script as a test would run the script. Raises DeploymentError.
+    The wheel's ``requires`` attribute holds the path of the directory's requirements file, to be passed to
+    `read_requirements`. Raises DeploymentError.
     """
     root = tree.root
     for name in tree.files:
@@ -49,6 +49,7 @@ def directory_as_wheel(tree: SourceTree) -> Wheel:
     members = tuple(PackageFile.read(f"site/{name}", root / name) for name in tree.files)
     requirement_files = [str(root / name) for name in DEPENDENCY_FILES if (root / name).is_file()][:1]
     name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
+    # No imports are listed: the node tests a package by importing them, which would run plain scripts.
     return Wheel(root, name, "0", tuple(requirement_files), members, (), (), {})
 
 

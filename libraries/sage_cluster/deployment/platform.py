@@ -72,8 +72,8 @@ class NodePlatform:
             supported_glibcs = [
                 minor for minor in UV_GLIBC_MINORS if f"manylinux_2_{minor}_{self.machine}" in self._list_wheel_tags()
             ]
-            system = f"manylinux_2_{supported_glibcs[-1]}" if supported_glibcs else "unknown-linux-musl"
-            return [*options, f"--python-platform={self.machine}-{system}"]
+            platform_suffix = f"manylinux_2_{supported_glibcs[-1]}" if supported_glibcs else "unknown-linux-musl"
+            return [*options, f"--python-platform={self.machine}-{platform_suffix}"]
         if self.machine != os.uname().machine:
             raise DeploymentError(
                 f"dependencies cannot be resolved for the processor {self.machine}",
@@ -101,15 +101,16 @@ class NodePlatform:
 
 def check_versions(node: str, node_platform: NodePlatform, head: str, head_platform: NodePlatform) -> None:
     """Raise NodeError if a node's Python or Ray version differs from the head's. Ray requires an exact match."""
-    for name, actual, expected in (
+    for name, node_version, head_version in (
         ("Python", node_platform.python, head_platform.python),
         ("Ray", node_platform.ray, head_platform.ray),
     ):
-        if actual != expected:
+        if node_version != head_version:
             raise NodeError(
-                f"{name} {actual or 'is missing'} here, but {expected or 'none'} on the head {head}; nothing was sent",
+                f"{name} {node_version or 'is missing'} here, but {head_version or 'none'} "
+                f"on the head {head}; nothing was sent",
                 where=node,
-                fix=f"install {name} {expected} there, or name another python_path, ray_command or conda_env; "
+                fix=f"install {name} {head_version} there, or name another python_path, ray_command or conda_env; "
                 "or have both installed by cluster.python_version and cluster.ray_version",
             )
 

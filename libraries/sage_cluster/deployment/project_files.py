@@ -44,13 +44,13 @@ def _iter_pinned_versions(content: dict[str, Any]) -> Iterator[str]:
 
 
 def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, ...]) -> Iterator[str]:
-    project, tool = content.get("project", {}), content.get("tool", {})
-    uv, poetry = tool.get("uv", {}), tool.get("poetry", {})
+    project, tool_table = content.get("project", {}), content.get("tool", {})
+    uv_table, poetry_table = tool_table.get("uv", {}), tool_table.get("poetry", {})
     dependencies = project.get("dependencies", []) + [
         entry for name in extras for entry in project["optional-dependencies"][name]
     ]
     poetry_dependencies = {
-        name: constraint for name, constraint in poetry.get("dependencies", {}).items() if name != "python"
+        name: constraint for name, constraint in poetry_table.get("dependencies", {}).items() if name != "python"
     }
     dependencies = dependencies or [
         line
@@ -58,7 +58,7 @@ def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, .
         for line in _convert_poetry_dependency(name, constraint)
     ]
     sources = {
-        canonicalize_name(name): source for name, source in (uv.get("sources", {}) | poetry_dependencies).items()
+        canonicalize_name(name): source for name, source in (uv_table.get("sources", {}) | poetry_dependencies).items()
     }
     for line in dependencies:
         name = canonicalize_name(re.split(r"[^\w.-]", line.strip())[0])
@@ -71,11 +71,11 @@ def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, .
                 fix="name a requirements file with an --index-url or --find-links that has its wheel",
             )
         yield line
-    for index in uv.get("index", ()):
+    for index in uv_table.get("index", ()):
         if not index.get("explicit"):
             yield f"--{'' if index.get('default') else 'extra-'}index-url {index['url']}"
     if not dependencies and "dependencies" in project.get("dynamic", ()):
-        files = tool["setuptools"]["dynamic"]["dependencies"]["file"]
+        files = tool_table["setuptools"]["dynamic"]["dependencies"]["file"]
         yield from (f"-r {file}" for file in ([files] if isinstance(files, str) else files))
 
 

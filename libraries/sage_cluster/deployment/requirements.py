@@ -141,12 +141,12 @@ def _normalize_specifier(text: str, location: str) -> str:
         ) from error
 
 
-def requirement_lines(path: Path, include_chain: tuple[Path, ...] = ()) -> list[str]:
+def read_requirement_lines(path: Path, include_chain: tuple[Path, ...] = ()) -> list[str]:
     """Return the lines of a requirements file, with ``-r`` includes expanded. Raises DeploymentError."""
     lines = []
     for _, line in () if path.resolve() in include_chain else _read_logical_lines(path):
         if (include_match := _INCLUDE_PATTERN.fullmatch(line)) and include_match[1] in {"-r", "--requirement"}:
-            lines += requirement_lines(path.parent / include_match[2], (*include_chain, path.resolve()))
+            lines += read_requirement_lines(path.parent / include_match[2], (*include_chain, path.resolve()))
         else:
             lines.append(line)
     return lines

@@ -56,8 +56,8 @@ def resolve_requirements(
     for option in requirements.options:
         key, value = [*re.split(r"[ =]+", option, maxsplit=1), "1"][:2]
         key = "index-url" if key == "-i" else key.removeprefix("--")
-        is_list = key in {"extra-index-url", "find-links", "trusted-host"}
-        settings[key] = f"{settings.get(key, '')} {value}".strip() if is_list else value
+        is_multi_valued = key in {"extra-index-url", "find-links", "trusted-host"}
+        settings[key] = f"{settings.get(key, '')} {value}".strip() if is_multi_valued else value
     # The names and versions come from a node, which must not be able to inject an option or a URL into the file.
     installed_versions = {
         name: version
@@ -94,9 +94,9 @@ def resolve_requirements(
             try:
                 result = run_tool(argv, _build_uv_environ(settings), task, fix)
             except DeploymentError as error:
-                mentioned_packages = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
+                packages_in_error = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
                 error.what += "".join(
-                    f"\nthe node has {name}=={installed_versions[name]}" for name in mentioned_packages
+                    f"\nthe node has {name}=={installed_versions[name]}" for name in packages_in_error
                 )
                 raise
             if not (
@@ -146,17 +146,17 @@ def _build_uv_environ(settings: Mapping[str, str]) -> dict[str, str]:
         for key, variable in UV_VARIABLE_BY_PIP_SETTING.items()
         if settings.get(key)
     }
-    if bundle := os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE"):
-        variables.setdefault("SSL_CERT_FILE", bundle)
+    if ca_bundle := os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE"):
+        variables.setdefault("SSL_CERT_FILE", ca_bundle)
     if settings.get("keyring-provider") in {"import", "subprocess"}:
         variables["UV_KEYRING_PROVIDER"] = "subprocess"
     return {"UV_SYSTEM_CERTS": "1", "UV_NO_WRAP": "1", **variables}
 
 
 def _write_stub_wheel(directory: str, name: str, version: str) -> str:
-    """Write an empty wheel for an installed package, and return a constraint that points to the wheel.
+    """Write an empty wheel that stands in for a package installed on a node. Return a "name @ URL" constraint for it.
 
-    This is needed because the installed version might not be available from any index.
+    The stub lets uv select the installed version even if no package index offers that version.
     """
     stem = "-".join(part.replace("-", "_") for part in (name, version))
     path = Path(directory, f"{stem}-py3-none-any.whl")

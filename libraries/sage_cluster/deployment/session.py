@@ -34,11 +34,11 @@ MAX_LISTED_FILES = 20
 PROGRESS_INTERVAL_SECONDS = 1.0
 HEARTBEAT_TIMEOUT_SECONDS = 12.0  # a node that works sends a heartbeat every two seconds
 POLL_SECONDS = 0.5
-FINAL_OUTPUT_SECONDS = 2.0
+FINAL_OUTPUT_TIMEOUT_SECONDS = 2.0
 BATCH_BYTES = 1 << 16
 """The number of bytes to buffer before sending. Sending each message in its own SSH packet was much slower."""
-Spec = TypeVar("Spec", bound=Mapping[str, object])
-Answer = TypeVar("Answer")
+RequestT = TypeVar("RequestT", bound=Mapping[str, object])
+ResponseT = TypeVar("ResponseT")
 
 
 class NodeDeployer:
@@ -87,11 +87,10 @@ class NodeDeployer:
     ) -> Mapping[str, object]:
         """Send a package's missing files to a node, then install, test and activate the release.
 
-        If ``dry_run`` is true, only find out which files are missing.
+        Return the node's response, extended with ``package`` (its name), ``sent`` (up to MAX_LISTED_FILES paths) and
+        the counts ``files_sent``, ``files_skipped`` and ``bytes_sent``. Bytes are counted after compression.
 
-        Returns the node's result with these keys added: ``package``, ``files_sent``, ``files_skipped``, ``bytes_sent``
-        and ``sent``. ``sent`` lists the first MAX_LISTED_FILES paths. ``bytes_sent`` is the compressed size of the
-        transfer. In a dry run, it is the uncompressed size of the missing files.
+        If ``dry_run`` is true, the missing files are only counted, and ``bytes_sent`` is their uncompressed size.
         """
         with session:
             session.reset_timeout(timeout)
@@ -119,7 +118,7 @@ class NodeDeployer:
             return {**session.switch(), **transfer_details}
 
 
-class NodeSession(Generic[Answer]):
+class NodeSession(Generic[ResponseT]):
     """Runs a command on a node over SSH and exchanges messages with it. Use the session in a ``with`` statement.
 
     Methods raise NodeError if the node reports a failure, and ConnectionLostError if its heartbeats stop. They raise
@@ -127,7 +126,7 @@ class NodeSession(Generic[Answer]):
     """
 
     def __init__(
-        self, pool: SshPool, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float
+        self, pool: SshPool, node: RayNode, command: Callable[[RequestT], ResponseT], spec: RequestT, timeout: float
     ) -> None:
         self._pool = pool
         self._node = node
@@ -137,7 +136,7 @@ class NodeSession(Generic[Answer]):
         self._missing_digests: list[str] | None = None
         self._needs_manifest = False
         self._ready = False
-        self._answer: Answer | None = None
+        self._answer: ResponseT | None = None
         self._command = command
         self._answer_nonce, self._message_nonce = new_nonce(), new_nonce()
         arguments = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
@@ -150,7 +149,7 @@ class NodeSession(Generic[Answer]):
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, _kind: object, error: object, _trace: object) -> None:
+    def __exit__(self, _exc_type: object, error: object, _traceback: object) -> None:
         self._stream.close()
         if isinstance(error, ConnectionLostError):
             self._pool.drop(self._node.target)
@@ -178,9 +177,9 @@ class NodeSession(Generic[Answer]):
         return self._facts
 
     def request_missing_digests(self, manifest: bytes) -> list[str]:
-        """Ask the node which files of a package it lacks, and return their digests.
+        """Ask the node which of the files in ``manifest`` it lacks, and return their digests.
 
-        The manifest's hash is sent first. The full manifest is sent only if the node requests it.
+        To save traffic, only a hash of the manifest is sent at first. The node requests the full manifest if needed.
         """
         self.send({"manifest_digest": hashlib.sha256(manifest).hexdigest()})
         while self._missing_digests is None and not self._needs_manifest:
@@ -202,13 +201,16 @@ class NodeSession(Generic[Answer]):
             self._read_messages()
         return self._ready
 
-    def switch(self) -> Answer:
-        """Tell the node to activate the release if one is ready, and return the remote command's result."""
+    def switch(self) -> ResponseT:
+        """Wait until the node has tested the release, tell it to activate the release, and return its final response.
+
+        If the node finishes without a release to activate, just return its response.
+        """
         if self.is_ready():
             self.send({"switch": True})
         return self.answer()
 
-    def answer(self) -> Answer:
+    def answer(self) -> ResponseT:
         while self._answer is None:
             self._read_messages()
         return self._answer
@@ -218,7 +220,7 @@ class NodeSession(Generic[Answer]):
         if not self._send_buffer:
             return
         if self._deadline.passed():
-            raise self._timeout_error()
+            raise self._make_timeout_error()
         data, self._send_buffer = bytes(self._send_buffer), bytearray()
         try:
             self._stream.upload(data, self._deadline, HEARTBEAT_TIMEOUT_SECONDS)
@@ -239,7 +241,7 @@ class NodeSession(Generic[Answer]):
                 fix="check that the node is up and reachable, then try again: what arrived is kept",
             )
         elif self._deadline.passed():
-            raise self._timeout_error()
+            raise self._make_timeout_error()
         for line in lines:
             if (answer := find_answer(line, self._answer_nonce)) is not None:
                 self._answer = parse_answer(self._command, answer, self._node.name)
@@ -254,14 +256,14 @@ class NodeSession(Generic[Answer]):
 
     def _read_final_output(self) -> None:
         """Read the last messages after the node's command has ended. Raises NodeError if they report an error."""
-        deadline = Deadline(FINAL_OUTPUT_SECONDS)
+        deadline = Deadline(FINAL_OUTPUT_TIMEOUT_SECONDS)
         while not deadline.passed():
             try:
                 self._read_messages()
             except ConnectionLostError:
                 return
 
-    def _timeout_error(self) -> CommandTimeoutError:
+    def _make_timeout_error(self) -> CommandTimeoutError:
         return CommandTimeoutError(
             f"the deployment did not end within {self._timeout:g} s",
             where=self._node.name,
@@ -274,7 +276,7 @@ def _send_files(
 ) -> None:
     """Send files to a node and report progress. Files from wheels are sent without being decompressed."""
     total_bytes = sum(file.packed for file in files)
-    files_sent, bytes_sent, next_report = 0, 0, Deadline(PROGRESS_INTERVAL_SECONDS)
+    files_sent, bytes_sent, next_report_deadline = 0, 0, Deadline(PROGRESS_INTERVAL_SECONDS)
     report(f"sending {len(files)} files, {total_bytes:,} bytes")
     try:
         for file in files:
@@ -282,8 +284,8 @@ def _send_files(
             for chunk in file.chunks():
                 session.write(chunk)
                 bytes_sent += len(chunk)
-                if next_report.passed():
-                    next_report = Deadline(PROGRESS_INTERVAL_SECONDS)
+                if next_report_deadline.passed():
+                    next_report_deadline = Deadline(PROGRESS_INTERVAL_SECONDS)
                     report(f"sent {bytes_sent * 100 // total_bytes} %")
             files_sent += 1
         session.flush()

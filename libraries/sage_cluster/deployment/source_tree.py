@@ -21,7 +21,7 @@ from sage_cluster.deployment.never_packaged import (
     contains_any_token,
     contains_private_key,
     is_data_path,
-    is_never_packaged,
+    is_secret_or_cache_path,
 )
 from sage_cluster.errors import DeploymentError
 
@@ -46,17 +46,17 @@ LARGE_PATH_FRACTION = 0.1
 class UploadOptions:
     """Options that control which files are uploaded.
 
-    ``exclude`` holds the patterns from deploy.exclude. ``ray_excludes`` holds the patterns from a Ray runtime
-    environment. ``config`` identifies the cluster whose secrets must not be uploaded. ``limit_key`` names the setting
-    for ``max_bytes`` in error messages.
+    ``exclude`` holds the patterns from the deploy.exclude setting, and ``ray_excludes`` holds those from a Ray runtime
+    environment. ``config`` identifies the cluster whose secrets must not be uploaded. If the upload exceeds
+    ``max_bytes``, the error refers the user to the setting named by ``size_limit_setting``.
     """
 
     exclude: Sequence[str] = ()
     ray_excludes: Sequence[str] = ()
-    keeps_data: bool = False
+    include_data_files: bool = False
     config: ConfigManager | None = None
     max_bytes: int | None = DEFAULT_MAX_UPLOAD_BYTES
-    limit_key: str = ""
+    size_limit_setting: str = ""
 
 
 @dataclass(frozen=True, order=True)
@@ -112,31 +112,33 @@ def read_source_tree(root: Path, exclude: Sequence[str] = (), config: ConfigMana
             fix="name the directory of a project, or a wheel (deploy.project, --project)",
         )
     limit = config.load().deploy.max_size if config else DEFAULT_MAX_UPLOAD_BYTES
-    return read_directory(root, UploadOptions(exclude, config=config, max_bytes=limit, limit_key="deploy.max_size"))
+    return select_upload_files(
+        root, UploadOptions(exclude, config=config, max_bytes=limit, size_limit_setting="deploy.max_size")
+    )
 
 
-def read_directory(root: Path, selection: UploadOptions) -> SourceTree:
+def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     """Select the files to upload from a directory.
 
     Git's ignore rules apply, including those in parent directories and in .git/info/exclude. Raises DeploymentError if
     the total size exceeds the limit. The size is checked before the files are searched for secrets.
     """
     root = root.resolve()
-    scanner = _TreeScanner(root, selection)
-    reasons = dict(scanner.walk("", read_inherited_git_rules(root), IgnoreRules()))
-    files = {name for name, reason in reasons.items() if not reason}
+    scanner = _TreeScanner(root, options)
+    omission_reasons = dict(scanner.walk("", read_inherited_git_rules(root), IgnoreRules()))
+    files = {name for name, reason in omission_reasons.items() if not reason}
     # A symlink's target must also be in the package. Otherwise, the link could leak an excluded secret.
-    outside_links = {
+    external_symlinks = {
         name for name in files - scanner.explicit_paths if not _resolves_to_selected_file(root, name, files)
     }
-    reasons |= dict.fromkeys(outside_links, EXTERNAL_LINK_REASON)
-    files -= outside_links
-    if selection.max_bytes and sum((root / name).stat().st_size for name in files) > selection.max_bytes:
-        setting = f" ({selection.limit_key})" if selection.limit_key else ""
-        raise upload_too_large_error(root, files, _format_mib(selection.max_bytes) + setting)
-    reasons |= {name: scanner.check_for_secrets(name) for name in files}
-    left_out = sorted(OmittedPath(name, reason) for name, reason in reasons.items() if reason)
-    return SourceTree(root, tuple(sorted(name for name in files if not reasons[name])), tuple(left_out))
+    omission_reasons |= dict.fromkeys(external_symlinks, EXTERNAL_LINK_REASON)
+    files -= external_symlinks
+    if options.max_bytes and sum((root / name).stat().st_size for name in files) > options.max_bytes:
+        setting = f" ({options.size_limit_setting})" if options.size_limit_setting else ""
+        raise upload_too_large_error(root, files, _format_mib(options.max_bytes) + setting)
+    omission_reasons |= {name: scanner.check_for_secrets(name) for name in files}
+    left_out = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
+    return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(left_out))
 
 
 def upload_too_large_error(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
@@ -151,10 +153,10 @@ def upload_too_large_error(root: Path, files: Iterable[str], limit: str) -> Depl
 
 
 def _find_largest_paths(sizes: dict[str, int]) -> list[tuple[str, int]]:
-    """Return (path, size) pairs for the files and directories that contribute most to the total size.
+    """Return (path, size) pairs for the largest files and directories, in descending order of size.
 
-    A directory is not listed if something inside it is large enough to be listed. If no path reaches
-    LARGE_PATH_FRACTION of the total, the largest paths are returned anyway.
+    A path is large if it makes up at least LARGE_PATH_FRACTION of the total. The parents of a large path are omitted.
+    If no path is that large, the threshold is ignored.
     """
     totals = Counter(sizes)
     for name, size in sizes.items():
@@ -197,28 +199,28 @@ class _TreeScanner:
     ``explicit_paths`` collects the paths that the user re-included with a ``!`` pattern in .rayignore.
     """
 
-    def __init__(self, root: Path, selection: UploadOptions) -> None:
+    def __init__(self, root: Path, options: UploadOptions) -> None:
         self.explicit_paths: set[str] = set()
         self._root = root
-        self._selection = selection
-        self._exclude = GitIgnoreSpec.from_lines(selection.exclude)
-        self._secrets = ClusterSecrets.of(selection.config)
+        self._options = options
+        self._exclude = GitIgnoreSpec.from_lines(options.exclude)
+        self._secrets = ClusterSecrets.of(options.config)
         self._home = Path.home().resolve()
 
     def walk(
         self, relative_dir: str, git_rules: IgnoreRules, ray_rules: IgnoreRules, parent_reason: str = ""
     ) -> Iterator[tuple[str, str]]:
-        """Yield (path, reason) for each entry below a directory.
+        """Walk a directory recursively, and yield (path, reason for omitting it) pairs.
 
-        The reason explains why the path is omitted, and is "" for an included path. ``parent_reason`` is set if the
-        directory itself is omitted.
+        The reason is "" for a path that is uploaded. ``parent_reason`` is the reason for omitting the directory itself,
+        if there is one.
         """
         directory = self._root / relative_dir
         git_rules, ray_rules = (
-            git_rules.with_file(directory, ".gitignore"),
-            ray_rules.with_file(directory, ".rayignore"),
+            git_rules.with_ignore_file(directory, ".gitignore"),
+            ray_rules.with_ignore_file(directory, ".rayignore"),
         )
-        ray_rules = ray_rules if relative_dir else ray_rules.with_lines(directory, self._selection.ray_excludes)
+        ray_rules = ray_rules if relative_dir else ray_rules.with_patterns(directory, self._options.ray_excludes)
         resolved_dir = directory.resolve()
         for path in sorted(directory.iterdir()):
             is_directory = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises for a link into a closed directory
@@ -240,11 +242,11 @@ class _TreeScanner:
                 yield name, reason or UNREADABLE_REASON  # for example, database files created by a container
             elif not reason:
                 yield from self.walk(name, git_rules, ray_rules)
-            elif ray_rules.has_negation_under(path) or (
-                reason == GIT_IGNORED_REASON and ray_rules.has_unanchored_negation()
+            elif ray_rules.reincludes_paths_under(path) or (
+                reason == GIT_IGNORED_REASON and ray_rules.reincludes_at_any_depth()
             ):
-                child_reasons = dict(self.walk(name, git_rules, ray_rules, reason))
-                yield from [(name, reason)] if all(child_reasons.values()) else child_reasons.items()
+                child_omission_reasons = dict(self.walk(name, git_rules, ray_rules, reason))
+                yield from [(name, reason)] if all(child_omission_reasons.values()) else child_omission_reasons.items()
             else:
                 yield name, reason
 
@@ -274,28 +276,29 @@ class _TreeScanner:
             return RAY_IGNORED_REASON
         if path in self._secrets.paths:
             return CLUSTER_FILE_REASON
-        is_unwanted_data = not (self._selection.keeps_data or pattern) and is_data_path(name)
-        if is_unwanted_data or self._is_denied(name):
+        is_unwanted_data = not (self._options.include_data_files or pattern) and is_data_path(name)
+        if is_unwanted_data or self._is_denylisted(name):
             return DENIED_REASON
         return HOME_DOTFILE_REASON if path.parent == self._home and path.name.startswith(".") else ""
 
-    def _is_denied(self, name: str) -> bool:
+    def _is_denylisted(self, name: str) -> bool:
         path = self._root / name
         if not name.endswith("/"):
-            return is_never_packaged(name)
+            return is_secret_or_cache_path(name)
         if any(os.path.lexists(path / marker) for marker in ("pyvenv.cfg", "conda-meta")):
             return True
         # Below a directory that was included on request, only the subdirectory's own name counts.
         parent = name.removesuffix(f"{path.name}/")
-        return is_never_packaged(f"included/{path.name}/" if parent and is_never_packaged(parent) else name)
+        return is_secret_or_cache_path(f"included/{path.name}/" if parent and is_secret_or_cache_path(parent) else name)
 
 
 def _is_explicitly_included(pattern: str, name: str) -> bool:
-    """Return whether a negated ignore pattern explicitly re-includes a file, as ``!.env`` and ``!*.pem`` do.
+    """Return whether a ``!`` pattern is specific enough to allow the upload of a file that looks like a secret.
 
-    Broad patterns such as ``!config/`` and ``!*.json`` do not count as explicit.
+    The pattern must name the file (``!.env``) or a type of secret file (``!*.pem``). Broad patterns such as
+    ``!config/`` and ``!*.json`` are not enough.
     """
     basename = pattern[1:].rstrip("/").rpartition("/")[2]
     return pattern.startswith("!") and (
-        basename == name or (fnmatchcase(name, basename) and is_never_packaged(basename))
+        basename == name or (fnmatchcase(name, basename) and is_secret_or_cache_path(basename))
     )

@@ -44,18 +44,18 @@ class FileRange:
         try:
             descriptor = os.open(self.path, os.O_RDONLY)
         except OSError as error:
-            raise self._file_changed_error() from error
+            raise self._make_file_changed_error() from error
         try:
             while position < end:
                 chunk = os.pread(descriptor, min(end - position, CHUNK_BYTES), position)
                 if not chunk:
-                    raise self._file_changed_error()
+                    raise self._make_file_changed_error()
                 position += len(chunk)
                 yield chunk
         finally:
             os.close(descriptor)
 
-    def _file_changed_error(self) -> DeploymentError:
+    def _make_file_changed_error(self) -> DeploymentError:
         return DeploymentError(
             "the file became shorter or unreadable while it was being sent",
             where=self.path,
@@ -67,9 +67,9 @@ class FileRange:
 class PackageFile:
     """One file in a deployment package.
 
-    ``path`` is relative to the release directory. ``digest`` (SHA-256) and ``size`` describe the uncompressed content.
-    ``chunks`` yields the data to send, which is compressed if ``deflated`` is true. ``packed`` is the number of bytes
-    to send.
+    ``path`` is relative to the directory in which the node installs the package. ``digest`` (SHA-256) and ``size``
+    describe the uncompressed content. ``chunks()`` yields the bytes to send, and ``packed`` is their total length. They
+    are compressed if ``deflated`` is true.
     """
 
     path: str
@@ -127,7 +127,7 @@ def read_wheel(path: Path) -> Wheel:
         with path.open("rb") as file, zipfile.ZipFile(file) as archive:
             return _parse_wheel(path, archive, file.fileno())
     except (OSError, zipfile.BadZipFile, zlib.error, NotImplementedError, RuntimeError, EOFError) as error:
-        raise _damaged_wheel_error(path, f"it cannot be read: {error or type(error).__name__}") from error
+        raise _make_damaged_wheel_error(path, f"it cannot be read: {error or type(error).__name__}") from error
 
 
 def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel:
@@ -137,7 +137,7 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
         None,
     )
     if dist_info is None:
-        raise _damaged_wheel_error(path, "it has no RECORD")
+        raise _make_damaged_wheel_error(path, "it has no RECORD")
     dist_info = dist_info.removesuffix("RECORD")
     record = _parse_record(path, archive.read(f"{dist_info}RECORD").decode())
     members = []
@@ -148,7 +148,7 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
         mode = info.external_attr >> 16
         target = _get_install_path(path, info.filename)
         if stat.S_ISLNK(mode):
-            raise _damaged_wheel_error(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
+            raise _make_damaged_wheel_error(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
         is_executable = bool(mode & 0o111) or target.startswith("bin/")
         is_deflated = info.compress_type == zipfile.ZIP_DEFLATED
         chunks = FileRange(str(path), _find_data_offset(descriptor, info), info.compress_size)
@@ -157,7 +157,7 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
         )
     missing_files = record.keys() - set(archive.namelist())
     if missing_files:
-        raise _damaged_wheel_error(path, f"'{min(missing_files)}' is in its RECORD and not in the archive")
+        raise _make_damaged_wheel_error(path, f"'{min(missing_files)}' is in its RECORD and not in the archive")
     scripts, entry_points = _read_entry_points(path, archive, f"{dist_info}entry_points.txt")
     requirements = _read_requirements(path, archive, f"{dist_info}METADATA")
     return Wheel(
@@ -176,7 +176,7 @@ def _parse_record(path: Path, text: str) -> dict[str, str]:
     """Parse a wheel's RECORD file into a mapping from paths to digests of the form "sha256=..."."""
     rows = [row for row in csv.reader(io.StringIO(text)) if row]
     if any(len(row) != 3 for row in rows):  # noqa: PLR2004 - path, digest, size
-        raise _damaged_wheel_error(path, "its RECORD is not a table of three columns")
+        raise _make_damaged_wheel_error(path, "its RECORD is not a table of three columns")
     return {row[0]: row[1] for row in rows}
 
 
@@ -185,7 +185,7 @@ def _verify_member(
 ) -> str:
     """Verify a file in a wheel against the RECORD, and return its SHA-256 in hex. Raises DeploymentError."""
     if info.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
-        raise _damaged_wheel_error(path, f"'{info.filename}' is compressed by a method that wheels do not use")
+        raise _make_damaged_wheel_error(path, f"'{info.filename}' is compressed by a method that wheels do not use")
     hasher = hashlib.sha256()
     with archive.open(info) as file:
         while chunk := file.read(1 << 20):
@@ -197,7 +197,7 @@ def _verify_member(
             hasher.digest() if algorithm == "sha256" else _hash_member(archive, info, algorithm)
         ).decode()
         if not value or actual_digest.rstrip("=") != value.rstrip("="):
-            raise _damaged_wheel_error(
+            raise _make_damaged_wheel_error(
                 path, f"'{info.filename}' does not match its RECORD ({recorded_digest or 'no digest'})"
             )
     return hasher.hexdigest()
@@ -211,7 +211,7 @@ def _get_install_path(path: Path, name: str) -> str:
     """Return the path at which a file from a wheel is installed. The path starts with site/, bin/ or data/."""
     parts = PurePosixPath(name).parts
     if name.startswith("/") or ".." in parts or "\\" in name or "\0" in name or not parts:
-        raise _damaged_wheel_error(path, f"'{name}' would lie outside of the release")
+        raise _make_damaged_wheel_error(path, f"'{name}' would lie outside of the release")
     if len(parts) > 2 and parts[0].endswith(".data"):  # noqa: PLR2004 - name.data/kind/file
         relative_path = "/".join(parts[2:])
         directory_by_scheme = {"purelib": "site", "platlib": "site", "scripts": "bin"}
@@ -230,7 +230,7 @@ def _find_top_level_modules(members: list[PackageFile]) -> tuple[str, ...]:
 
 def _read_requirements(path: Path, archive: zipfile.ZipFile, name: str) -> tuple[str, ...]:
     if name not in archive.namelist():
-        raise _damaged_wheel_error(path, f"it has no {name}")
+        raise _make_damaged_wheel_error(path, f"it has no {name}")
     metadata = email.message_from_bytes(archive.read(name))
     requirements = [*metadata.get_all("Requires-Dist", []), *metadata.get_all("Requires-Python", [])]
     return (*path.stem.split("-")[2:], *sorted(map(str, requirements)))
@@ -248,7 +248,7 @@ def _read_entry_points(path: Path, archive: zipfile.ZipFile, name: str) -> tuple
     try:
         parser.read_string(archive.read(name).decode())
     except (configparser.Error, UnicodeDecodeError) as error:
-        raise _damaged_wheel_error(path, f"its entry_points.txt cannot be read: {error}") from error
+        raise _make_damaged_wheel_error(path, f"its entry_points.txt cannot be read: {error}") from error
     entry_points = {
         group: {key: value.strip() for key, value in parser.items(group) if "[" not in value}
         for group in parser.sections()
@@ -256,11 +256,11 @@ def _read_entry_points(path: Path, archive: zipfile.ZipFile, name: str) -> tuple
     scripts = entry_points.get("console_scripts", {})
     invalid_names = [key for key in scripts if not re.fullmatch(r"[\w.-]+", key) or key.startswith(".")]
     if invalid_names:
-        raise _damaged_wheel_error(path, f"the command '{invalid_names[0]}' is not a valid file name")
+        raise _make_damaged_wheel_error(path, f"the command '{invalid_names[0]}' is not a valid file name")
     return scripts, tuple(sorted({value for group in entry_points.values() for value in group.values()}))
 
 
-def _damaged_wheel_error(path: Path, problem: str) -> DeploymentError:
+def _make_damaged_wheel_error(path: Path, problem: str) -> DeploymentError:
     return DeploymentError(
         f"the wheel is damaged: {problem}",
         where=str(path),

@@ -18,7 +18,7 @@ from sage_cluster.deployment.platform import NodePlatform, normalize_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.resolver import DEPENDENCY_ADVICE, resolve_requirements, write_lines
 from sage_cluster.deployment.source_tree import SourceTree
-from sage_cluster.deployment.tools import PIP_COMMAND, pip_environ, run_tool
+from sage_cluster.deployment.tools import PIP_COMMAND, build_pip_environ, run_tool
 from sage_cluster.deployment.wheel import Wheel
 from sage_cluster.errors import DeploymentError
 
@@ -29,8 +29,8 @@ NO_REQUIREMENTS = Requirements()
 class WheelCache:
     """A cache of built and downloaded wheels, stored in ``directory``.
 
-    If ``wheels`` is given, pip uses that directory instead of a package index. Packages listed in ``replaceable`` are
-    resolved as if they were not installed on the node.
+    ``wheels`` is an optional local directory for pip to use instead of a package index. ``replaceable`` lists packages
+    that are downloaded even if a node already has a version of them.
     """
 
     def __init__(self, directory: Path, wheels: Path | None = None, replaceable: Sequence[str] = ()) -> None:
@@ -69,10 +69,10 @@ class WheelCache:
     def fetch_dependencies(
         self, wheel: Wheel | None, platform: NodePlatform, requirements: Requirements = NO_REQUIREMENTS
     ) -> list[Path]:
-        """Return wheels for the dependencies of ``wheel`` and ``requirements`` that the platform lacks.
+        """Download the wheels that a node needs to install ``wheel`` and ``requirements``, and return their paths.
 
-        Installed packages keep their versions, because changing them could break Ray on the node. Raises
-        DeploymentError if the project needs a different version. The result is cached until the requirements change.
+        Packages that the node already has keep their versions, because changing them could break Ray. Raises
+        DeploymentError if a different version is required. The result is cached until the requirements change.
         """
         project = normalize_name(wheel.name) if wheel else ""
         pinned_packages = tuple(
@@ -82,9 +82,9 @@ class WheelCache:
         requirements_key = f"{wheel.name}{wheel.requires}" if wheel else ""
         requirements_key += str(requirements) if requirements.specifiers else ""
         # The "uv" prefix invalidates entries from earlier releases, which were resolved for the local platform.
-        key = hashlib.sha256(f"uv{requirements_key}{platform}{self._local_wheel_stats()}".encode()).hexdigest()
+        key = hashlib.sha256(f"uv{requirements_key}{platform}{self._fingerprint_local_wheels()}".encode()).hexdigest()
 
-        def fetch(directory: Path) -> None:
+        def resolve_and_download(directory: Path) -> None:
             project_specifiers = [f"{project} @ {wheel.path.absolute().as_uri()}"] if wheel else []
             task = f"resolve what {wheel.path.name} needs" if wheel else f"resolve {', '.join(requirements.names)}"
             pins = resolve_requirements(
@@ -96,7 +96,7 @@ class WheelCache:
             pins.pop(project, None)
             self.download(pins, platform, directory, requirements.options)
 
-        return sorted(self._get_or_create_entry("needed", key, fetch).glob("*.whl"))
+        return sorted(self._get_or_create_entry("needed", key, resolve_and_download).glob("*.whl"))
 
     def download(
         self, pins: Mapping[str, str], platform: NodePlatform, directory: Path, options: Sequence[str] = ()
@@ -128,7 +128,7 @@ class WheelCache:
             shutil.rmtree(old_entry, ignore_errors=True)
         return entry_dir
 
-    def _local_wheel_stats(self) -> str:
+    def _fingerprint_local_wheels(self) -> str:
         """Return the name, size and mtime of each local wheel as one string, for use in the cache key."""
         if not self._wheels:
             return ""
@@ -136,4 +136,4 @@ class WheelCache:
         return " ".join(f"{name}:{stat.st_size}:{stat.st_mtime_ns}" for name, stat in wheel_stats)
 
     def _pip(self, arguments: Sequence[str], task: str) -> None:
-        run_tool([*PIP_COMMAND, *arguments], pip_environ(self._wheels), task, DEPENDENCY_ADVICE)
+        run_tool([*PIP_COMMAND, *arguments], build_pip_environ(self._wheels), task, DEPENDENCY_ADVICE)

@@ -22,22 +22,22 @@ def read_cached_wheel(path: Path) -> Wheel:
 
     If the index is missing or stale, verify the wheel and write a new index. Raises DeploymentError.
     """
-    index, signature = path.with_suffix(INDEX_SUFFIX), None
+    index_path, stat_signature = path.with_suffix(INDEX_SUFFIX), None
     with suppress(OSError, ValueError, LookupError, TypeError):
         file_stat = path.stat()
-        signature = [file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns]
-        content = json.loads(index.read_bytes())
-        if content["signature"] == signature:
-            return _from_index(path, content)
+        stat_signature = [file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns]
+        content = json.loads(index_path.read_bytes())
+        if content["signature"] == stat_signature:
+            return _deserialize_wheel(path, content)
     wheel = read_wheel(path)
     with suppress(OSError):  # a full or read-only cache only costs time
-        temp_file = index.with_name(f".{secrets.token_hex(8)}")
-        temp_file.write_text(json.dumps({**_to_index(wheel), "signature": signature}), encoding="utf-8")
-        temp_file.replace(index)
+        temp_file = index_path.with_name(f".{secrets.token_hex(8)}")
+        temp_file.write_text(json.dumps({**_serialize_wheel(wheel), "signature": stat_signature}), encoding="utf-8")
+        temp_file.replace(index_path)
     return wheel
 
 
-def _to_index(wheel: Wheel) -> dict[str, Any]:
+def _serialize_wheel(wheel: Wheel) -> dict[str, Any]:
     members = []
     for file in wheel.members:
         offset = cast(FileRange, file.chunks).offset
@@ -45,7 +45,7 @@ def _to_index(wheel: Wheel) -> dict[str, Any]:
     return {**vars(wheel), "path": wheel.path.name, "members": members}
 
 
-def _from_index(path: Path, content: dict[str, Any]) -> Wheel:
+def _deserialize_wheel(path: Path, content: dict[str, Any]) -> Wheel:
     source = str(path)
     members = tuple(
         PackageFile(name, digest, size, executable, packed_size, is_deflated, FileRange(source, offset, packed_size))
