@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 
 import click
 
-from sage_cluster.cli.call import Call
+from sage_cluster.cli.call import CliInvocation
 from sage_cluster.errors import SshError
 
 AUTH_COOKIE_NAME = "ray-authentication-token"
@@ -18,7 +18,7 @@ AUTH_COOKIE_NAME = "ray-authentication-token"
 @click.command()
 @click.option("--port", type=click.IntRange(0, 65535), help="Local port.  [default: the dashboard's, or a free one]")
 @click.pass_obj
-def dashboard(call: Call, port: int | None) -> None:
+def dashboard(call: CliInvocation, port: int | None) -> None:
     """Open an SSH tunnel to the Ray dashboard and print its URL.
 
     Ctrl-C closes the tunnel. With token authentication, the URL logs in the first browser that opens it.

@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     from sage_cluster.model import NodeStatus, OperationResult
     from sage_cluster.nodes.spec import RayNode
 
-Answer = TypeVar("Answer")
+QueryResultT = TypeVar("QueryResultT")
 
 
 @dataclass(frozen=True)
-class Call:
+class CliInvocation:
     """The global options of one `sage-cluster` invocation.
 
     ``path`` is the configuration file. ``wait`` is the number of seconds to wait if another operation is running.
@@ -111,36 +111,37 @@ def confirm(question: str, yes: bool) -> None:
 def complete_node_name(context: click.Context, _parameter: click.Parameter, prefix: str) -> list[CompletionItem]:
     """Complete a node name for the shell. Returns no suggestions if the configuration cannot be loaded."""
     with suppress(SageError):
-        call = Call(context.find_root().params.get("config"), 0.0)
+        call = CliInvocation(context.find_root().params.get("config"), 0.0)
         return [CompletionItem(name) for name in call.nodes() if name.startswith(prefix)]
     return []
 
 
-def _store_wait(context: click.Context, _parameter: click.Parameter, seconds: float | None) -> None:
+def _store_wait_seconds(context: click.Context, _parameter: click.Parameter, seconds: float | None) -> None:
     if seconds is not None:
         context.obj = replace(context.obj, wait=seconds)
 
 
 def operation_command(command: Callable[..., None]) -> Callable[..., None]:
-    """Decorate a command that changes the cluster.
+    """Decorate a click command that changes the cluster.
 
-    Adds the options ``--wait``, ``--quiet`` and ``--json``, and passes the global options as the first argument.
+    The command gains the options ``--wait``, ``--quiet`` and ``--json``. Its first argument is an object that holds the
+    global options, such as ``--config``.
     """
-    add_wait_option = click.option("--wait", **WAIT_OPTION_SETTINGS, expose_value=False, callback=_store_wait)
+    add_wait_option = click.option("--wait", **WAIT_OPTION_SETTINGS, expose_value=False, callback=_store_wait_seconds)
     return add_wait_option(quiet_option()(json_option()(click.pass_obj(command))))
 
 
-def query_cluster(call: Call, question: Callable[[ClusterManager], Answer]) -> Answer:
+def query_cluster(call: CliInvocation, query: Callable[[ClusterManager], QueryResultT]) -> QueryResultT:
     """Call a read-only function with a new cluster manager, and return its result.
 
     The manager's SSH connections are closed afterwards.
     """
     with closing(call.manager()) as manager:
-        return question(manager)
+        return query(manager)
 
 
 def run_operation(
-    call: Call,
+    call: CliInvocation,
     action: Callable[[ClusterManager], OperationResult],
     show: Callable[[OperationResult], None] | None = None,
 ) -> None:
@@ -173,7 +174,7 @@ def run_operation(
     sys.exit(0 if result.success else 1)
 
 
-def print_value(value: object, show: Callable[[], None]) -> None:
+def print_json_or_text(value: object, show: Callable[[], None]) -> None:
     """Print the value as JSON if ``--json`` was given; otherwise call ``show`` to print it as text."""
     if wants_json():
         print_json(value)
@@ -181,11 +182,11 @@ def print_value(value: object, show: Callable[[], None]) -> None:
         show()
 
 
-def show_nodes(call: Call, question: Callable[[ClusterManager], list[NodeStatus]]) -> None:
+def print_nodes_and_exit(call: CliInvocation, query: Callable[[ClusterManager], list[NodeStatus]]) -> None:
     """Print the status of nodes, then exit: with 0 if all of them are running, otherwise with 1."""
     from sage_cluster.cli.console import print_nodes, print_problems
 
-    nodes, supervisor = query_cluster(call, lambda manager: (question(manager), manager.supervision.states()))
+    nodes, supervisor = query_cluster(call, lambda manager: (query(manager), manager.supervision.states()))
     if wants_json():
         print_json([asdict(node) for node in nodes])
     else:

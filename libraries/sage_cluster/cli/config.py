@@ -13,7 +13,7 @@ from click.shell_completion import CompletionItem
 
 from sage_cli import json_option, print_json, print_table, wants_json
 from sage_cli.command import Group
-from sage_cluster.cli.call import Call, print_value
+from sage_cluster.cli.call import CliInvocation, print_json_or_text
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def config() -> None:
 @click.option("--force", "-f", is_flag=True, help="Replace an existing file, and keep it as a backup.")
 @no_auth_option
 @click.pass_obj
-def config_init(call: Call, force: bool, no_auth: bool) -> None:
+def config_init(call: CliInvocation, force: bool, no_auth: bool) -> None:
     """Create a commented configuration file.
 
     An existing file is replaced only with --force.
@@ -73,7 +73,7 @@ def config_init(call: Call, force: bool, no_auth: bool) -> None:
 @click.option("--pool", default="", help="The SkyPilot node pool or Ansible group to import.")
 @no_auth_option
 @click.pass_obj
-def config_import(call: Call, file: Path, pool: str, no_auth: bool) -> None:
+def config_import(call: CliInvocation, file: Path, pool: str, no_auth: bool) -> None:
     """Import a `ray up`, SkyPilot or SAGE configuration, or an Ansible inventory.
 
     Lists the settings that could not be converted.
@@ -88,21 +88,21 @@ def config_import(call: Call, file: Path, pool: str, no_auth: bool) -> None:
     click.echo(f"written: {written_path}")
     for comment in takewhile(bool, written_path.read_text(encoding="utf-8").splitlines()[1:]):
         click.echo(comment.removeprefix("# "))
-    _check_and_report(manager)
+    _validate_and_print_summary(manager)
 
 
 @config.command("check")
 @click.option("--resolve", is_flag=True, help="Show the source of each setting and each node's SSH options.")
 @json_option()
 @click.pass_obj
-def config_check(call: Call, resolve: bool) -> None:
+def config_check(call: CliInvocation, resolve: bool) -> None:
     """Validate the file: list errors, warnings and the settings of each node."""
-    _check_and_report(call.config, resolve=resolve)
+    _validate_and_print_summary(call.config, resolve=resolve)
 
 
 @config.command("path")
 @click.pass_obj
-def config_path(call: Call) -> None:
+def config_path(call: CliInvocation) -> None:
     """Print the path of the configuration file."""
     click.echo(call.config.path)
 
@@ -119,12 +119,12 @@ def config_reference() -> None:
 @key_argument
 @json_option()
 @click.pass_obj
-def config_get(call: Call, key: str) -> None:
+def config_get(call: CliInvocation, key: str) -> None:
     """Print the value of a dotted key, such as head.head_port."""
     value = call.config.get(key, _MISSING_VALUE)
     if value is _MISSING_VALUE:
         raise unknown_key_error(key)
-    print_value(value, lambda: click.echo(_format_value(value)))
+    print_json_or_text(value, lambda: click.echo(_format_value(value)))
 
 
 @config.command("set", context_settings={"ignore_unknown_options": True})  # a value may start with a hyphen
@@ -132,7 +132,7 @@ def config_get(call: Call, key: str) -> None:
 @click.argument("value")
 @click.option("--force", is_flag=True, help="Allow a key that looks like a misspelling of a known one.")
 @click.pass_obj
-def config_set(call: Call, key: str, value: str, force: bool) -> None:
+def config_set(call: CliInvocation, key: str, value: str, force: bool) -> None:
     """Set the value of a key.
 
     VALUE is parsed as YAML. Example: `sage-cluster config set head.head_port 6380`.
@@ -152,7 +152,7 @@ def config_set(call: Call, key: str, value: str, force: bool) -> None:
 @config.command("unset")
 @key_argument
 @click.pass_obj
-def config_unset(call: Call, key: str) -> None:
+def config_unset(call: CliInvocation, key: str) -> None:
     """Remove a key from the file, so that its default applies."""
     from sage_cluster.coordination.explicit_edits import explicit_edit
 
@@ -168,17 +168,17 @@ def config_unset(call: Call, key: str) -> None:
 @config.command("list")
 @json_option()
 @click.pass_obj
-def config_list(call: Call) -> None:
+def config_list(call: CliInvocation) -> None:
     """List every key with its effective value."""
     settings = _load_flat_settings(call.config)
     rows = [(key, _format_value(value)) for key, value in settings.items()]
-    print_value(settings, lambda: print_table(("KEY", "VALUE"), rows))
+    print_json_or_text(settings, lambda: print_table(("KEY", "VALUE"), rows))
 
 
 @config.command("diff")
 @json_option()
 @click.pass_obj
-def config_diff(call: Call) -> None:
+def config_diff(call: CliInvocation) -> None:
     """List the values that differ from the defaults."""
     from sage_cluster.config.reference import get_default_settings
 
@@ -189,23 +189,23 @@ def config_diff(call: Call) -> None:
         if value != default_values.get(key) and not (value in EMPTY_VALUES and default_values.get(key) in EMPTY_VALUES)
     }
     rows = [(key, _format_value(value), _format_value(default_values.get(key))) for key, value in settings.items()]
-    print_value(settings, lambda: print_table(("KEY", "VALUE", "DEFAULT"), rows))
+    print_json_or_text(settings, lambda: print_table(("KEY", "VALUE", "DEFAULT"), rows))
 
 
 @config.command("edit")
 @click.pass_obj
-def config_edit(call: Call) -> None:
+def config_edit(call: CliInvocation) -> None:
     """Open the file in $EDITOR, and check it afterwards."""
     from sage_cluster.config.document import read_text
 
     manager = call.config
     read_text(manager.path)  # the file must exist, but may be invalid
     click.edit(filename=str(manager.path))
-    _check_and_report(manager)
+    _validate_and_print_summary(manager)
 
 
-def _check_and_report(manager: ConfigManager, *, resolve: bool = False) -> None:
-    from sage_cluster.cli.resolved import print_settings, print_sources, resolve_nodes
+def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False) -> None:
+    from sage_cluster.cli.resolved import print_setting_sources, print_settings, resolve_nodes
     from sage_cluster.config.check import failover_note, setting_warnings
     from sage_cluster.config.exposure import open_ports_warning
 
@@ -227,7 +227,7 @@ def _check_and_report(manager: ConfigManager, *, resolve: bool = False) -> None:
         return
     workers_summary = f"{len(loaded_config.workers)} workers" if loaded_config.workers else NO_WORKERS_HINT
     click.echo(f"{manager.path}: good, {workers_summary}")
-    (print_sources if resolve else print_settings)(nodes)
+    (print_setting_sources if resolve else print_settings)(nodes)
 
 
 def _load_flat_settings(manager: ConfigManager) -> dict[str, Any]:
@@ -264,10 +264,10 @@ def is_probable_typo(key: str) -> bool:
 
     known_keys = get_default_settings()
     is_in_section = key.partition(".")[0] in {name.partition(".")[0] for name in known_keys}
-    is_misplaced = key in {name.rpartition(".")[2] for name in known_keys if "_" in name}
+    lacks_section_prefix = key in {name.rpartition(".")[2] for name in known_keys if "_" in name}
     return (
         is_in_section
-        or is_misplaced
+        or lacks_section_prefix
         or bool(difflib.get_close_matches(key, known_keys, n=1, cutoff=MIN_TYPO_SIMILARITY))
     )
 
@@ -284,9 +284,10 @@ def unknown_key_error(key: str, extra_advice: str = "") -> ConfigError:
 
 
 def _get_previous_value(manager: ConfigManager, key: str) -> object:
-    """Return a key's value before an edit.
+    """Return the current value of a key that is about to be edited.
 
-    If the configuration is invalid, return a placeholder instead of raising, so that the edit can still correct it.
+    If the configuration is invalid, return a placeholder. Raising an error would prevent the user from fixing the file
+    with this edit.
     """
     try:
         return manager.get(key)
@@ -299,12 +300,12 @@ def _get_previous_value(manager: ConfigManager, key: str) -> object:
 def _print_change(key: str, old_value: object, new_value: object) -> None:
     """Print the old and the new value, and when the change takes effect."""
     needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_NEEDING_RESTART))
-    effective_from = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
+    when_effective = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and new_value) or key.partition(".")[0] == "work":
-        effective_from = "from the next 'sage-cluster start' on"
+        when_effective = "from the next 'sage-cluster start' on"
     may_be_secret = re.search(
         r"\b(env|env_vars)\b",
-        f"{key} {[candidate for candidate in (old_value, new_value) if isinstance(candidate, dict | list)]}",
+        f"{key} {[value for value in (old_value, new_value) if isinstance(value, dict | list)]}",
     )
-    change = "changed" if may_be_secret else f"{_format_value(old_value)} -> {_format_value(new_value)}"
-    click.echo(f"{key}: {change}, {effective_from}")
+    change_summary = "changed" if may_be_secret else f"{_format_value(old_value)} -> {_format_value(new_value)}"
+    click.echo(f"{key}: {change_summary}, {when_effective}")

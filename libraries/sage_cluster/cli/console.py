@@ -98,13 +98,15 @@ def print_plan(result: OperationResult) -> None:
 def print_status(status: ClusterStatus) -> None:
     """Print the cluster's status: its nodes, configured jobs and applications, incidents, warnings and problems."""
     print_nodes(status.nodes, status.supervisor)
-    if owner := status.supervised_by:
-        kind = "service" if owner.is_service else "process"
-        click.echo(f"supervisor: {kind} {owner.pid} of {owner.user} on {owner.host}, seen {owner.age:.0f} s ago")
+    if process := status.supervised_by:
+        kind = "service" if process.is_service else "process"
+        click.echo(
+            f"supervisor: {kind} {process.pid} of {process.user} on {process.host}, seen {process.age:.0f} s ago"
+        )
     if status.paused:
         click.secho(f"repairs are paused {status.paused}: sage-cluster resume", fg="yellow")
     if status.work:
-        print_work(status.work)
+        print_jobs_and_applications(status.work)
     if status.incidents:
         print_incidents(status.incidents)
     for warning in status.warnings:
@@ -115,7 +117,7 @@ def print_status(status: ClusterStatus) -> None:
         click.secho("  -> add it: sage-cluster scale add; or drain it: sage-cluster reconcile", fg="yellow")
 
 
-def print_work(work: Sequence[WorkStatus]) -> None:
+def print_jobs_and_applications(work: Sequence[WorkStatus]) -> None:
     """Print a table of the configured applications and jobs, followed by their error messages."""
     rows = [
         (
@@ -166,8 +168,8 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor: Mapping[str, Supervisor
     ]
     print_table(("NODE", "ROLE", "STATE", "RAY SAYS", "SUPERVISOR", "ADDRESS", "OFFERS", "PROCESSES", "LOAD"), rows)
     for node in nodes:
-        if (supervisor_view := supervisor.get(node.name)) and supervisor_view["reason"]:
-            click.secho(f"{node.name}: {supervisor_view['state']}: {supervisor_view['reason']}", fg="yellow")
+        if (supervised_state := supervisor.get(node.name)) and supervised_state["reason"]:
+            click.secho(f"{node.name}: {supervised_state['state']}: {supervised_state['reason']}", fg="yellow")
 
 
 def print_problems(nodes: Sequence[NodeStatus]) -> None:
@@ -185,18 +187,18 @@ def print_incidents(incidents: Mapping[str, Incident]) -> None:
     """Print each node's most recent incident, with its duration and its timestamps in local time."""
     rows = []
     for name, incident in incidents.items():
-        repair_text = format_local_time(incident.repaired)
+        repair_outcome = format_local_time(incident.repaired)
         if incident.quarantined and not incident.over:
-            repair_text = "gave up" if incident.decided else "quarantined"
+            repair_outcome = "gave up" if incident.decided else "quarantined"
         elif incident.over and not incident.repaired:
-            repair_text = f"over {format_local_time(incident.over)}"
+            repair_outcome = f"over {format_local_time(incident.over)}"
         rows.append(
             (
                 name,
                 incident.reason.partition("\n")[0],
                 format_local_time(incident.noticed),
                 " ".join(filter(None, (format_local_time(incident.decided), incident.action))) or "-",
-                repair_text or "-",
+                repair_outcome or "-",
                 "-" if incident.seconds is None else f"{incident.seconds:.1f} s",
             )
         )

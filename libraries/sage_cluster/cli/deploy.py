@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from sage_cli import print_table
-from sage_cluster.cli.call import Call, complete_node_name, operation_command, run_operation
+from sage_cluster.cli.call import CliInvocation, complete_node_name, operation_command, run_operation
 
 if TYPE_CHECKING:
     from sage_cluster.cluster_manager import ClusterManager
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 @click.option("--rollback", is_flag=True, help="Switch back to the previous release.")
 @click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=complete_node_name)
 @operation_command
-def deploy(call: Call, project: Path | None, dry_run: bool, rollback: bool, nodes: tuple[str, ...]) -> None:
+def deploy(call: CliInvocation, project: Path | None, dry_run: bool, rollback: bool, nodes: tuple[str, ...]) -> None:
     """Deploy a project and its dependencies to all nodes, or to those named.
 
     Only missing files are sent. A node switches to the new release once the project works there; a node that fails

@@ -10,7 +10,7 @@ from typing import cast
 import click
 
 from sage_cli import VERSION, print_json
-from sage_cluster.cli.call import Call
+from sage_cluster.cli.call import CliInvocation
 from sage_cluster.cli.logs import logs
 
 COMMAND_ALIASES = {
@@ -24,9 +24,9 @@ COMMAND_ALIASES = {
 addresses_argument = click.argument("addresses", nargs=-1, required=True, metavar="HOST[:PORT]...")
 
 
-def add_former_names(main: click.Group) -> None:
+def register_legacy_aliases(main: click.Group) -> None:
     """Register the former command and option names as hidden aliases."""
-    _add_former_options(main)
+    _add_legacy_options(main)
     for former_name, name in COMMAND_ALIASES.items():
         alias = copy.copy(_find_command(main, name))
         alias.hidden = True
@@ -42,7 +42,7 @@ def add_former_names(main: click.Group) -> None:
             cast(click.Group, _find_command(main, group_name)).add_command(command)
 
 
-def _add_former_options(main: click.Group) -> None:
+def _add_legacy_options(main: click.Group) -> None:
     for start_command, restart_command in {"start": "restart", "head start": "head restart"}.items():
         advice = f"running nodes are left alone; to restart them, run 'sage-cluster {restart_command}'"
         _find_command(main, start_command).params.append(_make_ignored_option(["--force", "-f"], advice))
@@ -92,7 +92,7 @@ def _version() -> None:
 
 @click.command("config", hidden=True)
 @click.pass_obj
-def _config(call: Call) -> None:
+def _config(call: CliInvocation) -> None:
     """Alias of `sage-cluster config get worker`."""
     print_json(call.config.get_worker_config())
 
@@ -121,7 +121,7 @@ def _logs(context: click.Context, log: str | None, lines: int, follow: bool) -> 
 @click.command("add-worker", hidden=True)
 @addresses_argument
 @click.pass_obj
-def _add_to_file(call: Call, addresses: tuple[str, ...]) -> None:
+def _add_to_file(call: CliInvocation, addresses: tuple[str, ...]) -> None:
     """Add workers to the configuration file; `sage-cluster start` starts them."""
     from sage_cluster.config.workers import parse_worker
 
@@ -134,7 +134,7 @@ def _add_to_file(call: Call, addresses: tuple[str, ...]) -> None:
 @click.command("remove-worker", hidden=True)
 @addresses_argument
 @click.pass_obj
-def _remove_from_file(call: Call, addresses: tuple[str, ...]) -> None:
+def _remove_from_file(call: CliInvocation, addresses: tuple[str, ...]) -> None:
     """Remove workers from the configuration file; `sage-cluster scale remove` drains and stops them first."""
     from sage_cluster.config.workers import parse_worker
 

@@ -19,7 +19,7 @@ from sage_cluster.on_node.http_get import USER_AGENT
 from sage_cluster.ssh.text import escape_control_characters
 
 if TYPE_CHECKING:
-    from sage_cluster.cli.call import Call
+    from sage_cluster.cli.call import CliInvocation
     from sage_cluster.deployment.archive import Archive
 
 
@@ -105,7 +105,7 @@ class JobClient:
 
 
 @contextmanager
-def connect(call: Call) -> Iterator[JobClient]:
+def connect(call: CliInvocation) -> Iterator[JobClient]:
     """Open an SSH tunnel to the dashboard, and yield a client that uses it. Raises NodeError, SshError."""
     with closing(call.manager()) as manager, manager.head.tunnel() as port:
         yield JobClient(port, call.config.load().deploy.timeout, manager.head.token())

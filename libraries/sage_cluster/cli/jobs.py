@@ -8,7 +8,7 @@ import click
 
 from sage_cli import json_option, print_table
 from sage_cli.command import Group
-from sage_cluster.cli.call import Call, print_value
+from sage_cluster.cli.call import CliInvocation, print_json_or_text
 
 LISTED_JOB_FIELDS = (
     "submission_id",
@@ -41,7 +41,7 @@ def job() -> None:
 @job.command("list")
 @json_option()
 @click.pass_obj
-def list_jobs(call: Call) -> None:
+def list_jobs(call: CliInvocation) -> None:
     """List the jobs, oldest first."""
     from datetime import UTC, datetime
 
@@ -57,13 +57,13 @@ def list_jobs(call: Call) -> None:
         command = str(entry["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # declared jobs are wrapped
         cells = entry["submission_id"] or entry["job_id"], entry["status"], start_time, command
         rows.append([escape_control_characters(str(cell)) for cell in cells])
-    print_value(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, text=True))
+    print_json_or_text(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, text=True))
 
 
 @job.command()
 @job_argument
 @click.pass_obj
-def status(call: Call, name: str) -> None:
+def status(call: CliInvocation, name: str) -> None:
     """Show the state of a job."""
     _run_job_command(call, name, "status")
 
@@ -72,7 +72,7 @@ def status(call: Call, name: str) -> None:
 @click.option("--follow", "-f", is_flag=True, help="Keep printing until the job ends.")
 @job_argument
 @click.pass_obj
-def logs(call: Call, follow: bool, name: str) -> None:
+def logs(call: CliInvocation, follow: bool, name: str) -> None:
     """Print the output of a job."""
     _run_job_command(call, name, "logs", *["--follow"] * follow)
 
@@ -81,12 +81,12 @@ def logs(call: Call, follow: bool, name: str) -> None:
 @click.option("--no-wait", is_flag=True, help="Return before the job has ended.")
 @job_argument
 @click.pass_obj
-def stop(call: Call, no_wait: bool, name: str) -> None:
+def stop(call: CliInvocation, no_wait: bool, name: str) -> None:
     """Stop a job and wait until it has ended."""
     _run_job_command(call, name, "stop", *["--no-wait"] * no_wait)
 
 
-def _run_job_command(call: Call, name: str, *command: str) -> None:
+def _run_job_command(call: CliInvocation, name: str, *command: str) -> None:
     from sage_cluster.cli.job_client import connect
 
     with connect(call) as client:

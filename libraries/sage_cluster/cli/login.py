@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from sage_cli.remote import PASSTHROUGH_SETTINGS, build_remote_command
-from sage_cluster.cli.call import Call, complete_node_name
+from sage_cluster.cli.call import CliInvocation, complete_node_name
 
 if TYPE_CHECKING:
     from sage_cluster.config.schema import SshConfig
@@ -33,10 +33,10 @@ RESTORE_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_p
 """Shell code that restores Ray's PATH after login. On Debian, /etc/profile overwrites PATH."""
 
 
-def user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]:
+def get_user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]:
     """Return the configured SSH user name and the path of the known hosts file.
 
-    A value that is not configured is returned as "". ssh then uses ~/.ssh/config, like the rest of sage-cluster.
+    Each is "" if it is not configured, so that ssh falls back on ~/.ssh/config as all other connections do.
     """
     explicit_keys = settings.model_fields_set
     user = target.user or (settings.user if "user" in explicit_keys else "")
@@ -52,7 +52,7 @@ def quote_ssh_value(value: str) -> str:
 @click.argument("node", default="head", shell_complete=complete_node_name)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 @click.pass_obj
-def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
+def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
     """Log in to a node, or run a command on it.
 
     Uses the configured user, key and known hosts. NODE defaults to the head. The command gets the environment of
@@ -68,7 +68,7 @@ def ssh(call: Call, node: str, command: tuple[str, ...]) -> None:
     from sage_cluster.config.workers import SSH_PORT
 
     target, settings = call.node(node).target, call.config.load().ssh
-    user, known_hosts = user_and_known_hosts(target, settings)
+    user, known_hosts = get_user_and_known_hosts(target, settings)
     key = target.key_path or settings.key_path
     options = {
         "User": user,
@@ -100,11 +100,13 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
     from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
     from sage_cluster.on_node.shell_environ import export_environ
 
-    defaults = [] if node.auth_token_path else [f"{name}={value}" for name, value in AUTH_DISABLED_ENVIRON.items()]
+    env_assignments = (
+        [] if node.auth_token_path else [f"{name}={value}" for name, value in AUTH_DISABLED_ENVIRON.items()]
+    )
     script = (
         [LOAD_ENVIRON_SCRIPT + RUN_COMMAND_SCRIPT, *remote_command]
         if remote_command
         else [LOAD_ENVIRON_SCRIPT + LOGIN_SHELL_SCRIPT, RESTORE_PATH_SCRIPT]
     )
-    program = build_command_line(node.spec["pythons"], export_environ, node.spec, "")
-    return shlex.join(["env", *defaults, "sh", "-c", *script, *program])
+    export_command = build_command_line(node.spec["pythons"], export_environ, node.spec, "")
+    return shlex.join(["env", *env_assignments, "sh", "-c", *script, *export_command])

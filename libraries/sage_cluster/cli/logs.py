@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from sage_cluster.cli.call import Call, complete_node_name, query_cluster
+from sage_cluster.cli.call import CliInvocation, complete_node_name, query_cluster
 from sage_cluster.errors import SageError
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ DEFAULT_LOGS = {"head": "gcs_server.out", "worker": "raylet.out"}
 @click.option("--grep", metavar="TEXT", default="", help="Show only lines that contain TEXT.")
 @click.option("--follow", "-f", is_flag=True, help="Follow the logs as they grow.")
 @click.pass_obj
-def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: str, follow: bool) -> None:
+def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: int, grep: str, follow: bool) -> None:
     """Show the last lines of a Ray log on all nodes, or on those named.
 
     \b
@@ -35,8 +35,8 @@ def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: 
       sage-cluster logs head --log dashboard.log
     """
     selected_nodes = [call.node(name) for name in nodes] or list(call.nodes().values())
-    width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
-    readers = [_LogReader(node, log or DEFAULT_LOGS[node.role], grep, width) for node in selected_nodes]
+    name_width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
+    readers = [_LogReader(node, log or DEFAULT_LOGS[node.role], grep, name_width) for node in selected_nodes]
 
     def read_logs(manager: ClusterManager) -> None:
         if follow:
@@ -49,8 +49,10 @@ def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: 
         else:
             from sage_cluster.ssh.pool import fan_out
 
-            limit = manager.config.load().ssh.max_connections
-            for reader, last_lines in fan_out(readers, lambda reader: reader.read_last_lines(manager, lines), limit):
+            max_connections = manager.config.load().ssh.max_connections
+            for reader, last_lines in fan_out(
+                readers, lambda reader: reader.read_last_lines(manager, lines), max_connections
+            ):
                 if isinstance(last_lines, SageError):  # if a node has failed, the other nodes' logs still matter
                     reader.report_failure(last_lines)
                 else:
@@ -64,11 +66,11 @@ def logs(call: Call, nodes: tuple[str, ...], log: str | None, lines: int, grep: 
 class _LogReader:
     """Reads one log of one node, and prints it line by line."""
 
-    def __init__(self, node: RayNode, log: str, grep: str, width: int) -> None:
+    def __init__(self, node: RayNode, log: str, grep: str, name_width: int) -> None:
         self._node = node
         self._log = log
         self._grep = grep
-        self._prefix = f"{node.name:{width}}  " if width else ""
+        self._prefix = f"{node.name:{name_width}}  " if name_width else ""
         self._partial_line = ""
         self.failed = False
 

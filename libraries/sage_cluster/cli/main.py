@@ -13,7 +13,7 @@ from sage_cli import CommandLine, json_option, log_options, print_json, quiet_op
 from sage_cluster.cli.access import dashboard
 from sage_cluster.cli.call import (
     WAIT_OPTION_SETTINGS,
-    Call,
+    CliInvocation,
     confirm,
     no_check_option,
     operation_command,
@@ -23,7 +23,7 @@ from sage_cluster.cli.call import (
 )
 from sage_cluster.cli.config import config as config_group
 from sage_cluster.cli.deploy import deploy
-from sage_cluster.cli.former_names import add_former_names
+from sage_cluster.cli.former_names import register_legacy_aliases
 from sage_cluster.cli.jobs import job
 from sage_cluster.cli.login import ssh
 from sage_cluster.cli.logs import logs
@@ -84,7 +84,7 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
     # program reads that file with `ssh -G` instead.
     sys.modules.setdefault("invoke", None)  # type: ignore[arg-type]
     _raise_open_file_limit()
-    ctx.obj = Call(config, wait)
+    ctx.obj = CliInvocation(config, wait)
     warnings.formatwarning = lambda message, *_: f"warning: {message}\n"
     warning_handler = logging.StreamHandler()
     warning_handler.setLevel(logging.WARNING)
@@ -94,7 +94,7 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
 @main.command()
 @dry_run_option
 @operation_command
-def start(call: Call, dry_run: bool) -> None:
+def start(call: CliInvocation, dry_run: bool) -> None:
     """Start the head and all workers.
 
     Workers start in parallel. Nodes that are already running are left alone.
@@ -107,7 +107,7 @@ def start(call: Call, dry_run: bool) -> None:
 @yes_option
 @dry_run_option
 @operation_command
-def stop(call: Call, force: bool, yes: bool, dry_run: bool) -> None:
+def stop(call: CliInvocation, force: bool, yes: bool, dry_run: bool) -> None:
     """Stop all workers, then the head, and verify that no process is left."""
     confirm("Stop the cluster, and end its jobs?", yes or dry_run)
     run_operation(call, lambda manager: manager.stop_cluster(force=force, wait=call.wait, dry_run=dry_run))
@@ -120,7 +120,7 @@ def stop(call: Call, force: bool, yes: bool, dry_run: bool) -> None:
 @yes_option
 @dry_run_option
 @operation_command
-def restart(call: Call, rolling: bool, auth: bool, no_check: bool, yes: bool, dry_run: bool) -> None:
+def restart(call: CliInvocation, rolling: bool, auth: bool, no_check: bool, yes: bool, dry_run: bool) -> None:
     """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
         raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
@@ -138,7 +138,7 @@ def restart(call: Call, rolling: bool, auth: bool, no_check: bool, yes: bool, dr
 @yes_option
 @dry_run_option
 @operation_command
-def reconcile(call: Call, from_file: bool, yes: bool, dry_run: bool) -> None:
+def reconcile(call: CliInvocation, from_file: bool, yes: bool, dry_run: bool) -> None:
     """Make the cluster match the configuration.
 
     Starts the configured nodes that are not running, and drains workers that are not configured. Running nodes keep the
@@ -154,7 +154,7 @@ def reconcile(call: Call, from_file: bool, yes: bool, dry_run: bool) -> None:
 @yes_option
 @dry_run_option
 @operation_command
-def scale(call: Call, action: str, addresses: tuple[str, ...], yes: bool, dry_run: bool) -> None:
+def scale(call: CliInvocation, action: str, addresses: tuple[str, ...], yes: bool, dry_run: bool) -> None:
     """Add workers to a running cluster, or drain and remove them.
 
     Several workers are added or removed in parallel.
@@ -174,7 +174,7 @@ def scale(call: Call, action: str, addresses: tuple[str, ...], yes: bool, dry_ru
 @main.command()
 @json_option()
 @click.pass_obj
-def info(call: Call) -> None:
+def info(call: CliInvocation) -> None:
     """Show the configuration path, addresses, dashboard URL, session and versions."""
     cluster_info = query_cluster(call, lambda manager: manager.cluster_info())
     if wants_json():
@@ -188,7 +188,7 @@ def info(call: Call) -> None:
 @click.option("--last", type=click.IntRange(min=0), default=20, show_default=True, help="Number of events to show.")
 @json_option()
 @click.pass_obj
-def journal(call: Call, last: int) -> None:
+def journal(call: CliInvocation, last: int) -> None:
     """Show the history of operations and repairs, oldest first."""
     from sage_cluster.cli.console import format_local_time
     from sage_cluster.operations.journal import Journal
@@ -218,4 +218,4 @@ for command in (
     *(ssh, status, submit, supervise, supervisor, wait, worker),
 ):
     main.add_command(command)
-add_former_names(main)
+register_legacy_aliases(main)

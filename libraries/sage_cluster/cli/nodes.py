@@ -7,13 +7,13 @@ import click
 from sage_cli import json_option
 from sage_cli.command import Group
 from sage_cluster.cli.call import (
-    Call,
+    CliInvocation,
     confirm,
     no_check_option,
     operation_command,
-    print_value,
+    print_json_or_text,
+    print_nodes_and_exit,
     run_operation,
-    show_nodes,
     yes_option,
 )
 
@@ -25,7 +25,7 @@ def head() -> None:
 
 @head.command("start")
 @operation_command
-def head_start(call: Call) -> None:
+def head_start(call: CliInvocation) -> None:
     """Start the head if it is not running.
 
     Also starts the supervisor, unless recovery.enabled is false.
@@ -37,7 +37,7 @@ def head_start(call: Call) -> None:
 @click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @operation_command
-def head_stop(call: Call, force: bool, yes: bool) -> None:
+def head_stop(call: CliInvocation, force: bool, yes: bool) -> None:
     """Stop the head."""
     confirm("Stop the head, and end the cluster's jobs?", yes)
     run_operation(call, lambda manager: manager.head.stop(force=force, wait=call.wait))
@@ -47,7 +47,7 @@ def head_stop(call: Call, force: bool, yes: bool) -> None:
 @no_check_option
 @yes_option
 @operation_command
-def head_restart(call: Call, no_check: bool, yes: bool) -> None:
+def head_restart(call: CliInvocation, no_check: bool, yes: bool) -> None:
     """Restart the head; the workers have to join the new session."""
     confirm("Restart the head, and end the cluster's jobs?", yes)
     run_operation(call, lambda manager: manager.head.restart(wait=call.wait, check=not no_check))
@@ -58,7 +58,7 @@ def head_restart(call: Call, no_check: bool, yes: bool) -> None:
 @no_check_option
 @yes_option
 @operation_command
-def head_move(call: Call, address: str, no_check: bool, yes: bool) -> None:
+def head_move(call: CliInvocation, address: str, no_check: bool, yes: bool) -> None:
     """Move the head to another machine.
 
     The workers rejoin and the declared work is restored. The old head is stopped now or, if it is unreachable, by the
@@ -71,9 +71,9 @@ def head_move(call: Call, address: str, no_check: bool, yes: bool) -> None:
 @head.command("status")
 @json_option()
 @click.pass_obj
-def head_status(call: Call) -> None:
+def head_status(call: CliInvocation) -> None:
     """Show the state of the head."""
-    show_nodes(call, lambda manager: [manager.head.status()])
+    print_nodes_and_exit(call, lambda manager: [manager.head.status()])
 
 
 @click.group(cls=Group)
@@ -84,16 +84,16 @@ def worker() -> None:
 @worker.command("list")
 @json_option()
 @click.pass_obj
-def worker_list(call: Call) -> None:
+def worker_list(call: CliInvocation) -> None:
     """List the configured workers."""
     names = list(call.nodes())[1:]
-    print_value(names, lambda: click.echo("\n".join(names)))
+    print_json_or_text(names, lambda: click.echo("\n".join(names)))
 
 
 @worker.command("start")
 @click.argument("names", nargs=-1)
 @operation_command
-def worker_start(call: Call, names: tuple[str, ...]) -> None:
+def worker_start(call: CliInvocation, names: tuple[str, ...]) -> None:
     """Start all workers, or those named.
 
     Also starts the supervisor, unless recovery.enabled is false.
@@ -108,7 +108,7 @@ def worker_start(call: Call, names: tuple[str, ...]) -> None:
 @click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @operation_command
-def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> None:
+def worker_stop(call: CliInvocation, names: tuple[str, ...], force: bool, yes: bool) -> None:
     """Stop all workers, or those named."""
     confirm(f"Stop {', '.join(names) or 'all workers'}, and end what runs there?", yes)
     run_operation(call, lambda manager: manager.workers.stop_workers(force, names=names or None, wait=call.wait))
@@ -120,7 +120,7 @@ def worker_stop(call: Call, names: tuple[str, ...], force: bool, yes: bool) -> N
 @no_check_option
 @yes_option
 @operation_command
-def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
+def worker_restart(call: CliInvocation, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
     """Restart all workers, or those named."""
     confirm(f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling)
     run_operation(
@@ -134,6 +134,6 @@ def worker_restart(call: Call, names: tuple[str, ...], rolling: bool, no_check: 
 @worker.command("status")
 @json_option()
 @click.pass_obj
-def worker_status(call: Call) -> None:
+def worker_status(call: CliInvocation) -> None:
     """Show the state of every worker."""
-    show_nodes(call, lambda manager: manager.workers.status_workers())
+    print_nodes_and_exit(call, lambda manager: manager.workers.status_workers())

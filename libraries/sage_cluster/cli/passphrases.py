@@ -14,12 +14,12 @@ from sage_cluster.errors import PassphraseWantedError, SageError
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from sage_cluster.cli.call import Call
+    from sage_cluster.cli.call import CliInvocation
 
 MAX_PASSPHRASE_ATTEMPTS = 3
 
 
-def ask_for_passphrases(call: Call) -> None:
+def ask_for_passphrases(call: CliInvocation) -> None:
     """Prompt for the passphrase of each SSH key that needs one. Do nothing if stdin is not a terminal.
 
     Other problems with a key are ignored here, because the SSH login reports them later.

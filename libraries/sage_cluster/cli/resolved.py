@@ -17,7 +17,7 @@ from sage_cluster.ssh.target import Target, apply_target_overrides
 
 RAY_LOCATION_KEYS = ("ray_command", "python_path", "conda_env")
 RESOURCE_KEYS = ("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels")
-Settings = Mapping[str, tuple[Any, str]]
+SettingsWithSources = Mapping[str, tuple[Any, str]]
 """Maps each setting's name to its value and the source of that value."""
 SSH_DEFAULT_LABEL = "as `ssh` does (~/.ssh/config)"
 
@@ -30,7 +30,7 @@ class ResolvedNode:
     role: str
     host: str
     port: int
-    settings: Settings
+    settings: SettingsWithSources
 
 
 def resolve_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
@@ -75,7 +75,7 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
     print_table(("NODE", "ROLE", "SSH", "RAY BY", "TEMP_DIR", "OFFERS"), rows)
 
 
-def print_sources(nodes: Sequence[ResolvedNode]) -> None:
+def print_setting_sources(nodes: Sequence[ResolvedNode]) -> None:
     """Print one row for each setting of each node, with the configuration key that sets it."""
     rows = [
         ("" if number else node.name, key, str(value), source)
@@ -85,10 +85,10 @@ def print_sources(nodes: Sequence[ResolvedNode]) -> None:
     print_table(("NODE", "SETTING", "VALUE", "FROM"), rows)
 
 
-def _resolve_directories(node: RayNode, settings: Settings) -> Settings:
-    """Return the directories that a node actually uses, with the source of each setting.
+def _resolve_directories(node: RayNode, settings: SettingsWithSources) -> SettingsWithSources:
+    """Return a node's temp, log and home directories, each as a (path, source of the setting) pair.
 
-    They can differ from the configured paths, because a shared setting is made unique for each node.
+    A path can differ from the configured one. For example, the node's name may be appended to make it unique.
     """
     directories = {
         "temp_dir": node.spec["temp_dir"],
@@ -98,7 +98,7 @@ def _resolve_directories(node: RayNode, settings: Settings) -> Settings:
     return {key: (value, settings[key][1] if key in settings else "default") for key, value in directories.items()}
 
 
-def _resolve_ssh_settings(config: Config, target: Target, settings: Settings) -> Settings:
+def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWithSources) -> SettingsWithSources:
     """Return a node's SSH settings and their sources: the configuration file, ~/.ssh/config or the defaults."""
     try:
         route = resolve_route(target.host, target.port, apply_target_overrides(target, config.ssh))
@@ -106,8 +106,8 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: Settings) ->
         return {"ssh": (str(error), SSH_DEFAULT_LABEL)}
     resolved_target = Target(route.host, route.port)
     explicit_keys = config.ssh.model_fields_set
-    file_sources = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicit_keys}
-    keys = route.key_path or ", ".join(
+    source_by_setting = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicit_keys}
+    key_paths = route.key_path or ", ".join(
         map(str, (*(["the agent's"] if not route.identities_only else []), *route.key_files))
     )
     ssh_settings = {
@@ -117,13 +117,16 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: Settings) ->
         ),
         "ssh user": (
             route.user,
-            settings["user"][1] if "user" in settings else file_sources.get("user", SSH_DEFAULT_LABEL),
+            settings["user"][1] if "user" in settings else source_by_setting.get("user", SSH_DEFAULT_LABEL),
         ),
         "ssh keys": (
-            str(keys),
-            settings["key_path"][1] if "key_path" in settings else file_sources.get("key_path", SSH_DEFAULT_LABEL),
+            str(key_paths),
+            settings["key_path"][1] if "key_path" in settings else source_by_setting.get("key_path", SSH_DEFAULT_LABEL),
         ),
-        "known hosts": (", ".join(map(str, route.known_hosts)), file_sources.get("known_hosts", SSH_DEFAULT_LABEL)),
+        "known hosts": (
+            ", ".join(map(str, route.known_hosts)),
+            source_by_setting.get("known_hosts", SSH_DEFAULT_LABEL),
+        ),
         "known as": (route.host_key_alias, SSH_DEFAULT_LABEL),
         "proxy": (route.proxy, SSH_DEFAULT_LABEL),
     }

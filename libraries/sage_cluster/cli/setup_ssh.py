@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from sage_cluster.cli.call import Call
-from sage_cluster.cli.login import quote_ssh_value, user_and_known_hosts
+from sage_cluster.cli.call import CliInvocation
+from sage_cluster.cli.login import get_user_and_known_hosts, quote_ssh_value
 from sage_cluster.cli.passphrases import ask_for_passphrases
 from sage_cluster.errors import AuthenticationError, HostKeyUnknownError, SageError, SshError
 
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
     from sage_cluster.nodes.spec import RayNode
 
 NEW_KEY_PATH = "~/.ssh/id_ed25519"
-MISSING_KEY_ERRORS = (AuthenticationError, HostKeyUnknownError)
+MISSING_SSH_KEY_ERRORS = (AuthenticationError, HostKeyUnknownError)
 
 
 @click.command("setup-ssh")
 @click.pass_obj
-def setup_ssh(call: Call) -> None:
+def setup_ssh(call: CliInvocation) -> None:
     """Set up SSH key login on every node that still asks for a password.
 
     Generates a key if there is none. OpenSSH itself prompts for passwords and unknown host keys; sage-cluster stores no
     password. Without a terminal, the commands are printed instead of run. Exits with 0 if you can log in to every node.
     """
-    nodes, default_key = _nodes_in_config_file(call), _choose_private_key(call)
+    nodes, default_key = _get_nodes_in_config_file(call), _choose_private_key(call)
     keys = {name: Path(node.target.key_path or default_key).expanduser() for name, node in nodes.items()}
     for key in dict.fromkeys(keys.values()):
         if not key.exists():
@@ -40,7 +40,7 @@ def setup_ssh(call: Call) -> None:
     commands = [
         _build_copy_key_command(call, nodes[name], keys[name])
         for name, error in login_errors.items()
-        if isinstance(error, MISSING_KEY_ERRORS)
+        if isinstance(error, MISSING_SSH_KEY_ERRORS)
     ]
     if commands and sys.stdin.isatty():
         for command in commands:
@@ -55,7 +55,7 @@ def setup_ssh(call: Call) -> None:
     sys.exit(1 if login_errors else 0)
 
 
-def _choose_private_key(call: Call) -> Path:
+def _choose_private_key(call: CliInvocation) -> Path:
     """Return the path of the private SSH key to use.
 
     The configured key is preferred, then the first of ssh's default keys that exists. If there is neither, return the
@@ -69,7 +69,7 @@ def _choose_private_key(call: Call) -> Path:
     return next((path for path in default_paths if path.exists()), Path(NEW_KEY_PATH).expanduser())
 
 
-def _collect_login_errors(call: Call) -> dict[str, SageError]:
+def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
     """Try to log in to all nodes in parallel, and return the error of each failed login."""
     from sage_cluster.ssh.pool import SshPool, fan_out
 
@@ -77,19 +77,21 @@ def _collect_login_errors(call: Call) -> dict[str, SageError]:
     settings = call.config.load().ssh
     with SshPool(lambda: settings) as pool:
         results = fan_out(
-            _nodes_in_config_file(call).values(), lambda node: pool.run(node.target, ["true"]), settings.max_connections
+            _get_nodes_in_config_file(call).values(),
+            lambda node: pool.run(node.target, ["true"]),
+            settings.max_connections,
         )
     return {node.name: result for node, result in results if isinstance(result, SageError)}
 
 
-def _build_copy_key_command(call: Call, node: RayNode, key: Path) -> list[str]:
+def _build_copy_key_command(call: CliInvocation, node: RayNode, key: Path) -> list[str]:
     """Build the `ssh-copy-id` command that installs a public key on a node.
 
     Port 22 is not passed explicitly, so that ~/.ssh/config can override it, as in the rest of sage-cluster.
     """
     from sage_cluster.config.workers import SSH_PORT
 
-    user, known_hosts = user_and_known_hosts(node.target, call.config.load().ssh)
+    user, known_hosts = get_user_and_known_hosts(node.target, call.config.load().ssh)
     known_hosts_option = ["-o", f"UserKnownHostsFile={quote_ssh_value(known_hosts)}"] if known_hosts else []
     port_option = [] if node.target.port == SSH_PORT else ["-p", str(node.target.port)]
     destination = f"{user}@{node.target.host}" if user else node.target.host
@@ -127,7 +129,7 @@ def _run_command(command: list[str]) -> None:
         raise SshError(f"{command[0]}: command not found", fix="install openssh-client") from error
 
 
-def _nodes_in_config_file(call: Call) -> dict[str, RayNode]:
+def _get_nodes_in_config_file(call: CliInvocation) -> dict[str, RayNode]:
     """Return only the nodes listed in the local configuration file.
 
     Nodes that other operators added are excluded, so that the user never sends a password to an unexpected machine.

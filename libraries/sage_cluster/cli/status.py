@@ -10,7 +10,7 @@ from typing import NoReturn
 import click
 
 from sage_cli import json_option, print_json, wants_json
-from sage_cluster.cli.call import Call, Seconds, complete_node_name, query_cluster
+from sage_cluster.cli.call import CliInvocation, Seconds, complete_node_name, query_cluster
 from sage_cluster.model import ClusterStatus, NodeState
 
 REFRESH_SECONDS = 2.0
@@ -20,7 +20,7 @@ REFRESH_SECONDS = 2.0
 @click.option("--watch", "-w", is_flag=True, help=f"Refresh every {REFRESH_SECONDS:g} s, until Ctrl-C.")
 @json_option()
 @click.pass_obj
-def status(call: Call, watch: bool) -> None:
+def status(call: CliInvocation, watch: bool) -> None:
     """Show the state of every node.
 
     Exits with 1 unless all nodes and all declared work are running.
@@ -39,7 +39,7 @@ def status(call: Call, watch: bool) -> None:
     "--within", type=Seconds(), default=60.0, show_default=True, metavar="SECONDS", help="Timeout in seconds."
 )
 @click.pass_obj
-def wait(call: Call, node: str, state: str, within: float) -> None:
+def wait(call: CliInvocation, node: str, state: str, within: float) -> None:
     """Wait until a node reaches a state.
 
     Exits with 1 on timeout.
@@ -59,11 +59,11 @@ def wait(call: Call, node: str, state: str, within: float) -> None:
         return observed_states[-1] == state
 
     started_at = time.monotonic()
-    is_reached = query_cluster(
+    was_state_reached = query_cluster(
         call, lambda manager: wait_until(lambda: has_reached_state(manager.status_cluster), within, every=0.5)
     )
     click.echo(f"{node} is {observed_states[-1]} after {time.monotonic() - started_at:.1f} s")
-    sys.exit(0 if is_reached else 1)
+    sys.exit(0 if was_state_reached else 1)
 
 
 def _watch_status(fetch_status: Callable[[], ClusterStatus]) -> NoReturn:

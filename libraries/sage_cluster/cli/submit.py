@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from sage_cluster.cli.call import Call
+from sage_cluster.cli.call import CliInvocation
 
 if TYPE_CHECKING:
     from sage_cluster.deployment.archive import Archive
@@ -22,10 +22,10 @@ if TYPE_CHECKING:
 
 def _check_json(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
     try:
-        is_object = text is None or isinstance(json.loads(text), dict)
+        is_json_object = text is None or isinstance(json.loads(text), dict)
     except (ValueError, RecursionError) as error:
         raise click.BadParameter(f"invalid JSON: {error}") from error
-    if not is_object:
+    if not is_json_object:
         raise click.BadParameter('expected a JSON object, such as {"name": "value"}')
     return text
 
@@ -47,8 +47,8 @@ UNSUPPORTED_OPTION_SETTINGS: dict[str, Any] = {
 class SubmitCommand(click.Command):
     """A click command that separates the options of `submit` from the job's command line.
 
-    An unknown option before the job's command is an error. An unknown option after it is passed to the job, even
-    without a ``--`` separator.
+    In `submit python job.py --epochs 3`, the unknown option ``--epochs`` is passed to the job, even without a ``--``
+    separator. An unknown option before `python` would be an error.
     """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -97,7 +97,7 @@ class SubmitCommand(click.Command):
 @click.option("--verify", **UNSUPPORTED_OPTION_SETTINGS)
 @click.pass_obj
 def submit(
-    call: Call,
+    call: CliInvocation,
     /,
     working_dir: str | None,
     no_upload: bool,
@@ -128,7 +128,7 @@ def submit(
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
         arguments = ("sh", "-c", *arguments)  # Ray would take the whole line for a program's name
-    environment = _read_environment(runtime_env, runtime_env_json)
+    environment = _read_runtime_env(runtime_env, runtime_env_json)
     if not no_upload:
         environment["working_dir"] = working_dir or environment.get("working_dir") or "."
     archives = _pack_directories(call, environment)
@@ -146,7 +146,7 @@ def submit(
     sys.exit(status)
 
 
-def _read_environment(file: str | None, text: str | None) -> dict[str, Any]:
+def _read_runtime_env(file: str | None, text: str | None) -> dict[str, Any]:
     from sage_cli.yaml_reader import YamlReader
     from sage_cluster.config.ray_yaml import RayConstructor
 
@@ -158,7 +158,7 @@ def _read_environment(file: str | None, text: str | None) -> dict[str, Any]:
     return content or {}
 
 
-def _pack_directories(call: Call, environment: dict[str, Any]) -> list[tuple[PathReference, Archive]]:
+def _pack_directories(call: CliInvocation, environment: dict[str, Any]) -> list[tuple[PathReference, Archive]]:
     """Zip the local directories that a runtime environment refers to, and print which files were omitted.
 
     Single files, such as wheels, are not packed, because Ray uploads them itself.

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from sage_cli.command import Group
-from sage_cluster.cli.call import Call, operation_command, run_operation
+from sage_cluster.cli.call import CliInvocation, operation_command, run_operation
 from sage_cluster.cli.passphrases import ask_for_passphrases
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @click.option("--service", is_flag=True, help="For an init system: keep running while the cluster is stopped.")
 @click.option("--keys-on-stdin", is_flag=True, hidden=True, help="Read unlocked SSH keys from standard input.")
 @click.pass_obj
-def supervise(call: Call, service: bool, keys_on_stdin: bool) -> None:
+def supervise(call: CliInvocation, service: bool, keys_on_stdin: bool) -> None:
     """Run the supervisor in the foreground: monitor the nodes and repair failed ones.
 
     `sage-cluster start` runs a supervisor in the background, unless recovery.enabled is false.
@@ -54,38 +54,38 @@ def supervisor() -> None:
     help="Where the service runs: on this machine or on the head.",
 )
 @operation_command
-def install(call: Call, place: str) -> None:
+def install(call: CliInvocation, place: str) -> None:
     """Install or upgrade the service.
 
     On the head, the service gets its own SSH key; yours is never copied.
     """
     run_operation(
-        call, lambda manager: manager.install_supervisor(on_head=place == "head", wait=call.wait), _print_installed
+        call, lambda manager: manager.install_supervisor(on_head=place == "head", wait=call.wait), _print_install_result
     )
 
 
 @supervisor.command()
 @operation_command
-def uninstall(call: Call) -> None:
+def uninstall(call: CliInvocation) -> None:
     """Remove the service from this machine and the head, and revoke its key. The cluster keeps running."""
     run_operation(call, lambda manager: manager.uninstall_supervisor(wait=call.wait))
 
 
 @click.command()
 @operation_command
-def pause(call: Call) -> None:
+def pause(call: CliInvocation) -> None:
     """Pause automatic repairs by all supervisors, for maintenance."""
     run_operation(call, lambda manager: manager.pause_cluster(wait=call.wait))
 
 
 @click.command()
 @operation_command
-def resume(call: Call) -> None:
+def resume(call: CliInvocation) -> None:
     """Resume automatic repairs after a pause."""
     run_operation(call, lambda manager: manager.resume_cluster(wait=call.wait))
 
 
-def _print_installed(result: OperationResult) -> None:
+def _print_install_result(result: OperationResult) -> None:
     from sage_cluster.cli.console import print_result
 
     print_result(result)
