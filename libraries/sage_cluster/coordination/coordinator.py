@@ -13,13 +13,19 @@ from contextlib import contextmanager, suppress
 from sage_cluster.config.definition import Key
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.intent import MOVED_TO_KEY, PAUSED_KEY, UNFINISHED_KEY, Intent, IntentCache
-from sage_cluster.coordination.lease import OPERATION_LEASE_NAME, SUPERVISOR_LEASE_NAME, Lease, describe, get_author
+from sage_cluster.coordination.intent import NEW_HEAD_KEY, PAUSED_KEY, UNFINISHED_OPERATIONS_KEY, Intent, IntentCache
+from sage_cluster.coordination.lease import (
+    OPERATION_LEASE_NAME,
+    SUPERVISOR_LEASE_NAME,
+    Lease,
+    describe_holder,
+    get_author,
+)
 from sage_cluster.coordination.proposal import Proposal
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.three_way import ORIGIN_KEY
 from sage_cluster.coordination.unfinished import encode_with_operation, encode_without_operation, find_first_attempt
-from sage_cluster.coordination.witnesses import WitnessClient, get_witnesses, latest_lease, merge_record_entries
+from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode, with_cluster_membership
@@ -83,11 +89,11 @@ class Coordinator:
 
     @property
     def problems(self) -> list[str]:
-        """A "name: reason" message for each node that failed to store the last lease request."""
+        """The errors of the nodes that could not save the last lease update, as "name: reason" strings."""
         records = self._lease.records if self._lease else {}
         return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
 
-    def new_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
+    def create_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
         config = config or self.config.load()
         # An operator's requests share a connection with starts, and a timed-out request would break it.
         is_supervisor = name == SUPERVISOR_LEASE_NAME or operation.kind is Kind.REPAIR
@@ -97,57 +103,60 @@ class Coordinator:
     @contextmanager
     def hold(self, operation: Operation, wait: float) -> Iterator[None]:
         """Hold the cluster's lease during the block, waiting up to ``wait`` seconds for it. Raises ClusterBusyError."""
-        initial_lease, previously_unfinished, self.is_refused = None, "", False
+        initial_lease, initial_unfinished_json, self.is_refused = None, "", False
         try:
             self._begin_operation(operation, wait)
-            initial_lease, previously_unfinished = self._lease, self.intent.value(UNFINISHED_KEY)
+            initial_lease, initial_unfinished_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
             self.is_repeat = bool(find_first_attempt(self.intent, operation))
             proposal = Proposal(self.config, operation)
             if self.is_repeat or self.intent.value(
-                MOVED_TO_KEY
+                NEW_HEAD_KEY
             ):  # after its handover, only the new cluster lists a move
                 self.config.adopted_edits = proposal.get_other_operators_edits(int(self.operation_id or 0))
-            self.announce()
+            self.publish_operation()
             yield
             if operation.applies_edits and not self.is_refused:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
-                    self.define(proposal.build_withdrawal())
+                    self.define(proposal.build_delete_update())
                     if not (comparison := self.config.compare()).has_origin:
                         self.define({ORIGIN_KEY: list(comparison.edits())})
-            self._set_unfinished_at_release(
-                previously_unfinished if self.is_refused else encode_without_operation(self.intent, operation)
+            self._save_unfinished_list_on_release(
+                initial_unfinished_json if self.is_refused else encode_without_operation(self.intent, operation)
             )
         except SageError:  # it was refused, not interrupted
             if self._lease is initial_lease:
-                self._set_unfinished_at_release(previously_unfinished)
+                self._save_unfinished_list_on_release(initial_unfinished_json)
             raise
         finally:
             self.config.adopted_edits = {}
             self._end_operation()
 
-    def announce(self) -> None:
+    def publish_operation(self) -> None:
         """Store the running operation and its configuration edits on the cluster.
 
         This lets another operator complete the operation if it is interrupted.
         """
         if (lease := self._lease) and lease.operation.applies_edits:
             proposal = Proposal(self.config, lease.operation)
-            if proposed_values := proposal.build_offer():
+            if proposed_values := proposal.build_publish_update():
                 self.read_records(
                     lease.config,
-                    [with_cluster_membership(node, lease.config.head.host) for node in proposal.edited_workers()],
+                    [with_cluster_membership(node, lease.config.head.host) for node in proposal.get_edited_workers()],
                 )
                 self.define(proposed_values)
-        self.list_as_unfinished({})
+        self.mark_operation_unfinished({})
 
-    def list_as_unfinished(self, decisions: Mapping[str, str]) -> None:
+    def mark_operation_unfinished(self, decisions: Mapping[str, str]) -> None:
         """Add the running operation to the cluster's list of unfinished operations.
 
-        ``decisions`` are stored in the same atomic update.
+        ``decisions`` holds further keys and values to write to the cluster's shared state in the same atomic update.
         """
         if (lease := self._lease) and lease.operation.arguments:
             self.decide(
-                {**decisions, UNFINISHED_KEY: encode_with_operation(self.intent, lease.operation, lease.clock)},
+                {
+                    **decisions,
+                    UNFINISHED_OPERATIONS_KEY: encode_with_operation(self.intent, lease.operation, lease.clock),
+                },
                 at_once=True,
             )
 
@@ -160,17 +169,20 @@ class Coordinator:
         attempt = find_first_attempt(self.intent, self._lease.operation) if self._lease else None
         return str(attempt.clock) if attempt else ""
 
-    def follow_head(self, config: Config) -> None:
-        """After a head move, continue the running operation under the new head's lease. Raises ClusterBusyError."""
+    def move_lease_to_new_head(self, config: Config) -> None:
+        """Release the lease on the old head, and acquire it on the new head that ``config`` names.
+
+        This lets the running operation continue after the head has moved. Raises ClusterBusyError.
+        """
         if lease := self._lease:
-            move_clock, _ = self.intent.version(MOVED_TO_KEY)
-            self._set_unfinished_at_release("")
+            move_clock, _ = self.intent.version(NEW_HEAD_KEY)
+            self._save_unfinished_list_on_release("")
             self._end_operation()
             self.config.copy_to_new_head(lease.config.head.host, config.head.host, move_clock)
             self._begin_operation(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
 
-    def confirm(self) -> None:
-        """Raise NodeError if the running operation has lost the cluster's lease to another controller."""
+    def check_lease_held(self) -> None:
+        """Raise NodeError if the running operation has lost the cluster's lease to another process."""
         if self._lease and self._lease_loss_reason:
             raise NodeError(
                 f"this operation was aborted, because {self._lease_loss_reason}",
@@ -223,7 +235,7 @@ class Coordinator:
         if lease := self._lease:
             self._renew(lease, wait_for_all=True)  # the answers show which witnesses lack it
             self._renew(lease)
-            self.confirm()
+            self.check_lease_held()
 
     def accept_edits(self, select: Callable[[Key], bool]) -> None:
         """Copy the selected edits from the local file to the cluster's shared configuration.
@@ -251,7 +263,7 @@ class Coordinator:
             witnesses, lambda node: nodes.exchange(node, pack_entries({}), None, timeout, definition_tag), total_timeout
         )
 
-    def decide_for_nodes(self, nodes: Iterable[str], value: str) -> None:
+    def record_desired_state(self, nodes: Iterable[str], value: str) -> None:
         """Record the desired state of the nodes, which is `INTENT_RUN` or `INTENT_STOPPED`.
 
         Does nothing during a repair, because a repair only enforces earlier decisions.
@@ -265,15 +277,18 @@ class Coordinator:
         With such an outdated configuration, a start would create a second head and a stop would miss the real one.
         """
         intent = self.intent
-        if successor := intent.value(MOVED_TO_KEY):
+        if new_head_host := intent.value(NEW_HEAD_KEY):
             raise ConfigError(
-                f"{intent.author(MOVED_TO_KEY)} moved the head of this cluster to {successor}",
+                f"{intent.author(NEW_HEAD_KEY)} moved the head of this cluster to {new_head_host}",
                 where=str(self.config.path),
-                fix=f"follow the move: sage-cluster head move {successor}",
+                fix=f"follow the move: sage-cluster head move {new_head_host}",
             )
 
-    def track_majority(self, lease: Lease) -> None:
-        """Start a timer when the lease loses contact with a majority of its nodes. Clear it when contact returns."""
+    def update_quorum_timer(self, lease: Lease) -> None:
+        """Start a timer if the last lease request did not reach a majority of the nodes that store the lease.
+
+        Repairs are postponed while the timer runs. It is cleared once a majority responds again.
+        """
         self._minority_deadline = (
             None if lease.has_majority else self._minority_deadline or Deadline(lease.config.cluster.lease_timeout)
         )
@@ -285,7 +300,7 @@ class Coordinator:
     def _begin_operation(
         self, operation: Operation, wait: float, config: Config | None = None, min_clock: int = 0
     ) -> None:
-        self._lease, self._lease_loss_reason = (lease := self.new_lease(OPERATION_LEASE_NAME, operation, config)), ""
+        self._lease, self._lease_loss_reason = (lease := self.create_lease(OPERATION_LEASE_NAME, operation, config)), ""
         lease.clock = min_clock
         with call_on_timeout(REPORT_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
             self._acquire(lease, wait)
@@ -298,10 +313,10 @@ class Coordinator:
             target=self._keep_renewing, args=(lease, self._stop_renewing), name="lease", daemon=True
         ).start()
 
-    def _set_unfinished_at_release(self, unfinished_json: str) -> None:
+    def _save_unfinished_list_on_release(self, unfinished_json: str) -> None:
         if (lease := self._lease) and lease.operation.arguments and not self._lease_loss_reason:
             lease.entries_on_release = {
-                UNFINISHED_KEY: (lease.clock, next(self._step_counter), unfinished_json, get_author())
+                UNFINISHED_OPERATIONS_KEY: (lease.clock, next(self._step_counter), unfinished_json, get_author())
             }
 
     def _end_operation(self) -> None:
@@ -325,19 +340,19 @@ class Coordinator:
             if deadline.passed() and not (is_tie and tie_count <= MAX_TIE_RETRIES):
                 raise _make_busy_error(lease, other_holder)
             if other_holder["id"] != awaited_holder_id and not deadline.passed():
-                self._report("cluster", f"waiting for '{other_holder['operation']}' by {describe(other_holder)}")
+                self._report("cluster", f"waiting for '{other_holder['operation']}' by {describe_holder(other_holder)}")
             awaited_holder_id = other_holder["id"]
             time.sleep(RETRY_SECONDS * random.uniform(0.5, 1.5))  # noqa: S311 - breaks ties, no secret
 
     def _find_repair_blocker(self, lease: Lease) -> str:
-        self.track_majority(lease)
-        supervisor_lease = latest_lease(lease.records.values(), SUPERVISOR_LEASE_NAME)
+        self.update_quorum_timer(lease)
+        supervisor_lease = find_latest_lease(lease.records.values(), SUPERVISOR_LEASE_NAME)
         if (
             supervisor_lease
             and supervisor_lease["is_live"]
             and supervisor_lease["holder"]["controller"] != lease.holder["controller"]
         ):
-            return f"{describe(supervisor_lease['holder'])} supervises"
+            return f"{describe_holder(supervisor_lease['holder'])} supervises"
         if self._minority_deadline and not self._minority_deadline.passed():
             return "most witnesses are silent, and may know of a stop"
         return "repairs are paused" if self.intent.value(PAUSED_KEY) else ""
@@ -354,7 +369,7 @@ class Coordinator:
             return
         is_still_held, lease_state = (
             lease.renew(wait_for_all=wait_for_all),
-            latest_lease(lease.records.values(), OPERATION_LEASE_NAME),
+            find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME),
         )
         if lease is not self._lease:
             return
@@ -366,10 +381,10 @@ class Coordinator:
             self.yield_to_operator()
 
 
-def _make_busy_error(lease: Lease, rival: LeaseHolder) -> ClusterBusyError:
+def _make_busy_error(lease: Lease, holder: LeaseHolder) -> ClusterBusyError:
     return ClusterBusyError(
-        f"cannot {lease.holder['operation']}: the cluster is busy with '{rival['operation']}' by {describe(rival)} "
-        f"since {rival['since']}",
+        f"cannot {lease.holder['operation']}: the cluster is busy with '{holder['operation']}' by "
+        f"{describe_holder(holder)} since {holder['since']}",
         where=lease.config.head.host,
         fix="wait for it (--wait SECONDS, or wait= in Python); the lease of a controller that is gone ends after "
         f"{lease.config.cluster.lease_timeout:g} s",

@@ -1,4 +1,4 @@
-"""Makes changes by `config set` and `config unset` override the settings that are stored on the cluster."""
+"""Gives `config set` and `config unset` precedence over the settings that are stored on the cluster."""
 
 from __future__ import annotations
 

@@ -33,11 +33,11 @@ from sage_cluster.state.writing import get_file_identity
 Entry = tuple[int, int, str, str]
 PAUSED_KEY = "paused"
 """Key for the time at which repairs were paused."""
-MOVED_TO_KEY = "moved to"
+NEW_HEAD_KEY = "moved to"
 """Key for the host that has replaced this cluster's head."""
 FORMER_HEAD_PREFIX = "former head "
 """Key prefix, followed by a host. The value is the SSH port of a replaced head that is not yet stopped."""
-UNFINISHED_KEY = "unfinished"
+UNFINISHED_OPERATIONS_KEY = "unfinished"
 """Key for the list of operations that have not ended; see `sage_cluster.coordination.unfinished`."""
 WORK_DIGEST_KEY = "work"
 """Key for the digest of the declared jobs and applications."""
@@ -48,7 +48,10 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Intent:
-    """A snapshot of the operators' decisions, as versioned entries. An empty value means the same as no entry."""
+    """A snapshot of the cluster's desired state, such as which nodes should run.
+
+    Each key has a value, a version and an author. An empty value is equivalent to a missing key.
+    """
 
     entries: Mapping[str, Entry] = field(default_factory=dict)
 
@@ -79,16 +82,18 @@ class Intent:
     def wanted(self) -> set[str]:
         return {node for node, value in self.values_with_prefix(NODE_KEY_PREFIX).items() if value == INTENT_RUN}
 
-    def accepts_new_definition(self, saved_at_ms: int) -> bool:
-        """Return whether a new configuration file, saved at that time, replaces the cluster's recorded definition.
+    def should_replace_settings(self, saved_at_ms: int) -> bool:
+        """Return whether a new configuration file should replace the settings recorded on the cluster.
 
-        It does if it was saved after the cluster was stopped, and no start has recorded a definition since. Release
-        0.2.0 records none. Its starts are recognised by not having been listed as unfinished operations.
+        This is true if the file was saved after the cluster was stopped, and no settings have been recorded since.
+        ``saved_at_ms`` is the file's modification time.
         """
         stop_clock = self.version(ALL_NODES_KEY)[0]
-        if not 0 < stop_clock <= saved_at_ms or self.value(MOVED_TO_KEY) or self.value(UNFINISHED_KEY):
+        if not 0 < stop_clock <= saved_at_ms or self.value(NEW_HEAD_KEY) or self.value(UNFINISHED_OPERATIONS_KEY):
             return False
-        last_listed_clock = self.version(UNFINISHED_KEY)[0]
+        # A start by release 0.2.0 records no settings. It is recognised by not having updated the list of unfinished
+        # operations.
+        last_listed_clock = self.version(UNFINISHED_OPERATIONS_KEY)[0]
         return all(self.get_node_entry(node)[0] > max(saved_at_ms, last_listed_clock) for node in self.wanted)
 
     @cached_property
@@ -155,9 +160,9 @@ class EntryCache:
             self._change_count += 1
 
     def ensure_epoch(self, cluster: str, clock: int) -> None:
-        """Mark when the cluster's record began, unless that is already known.
+        """Store the creation time of the cluster's shared state, unless it is already stored.
 
-        The record began with its oldest entry, or at ``clock`` if it is empty.
+        The time of the oldest entry is used, or ``clock`` if there are no entries.
         """
         if EPOCH_KEY not in (entries := self.read(cluster).entries):
             oldest_clock = min((entry[0] for entry in entries.values() if entry[0]), default=clock)
@@ -167,7 +172,7 @@ class EntryCache:
         """Prepare the cache directory before a write. The default implementation does nothing."""
 
 
-class DefinitionCache(EntryCache):
+class SharedConfigCache(EntryCache):
     """The local cache of the cluster's shared configuration.
 
     The cache may contain secrets, so a .gitignore file excludes its directory from git and from Ray's uploads.
@@ -203,7 +208,9 @@ class IntentCache(EntryCache):
             for key, _ in new_intent.entries.items() - old_intent.entries.items()
         ):
             wanted_names = new_intent.wanted
-            self._membership.adopt(filter(is_new, wanted_names), lambda node: is_new(node) and node not in wanted_names)
+            self._membership.record_remote_changes(
+                filter(is_new, wanted_names), lambda node: is_new(node) and node not in wanted_names
+            )
 
 
 def _parse(content: Any) -> dict[str, dict[str, Entry]]:  # noqa: ANN401 - whatever a file says

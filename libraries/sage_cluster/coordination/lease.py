@@ -66,7 +66,7 @@ def get_author() -> str:
     return f"{get_user_name()}@{socket.gethostname()}"
 
 
-def describe(holder: LeaseHolder) -> str:
+def describe_holder(holder: LeaseHolder) -> str:
     """Format the lease holder's pid, host and user for use in a message."""
     return f"process {holder['pid']} on {holder['host']} (user {holder['user']})"
 
@@ -134,7 +134,7 @@ class Lease:
 
     @property
     def is_stored(self) -> bool:
-        """Whether at least one node stored the last lease request."""
+        """Whether at least one node saved the last lease update."""
         return any("problem" not in record for record in self.records.values())
 
     def take(self, *, is_waiting: bool = False) -> LeaseHolder | None:
@@ -156,7 +156,7 @@ class Lease:
             latest_clock = max(
                 [
                     self._latest_cached_clock(),
-                    *(record["leases"][self._name]["clock"] for record in self._granting_records()),
+                    *(record["leases"][self._name]["clock"] for record in self._get_granting_responses()),
                 ]
             )
             if latest_clock >= self.clock:  # another controller's clock is ahead
@@ -167,20 +167,20 @@ class Lease:
     def renew(self, *, wait_for_all: bool = False) -> bool:
         """Renew the lease, and return whether it is still held.
 
-        The lease is lost if most responding nodes report that it had another holder since the last renewal.
+        The lease is lost if most responding nodes have granted it to another process since the last renewal.
         """
         with self._request_lock:
             self._send_request(awaited_names=None if wait_for_all else set(self.records))
-            kept_witnesses, refusing_witnesses = (
+            renewing_witnesses, refusing_witnesses = (
                 self._witnesses_with_outcome("kept"),
                 self._witnesses_with_outcome("refused"),
             )
-            lost_witnesses = refusing_witnesses | (self._witnesses_with_outcome("taken") & self._granting_witnesses)
+            opposing_witnesses = refusing_witnesses | (self._witnesses_with_outcome("taken") & self._granting_witnesses)
             self._granting_witnesses |= self._witnesses_with_outcome("taken", "kept")
             witnesses = get_witnesses(self.config)
-            return not lost_witnesses or sum_voting_weights(
-                node for node in witnesses if node.name in kept_witnesses
-            ) > sum_voting_weights(node for node in witnesses if node.name in lost_witnesses)
+            return not opposing_witnesses or sum_voting_weights(
+                node for node in witnesses if node.name in renewing_witnesses
+            ) > sum_voting_weights(node for node in witnesses if node.name in opposing_witnesses)
 
     def release(self) -> None:
         """Release the lease. On a node that misses the request, the lease expires by itself."""
@@ -219,20 +219,22 @@ class Lease:
             }
             # The definition is large, so it is sent only after an answer has shown that the witness lacks it. A release
             # is the last request, and cannot wait for such an answer.
-            is_current = self._definition_tags.get(node.name, "" if is_release else definition.tag) == definition.tag
-            packed_definition = "" if is_current else pack_entries(definition.entries)
+            has_current_definition = (
+                self._definition_tags.get(node.name, "" if is_release else definition.tag) == definition.tag
+            )
+            packed_definition = "" if has_current_definition else pack_entries(definition.entries)
             record = self._nodes.exchange(node, entries, request, self._timeout, definition.tag, packed_definition)
             self._definition_tags[node.name] = record.get("definition_tag", "")
             return record
 
-        seconds = config.ssh.connect_timeout + config.cluster.answer_timeout
+        timeout = config.ssh.connect_timeout + config.cluster.answer_timeout
         self.records = self._witness_client.ask(
-            witnesses, query_witness, min(seconds, RELEASE_TIMEOUT_SECONDS) if is_release else seconds, awaited_names
+            witnesses, query_witness, min(timeout, RELEASE_TIMEOUT_SECONDS) if is_release else timeout, awaited_names
         )
         self._merge_responses(witnesses)
 
     def _merge_responses(self, witnesses: Collection[RayNode]) -> None:
-        """Update the local copies of the cluster's record from the responses to the last request."""
+        """Merge the shared state that the nodes returned for the last request into the local caches."""
         cluster = self.config.head.host
         self._shared_config.copy.add(cluster, merge_record_entries(self.records.values(), "definition"))
         self._cache.merge_remote_entries(cluster, merge_record_entries(self.records.values()))
@@ -245,14 +247,17 @@ class Lease:
             self._shared_config.save_baseline(self._cache.read(cluster))
 
     def _find_new_witnesses(self) -> list[RayNode]:
-        """Return the workers that have joined the set of nodes storing the lease since it was acquired."""
+        """Return the workers that have become witnesses since the lease was acquired.
+
+        A witness is a node that stores a copy of the lease.
+        """
         with suppress(ConfigError):
             if (config := self._shared_config.load()).head.host == self.config.head.host:
                 original_names = {node.name for node in get_witnesses(self.config)}
                 return [node for node in get_witnesses(config) if node.name not in original_names]
         return []
 
-    def _granting_records(self) -> list[Record]:
+    def _get_granting_responses(self) -> list[Record]:
         return [
             record
             for name, record in self.records.items()
@@ -260,7 +265,7 @@ class Lease:
         ]
 
     def _latest_cached_clock(self) -> int:
-        return max(copy.read(self.config.head.host).clock for copy in (self._cache, self._shared_config.copy))
+        return max(cache.read(self.config.head.host).clock for cache in (self._cache, self._shared_config.copy))
 
     def _witnesses_with_outcome(self, *outcomes: str) -> set[str]:
         return {name for name, record in self.records.items() if record["outcome"] in outcomes}

@@ -28,10 +28,11 @@ class Proposal:
         self._owner = f"{get_author()} {shared_config.path.resolve()}"
 
     def get_other_operators_edits(self, min_clock: int) -> dict[Key, Any]:
-        """Return the edits that another operator proposed at or after the logical time ``min_clock``.
+        """Return the configuration edits that another operator left pending when running the same command.
 
-        Superseded edits are omitted. A proposal from the current user and configuration file is ignored, because the
-        user may have interrupted the command to correct that file.
+        Edits are omitted if they are older than the logical timestamp ``min_clock``, or if the setting has changed
+        since. The current user's own edits from the same file are omitted too, because the user may have interrupted
+        the command to correct them.
         """
         comparison = self._shared_config.compare()
         if (entry := comparison.proposals.get(self._key)) and entry.clock >= min_clock:
@@ -50,23 +51,23 @@ class Proposal:
                 }
         return {}
 
-    def build_offer(self) -> dict[Key, object]:
-        """Return the update to the shared configuration that publishes the local file's edits as a proposal.
+    def build_publish_update(self) -> dict[Key, object]:
+        """Build an update that stores the local file's pending edits in the cluster's shared configuration.
 
-        Before the cluster's first start, there are no edits to publish.
+        A cluster that has never been started has no pending edits.
         """
         comparison = self._shared_config.compare()
         if comparison.adopted_edits:
             return {}
         edits = comparison.edits() if comparison.recorded_settings else {}
-        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_withdrawal()
+        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_delete_update()
 
-    def build_withdrawal(self) -> dict[Key, object]:
-        """Return the update to the shared configuration that removes this proposal after its operation has ended."""
+    def build_delete_update(self) -> dict[Key, object]:
+        """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
         entry = self._shared_config.compare().proposals.get(self._key)
         return {self._key: None} if entry and entry.value else {}
 
-    def edited_workers(self) -> list[RayNode]:
+    def get_edited_workers(self) -> list[RayNode]:
         """Return the workers that were added or changed in the local configuration file."""
         edits = self._shared_config.compare().edits()
         return [node for node in worker_nodes(self._shared_config.load()) if (MEMBER_SECTION, node.name) in edits]

@@ -27,7 +27,7 @@ from sage_cluster.config.definition import (
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.intent import DefinitionCache, Intent
+from sage_cluster.coordination.intent import Intent, SharedConfigCache
 from sage_cluster.coordination.three_way import (
     ABSENT_DIGEST,
     ORIGIN_KEY,
@@ -48,32 +48,31 @@ PROPOSAL_SECTION = "proposal"
 
 @dataclass
 class ConfigComparison:
-    """The result of comparing the local configuration file with the settings recorded on the cluster.
-
-    ``config`` is the merged configuration. If the merge fails, ``conflict`` has the reason and ``config`` keeps the
-    file's settings.
-
-    ``newer_settings`` has the values recorded after the file. ``uncertain_keys`` lists those that the operator
-    may have removed from the file on purpose. ``base_digests`` are saved for the next comparison.
-
-    ``proposals`` has the pending edits of unfinished operations. ``adopted_edits`` are the ones taken over from another
-    operator. ``environments`` has the recorded lock files of Python environments, and ``selection`` says which
-    environment is in use. ``has_origin`` says whether the cluster's first configuration file is known.
-    """
+    """The result of comparing the local configuration file with the settings recorded on the cluster."""
 
     config: Config
+    """The merged configuration. If the merge fails, the local file's settings are kept."""
     file_settings: dict[Key, Any]
     recorded_settings: dict[Key, RecordedSetting]
     file_mtime_ms: int
     newer_settings: dict[Key, Any] = field(default_factory=dict)
+    """The cluster's values for the settings that are out of date in the local file."""
     uncertain_keys: list[Key] = field(default_factory=list)
+    """The keys that are missing from the local file and may have been removed on purpose."""
     base_digests: dict[Key, str] = field(default_factory=dict)
+    """Digests of the local file's values, to be saved for detecting later edits."""
     proposals: dict[Key, RecordedSetting] = field(default_factory=dict)
+    """The pending configuration edits of unfinished operations."""
     adopted_edits: dict[Key, Any] = field(default_factory=dict)
+    """The pending edits that were taken over from another operator's interrupted command."""
     conflict: str = ""
+    """The error message if the local file could not be merged with the cluster's settings."""
     environments: dict[Key, Any] = field(default_factory=dict)
+    """The lock files of the Python environments that are recorded on the cluster."""
     selection: environment.EnvironmentSelection | None = None
+    """Identifies the Python environment that the cluster uses."""
     has_origin: bool = False
+    """Whether the cluster has recorded which settings its first configuration file contained."""
 
     def edits(self, select: Callable[[Key], bool] = lambda _: True) -> dict[Key, Any]:
         """Return the local edits that are not recorded on the cluster yet.
@@ -93,7 +92,7 @@ class SharedConfig:
     def __init__(self, file: ConfigManager) -> None:
         self.file = file
         self.path = file.path
-        self.copy = DefinitionCache(file.path)
+        self.copy = SharedConfigCache(file.path)
         self.adopted_edits: dict[Key, Any] = {}
         self.candidate_environment: str | None = None
         """The name of an environment that this process is testing before the cluster switches to it."""
@@ -176,12 +175,13 @@ class SharedConfig:
     def save_baseline(self, intent: Intent) -> None:
         """Save the configuration file's current values as the baseline for detecting later edits.
 
-        If the file was saved while the cluster was stopped and has never been used, it replaces all recorded settings.
+        As a special case, a new file that was written while the cluster was stopped overrides all settings recorded on
+        the cluster.
         """
         comparison = self.compare()
         if not self.copy.read(
             _baseline_cache_key(comparison.config.head.host)
-        ).entries and intent.accepts_new_definition(comparison.file_mtime_ms):
+        ).entries and intent.should_replace_settings(comparison.file_mtime_ms):
             self.claim(comparison.recorded_settings)
         else:
             self._save_base_digests(comparison.base_digests)
@@ -227,10 +227,10 @@ class SharedConfig:
     def record(self, values: Mapping[Key, Any], version: tuple[int, int], author: str) -> None:
         """Add values to the local cache of the shared configuration. A value of None removes its key."""
         comparison, entries = self.compare(), {}
-        is_addition = any(entry.clock < version[0] for entry in comparison.recorded_settings.values())
+        has_earlier_settings = any(entry.clock < version[0] for entry in comparison.recorded_settings.values())
         for key, value in values.items():
             initial_history = (
-                [digest(comparison.file_settings.get(key))] if value is None else [ABSENT_DIGEST] * is_addition
+                [digest(comparison.file_settings.get(key))] if value is None else [ABSENT_DIGEST] * has_earlier_settings
             )
             history = (
                 comparison.recorded_settings[key].history if key in comparison.recorded_settings else initial_history
@@ -241,9 +241,9 @@ class SharedConfig:
         self.mark_unedited(values)
 
     def copy_to_new_head(self, old_head: str, new_head: str, move_clock: int) -> None:
-        """Copy the cached shared configuration from the old head's cluster to the new head's cluster.
+        """Copy the cached shared configuration from ``old_head`` to ``new_head``.
 
-        The copy replaces whatever was recorded under the new head's name before the move.
+        The cache is keyed by the head's host name. Entries that ``new_head`` had before the move are discarded.
         """
         self.copy.add(new_head, with_epoch(self.copy.read(old_head).entries, move_clock))
         self.copy.add(_baseline_cache_key(new_head), self.copy.read(_baseline_cache_key(old_head)).entries)
@@ -267,7 +267,7 @@ class SharedConfig:
         return comparison
 
     def _compare(self, config: Config, files: list[Path]) -> ConfigComparison:
-        recorded_entries, serve_config, modified_at = (
+        recorded_entries, serve_config, file_mtime_ms = (
             decode_settings(self.copy.read(config.head.host).entries),
             config.work.serve,
             0,
@@ -287,7 +287,7 @@ class SharedConfig:
             )
         for file in files:
             with suppress(OSError):
-                modified_at = max(modified_at, file.stat().st_mtime_ns // 1_000_000)
+                file_mtime_ms = max(file_mtime_ms, file.stat().st_mtime_ns // 1_000_000)
         proposals = {key: recorded_entries.pop(key) for key in list(recorded_entries) if key[0] == PROPOSAL_SECTION}
         environments = {
             key: recorded_entries.pop(key).value
@@ -298,7 +298,7 @@ class SharedConfig:
             config,
             extract_definition(config, serve_config),
             recorded_entries,
-            modified_at,
+            file_mtime_ms,
             proposals=proposals,
             adopted_edits=self.adopted_edits,
             environments=environments,
@@ -310,9 +310,9 @@ class SharedConfig:
             is_edit = key in self._assumed_keys or (
                 not base_digest and edits.value(name) == file_digest and edits.version(name)[0] >= entry.clock
             )
-            if not is_edit and entry.is_newer_than(file_digest, base_digest, modified_at):
+            if not is_edit and entry.is_newer_than(file_digest, base_digest, file_mtime_ms):
                 comparison.newer_settings[key] = entry.value
-            if entry.may_be_removed(file_digest, base_digest, modified_at):
+            if entry.may_have_been_removed(file_digest, base_digest, file_mtime_ms):
                 comparison.uncertain_keys.append(key)
             elif file_digest != base_digest and (key in comparison.newer_settings or file_digest == entry.history[-1]):
                 comparison.base_digests[key] = file_digest

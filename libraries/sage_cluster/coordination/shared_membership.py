@@ -19,14 +19,14 @@ class SharedMembership(Membership):
 
     def mark_wanted(self, names: Iterable[str]) -> None:
         names = list(names)
-        self._coordinator.decide_for_nodes(names, INTENT_RUN)
+        self._coordinator.record_desired_state(names, INTENT_RUN)
         intent = self._coordinator.intent  # an operation that lost its lease may have been overruled
         super().mark_wanted(name for name in names if not intent.is_stopped(name))
 
     def mark_unwanted(self, names: Iterable[str]) -> None:
         names = list(names)
         super().mark_unwanted(names)
-        self._coordinator.decide_for_nodes(names, INTENT_STOPPED)
+        self._coordinator.record_desired_state(names, INTENT_STOPPED)
 
     def mark_all_unwanted(self) -> None:
         super().mark_all_unwanted()

@@ -52,11 +52,11 @@ class RecordedSetting:
         base_index = max((index for index, value in enumerate(self.history) if value == base_digest), default=0)
         return file_digest in (base_digest, *self.history[base_index:])
 
-    def may_be_removed(self, file_digest: str, base_digest: str, file_mtime_ms: int) -> bool:
+    def may_have_been_removed(self, file_digest: str, base_digest: str, file_mtime_ms: int) -> bool:
         """Return whether the operator may have deliberately removed this setting from the local file.
 
-        This applies to a file that lacks the setting and is compared for the first time. The cluster must always have
-        had the setting, and the file must be at least as recent.
+        This is the case if all of the following are true: the file lacks the setting, the file has not been compared
+        with the cluster before, the cluster has always had the setting, and the file is no older than the setting.
         """
         return (
             not base_digest
@@ -69,10 +69,11 @@ class RecordedSetting:
 def infer_removals(
     origin: RecordedSetting, recorded_keys: Collection[Key], baseline: Intent
 ) -> dict[Key, RecordedSetting]:
-    """Return a removal for each setting that the local file applied to an earlier cluster of the same name.
+    """Return the settings that were dropped when the cluster was rebuilt, each with the value None.
 
-    A record never forgets a key, so a key that only the file's ``baseline`` has is from before the cluster was rebuilt.
-    It counts as removed unless the new cluster's first file, which ``origin`` describes, had it too.
+    ``baseline`` holds the settings that the local file had when it was last used. A cluster keeps every key that it has
+    ever recorded, so a baseline key that is missing from ``recorded_keys`` must predate a rebuild. Keys listed in
+    ``origin`` are excluded, because they were in the file that the cluster was rebuilt from.
     """
     removals = {}
     with suppress(ValueError):  # a damaged entry
@@ -90,7 +91,7 @@ def encode_setting(value: object, earlier_digests: list[str]) -> str:
 
 
 def decode_settings(entries: Mapping[str, Entry]) -> dict[Key, RecordedSetting]:
-    """Decode entries into recorded values, skipping damaged entries."""
+    """Decode cache entries into `RecordedSetting` objects, skipping entries that are malformed."""
     values = {}
     for name, (clock, _, text, author) in entries.items():
         with suppress(ValueError):

@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 from pydantic import TypeAdapter
 
-from sage_cluster.coordination.intent import UNFINISHED_KEY, Intent
+from sage_cluster.coordination.intent import UNFINISHED_OPERATIONS_KEY, Intent
 from sage_cluster.coordination.lease import get_author
 from sage_cluster.operation import Kind, Operation
 
-MAX_ENTRIES = 10
+MAX_UNFINISHED_OPERATIONS = 10
 SUPERSEDED_KINDS = {
     Kind.CLUSTER: (Kind.CLUSTER, Kind.NODES, Kind.SCALE, Kind.MOVE),
     Kind.MOVE: (Kind.MOVE,),
@@ -23,7 +23,10 @@ SUPERSEDED_KINDS = {
 
 
 class UnfinishedOperation(NamedTuple):
-    """A command that has begun but not ended. ``author`` and ``clock`` say who first ran it and when."""
+    """A command that has begun but not ended.
+
+    ``author`` is the user who first ran the command, and ``clock`` is the logical timestamp of that run.
+    """
 
     kind: str
     command: str
@@ -37,7 +40,7 @@ _LIST_ADAPTER = TypeAdapter(list[UnfinishedOperation])
 def list_unfinished_operations(intent: Intent) -> list[UnfinishedOperation]:
     """Return the unfinished operations, oldest first. Return an empty list if the stored data is damaged."""
     try:
-        return _LIST_ADAPTER.validate_json(intent.value(UNFINISHED_KEY) or "[]")
+        return _LIST_ADAPTER.validate_json(intent.value(UNFINISHED_OPERATIONS_KEY) or "[]")
     except ValueError:
         return []
 
@@ -51,13 +54,14 @@ def encode_with_operation(intent: Intent, operation: Operation, clock: int) -> s
     new_entries = (
         [] if find_first_attempt(intent, operation) else [(operation.kind, operation.command, get_author(), clock)]
     )
-    return json.dumps([*list_unfinished_operations(intent), *new_entries][-MAX_ENTRIES:])
+    return json.dumps([*list_unfinished_operations(intent), *new_entries][-MAX_UNFINISHED_OPERATIONS:])
 
 
 def encode_without_operation(intent: Intent, operation: Operation) -> str:
-    """Return the list of unfinished operations as JSON, without ``operation`` and those that it supersedes.
+    """Return the list of unfinished operations as JSON, with ``operation`` removed.
 
-    Returns an empty string if no operation remains.
+    Operations that it makes obsolete are removed too, such as an interrupted install after an uninstall. Returns an
+    empty string if no operation remains.
     """
     superseded_kinds = SUPERSEDED_KINDS.get(operation.kind, ())
     remaining_entries = [

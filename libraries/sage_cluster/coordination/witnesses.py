@@ -37,7 +37,7 @@ def sum_voting_weights(nodes: Iterable[RayNode]) -> int:
 def merge_record_entries(
     records: Iterable[Record], part: Literal["entries", "definition"] = "entries"
 ) -> dict[str, Entry]:
-    """Merge the entries of several nodes' records. Damaged records are skipped."""
+    """Merge the copies of the cluster's shared state that several nodes returned. Malformed copies are skipped."""
     copies = []
     for record in records:
         with suppress(ValueError):
@@ -45,7 +45,7 @@ def merge_record_entries(
     return merge_entries(*copies)
 
 
-def latest_lease(records: Iterable[Record], name: str) -> LeaseState | None:
+def find_latest_lease(records: Iterable[Record], name: str) -> LeaseState | None:
     """Return the most recently renewed copy of the named lease, preferring copies that have not expired."""
     leases = [record["leases"][name] for record in records if name in record["leases"]]
     return min(leases, key=lambda lease: (not lease["is_live"], lease["age"]), default=None)
