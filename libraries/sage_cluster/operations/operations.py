@@ -27,10 +27,10 @@ from sage_cluster.waiting import Deadline
 PREEMPT_SIGNAL = signal.SIGUSR1
 PREEMPT_TIMEOUT_SECONDS = 20.0
 """PREEMPT_SIGNAL asks a repair to yield to an operator. It must do so within PREEMPT_TIMEOUT_SECONDS."""
-Work = Callable[[], Iterable[NodeResult | OperationResult]]
+OperationBody = Callable[[], Iterable[NodeResult | OperationResult]]
 
 
-def collect_results(label: str, work: Work, *, dry_run: bool = False) -> OperationResult:
+def collect_results(label: str, work: OperationBody, *, dry_run: bool = False) -> OperationResult:
     """Call ``work``, and combine the results that it yields into one OperationResult.
 
     A NodeError, SshError or DeploymentError is caught and stored as the result's error.
@@ -50,11 +50,11 @@ def collect_results(label: str, work: Work, *, dry_run: bool = False) -> Operati
 class Operations:
     """Runs a cluster's operations one at a time, and records them in a journal.
 
-    The lock file and the journal are stored next to the configuration file. The lock is released when its process exits
-    for any reason. If another machine shares the directory, its processes cannot be seen from here, so its operation
-    counts as running for as long as the lock file names it.
+    Each operation holds a file lock, which is released if the process exits for any reason. The lock file and the
+    journal are stored next to the configuration file. If that directory is shared, the lock file may name a process on
+    another machine. Such a process cannot be checked, so it is assumed to be running.
 
-    Controllers that use a different configuration file are locked out through ``coordination``.
+    ``coordination`` provides a cluster-wide lease, which also excludes processes that use another configuration file.
     """
 
     def __init__(
@@ -108,7 +108,7 @@ class Operations:
                 self.journal.record("end", operation=operation.label, seconds=round(time.monotonic() - start_time, 3))
 
     def run(
-        self, operation: Operation | str, work: Work, *, wait: float = 0.0, dry_run: bool = False
+        self, operation: Operation | str, work: OperationBody, *, wait: float = 0.0, dry_run: bool = False
     ) -> OperationResult:
         """Call ``work`` with the cluster locked, and record the result in the journal.
 
@@ -164,7 +164,7 @@ class Operations:
             yield interrupted_holder
 
     def _preempt_repair(self, holder: Holder | None) -> bool:
-        """Ask the supervisor to release the cluster lock if it holds the lock for a repair.
+        """If a repair is holding the cluster's lock, ask the supervisor to abort the repair.
 
         Returns whether the caller should wait for the lock to be released.
         """
