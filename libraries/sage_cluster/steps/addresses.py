@@ -11,7 +11,7 @@ from sage_cluster.nodes.spec import RayNode, worker_node
 from sage_cluster.operation import Kind, Operation
 
 
-def nodes_to_add(shared_config: SharedConfig, address: str) -> list[RayNode]:
+def resolve_nodes_to_add(shared_config: SharedConfig, address: str) -> list[RayNode]:
     return resolve_worker_nodes(shared_config.load(), parse_workers(address))
 
 
@@ -22,7 +22,7 @@ def resolve_worker_nodes(config: Config, workers: Sequence[Worker]) -> list[RayN
     return nodes
 
 
-def nodes_to_remove(shared_config: SharedConfig, address: str) -> list[RayNode]:
+def resolve_nodes_to_remove(shared_config: SharedConfig, address: str) -> list[RayNode]:
     config = shared_config.load()
     named_workers = [
         (source.names_by_place[entry.place], entry)
@@ -37,6 +37,9 @@ def nodes_to_remove(shared_config: SharedConfig, address: str) -> list[RayNode]:
 
 def make_scale_operation(shared_config: SharedConfig, action: str, address: str) -> Operation:
     """Return the `Operation` that describes adding or removing workers. Raises ConfigError for an invalid address."""
-    names = [node.name for node in (nodes_to_add if action == "add" else nodes_to_remove)(shared_config, address)]
+    names = [
+        node.name
+        for node in (resolve_nodes_to_add if action == "add" else resolve_nodes_to_remove)(shared_config, address)
+    ]
     label = f"{action} worker{'s' if len(names) > 1 else ''} {', '.join(names)}"
     return Operation(Kind.SCALE, label, ("scale", action, *address.split(",")))

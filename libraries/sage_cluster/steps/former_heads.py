@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, MOVED_TO_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, NEW_HEAD_KEY
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import RayNode, head_node_at_address
 from sage_cluster.on_node.intent import ALL_NODES_KEY, INTENT_STOPPED, pack_entries
@@ -37,7 +37,7 @@ class FormerHeads:
             return False
         return True
 
-    def retire_all(self) -> list[str]:
+    def stop_reachable_heads(self) -> list[str]:
         """Stop the reachable former heads, and return a warning for each head that could not be stopped.
 
         The caller must hold the cluster's lock.
@@ -45,7 +45,7 @@ class FormerHeads:
         warnings = []
         for head in self.list_pending_heads():
             try:
-                self.retire(head)
+                self.stop_head(head)
             except (NodeError, SshError) as error:
                 fix = f"if it is gone for good: sage-cluster scale remove {head.name}"
                 warnings.append(f"the former head {head.name} may still run: {error.what}; {fix}")
@@ -55,11 +55,11 @@ class FormerHeads:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
         self._coordinator.decide({f"{FORMER_HEAD_PREFIX}{host}": ""})
 
-    def retire(self, head: RayNode) -> None:
-        """Stop Ray on a former head. The caller must hold the cluster's lock.
+    def stop_head(self, head: RayNode) -> None:
+        """Stop Ray on a machine that used to be the head. The caller must hold the cluster's lock.
 
-        The head move is first recorded on that machine, so that its supervisor does not restart Ray. Raises NodeError
-        or SshError.
+        The machine is first told that the head has moved, so that a supervisor running there does not restart Ray.
+        Raises NodeError or SshError.
         """
         config, key = self._context.config.load(), f"{FORMER_HEAD_PREFIX}{head.name}"
         clock, step, port, author = self._coordinator.intent.entries[key]
@@ -67,7 +67,7 @@ class FormerHeads:
             return
         entries = {
             ALL_NODES_KEY: (clock, step, INTENT_STOPPED, author),
-            MOVED_TO_KEY: (clock, step, config.head.host, author),
+            NEW_HEAD_KEY: (clock, step, config.head.host, author),
         }
         self._nodes.exchange(head, pack_entries(entries), None, config.cluster.answer_timeout)
         probe = self._nodes.probe(head)

@@ -14,7 +14,7 @@ from sage_cluster.nodes.status import UnknownNode
 from sage_cluster.ssh.pool import fan_out
 from sage_cluster.waiting import Deadline
 
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 
 Node = TypeVar("Node", RayNode, UnknownNode)
@@ -31,16 +31,17 @@ def on_all(
 ) -> tuple[NodeResult, ...]:
     """Call ``work`` for all nodes in parallel, and return a result for each node.
 
-    ``limit`` is the maximum number of parallel calls, and defaults to ``ssh.max_connections``. ``doing`` and ``done``
-    are phase names, such as "stopping" and "stopped". An exception becomes a failed result with the first name. A
-    successful result has the second name.
+    ``doing`` is the phase to report during the call, such as "stopping". ``done`` is the phase to report on success,
+    such as "stopped". If ``work`` raises an exception, the node gets a failed result in the ``doing`` phase.
+
+    ``limit`` is the maximum number of parallel calls, and defaults to ``ssh.max_connections``.
     """
 
     def run_on_node(node: Node) -> NodeResult:
         start_time = time.monotonic()
         context.report(node.name, doing)
         try:
-            context.coordinator.confirm()
+            context.coordinator.check_lease_held()
             details = dict(work(node))
         except Exception as error:  # noqa: BLE001 - one node's defect must not hide what became of the others
             context.report(node.name, f"{doing} failed")
@@ -57,7 +58,7 @@ def on_all(
     return tuple(results)
 
 
-def start_with_retry(context: ClusterContext, node: RayNode, start: Callable[[float], Answer]) -> Answer:
+def start_with_retry(context: ClusterContext, node: RayNode, start: Callable[[float], ResultT]) -> ResultT:
     """Start Ray on a node within ``cluster.start_timeout`` seconds, and retry once if `ray start` itself fails.
 
     ``start`` is called with the remaining seconds. The retry helps because a raylet gives up if its agents take over 15

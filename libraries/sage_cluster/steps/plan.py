@@ -11,7 +11,7 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, head_node, select_peer_hosts, worker_nodes
 from sage_cluster.on_node.protocol import StartPlan
 from sage_cluster.steps.parallel import on_all
-from sage_cluster.steps.rolling_restart import skipped_result
+from sage_cluster.steps.rolling_restart import make_skipped_result
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 CHECKING_PHASE = "checking"
@@ -60,8 +60,8 @@ class Plans:
         )
 
     def join(self, workers: Sequence[RayNode], *, restart: bool = False) -> tuple[NodeResult, ...]:
-        """Plan a start or restart of workers that join the running head."""
-        return self._plan_starts(workers, self._steps.join_request(fence=restart), {})
+        """Return the steps needed to start or restart the workers while the head keeps running."""
+        return self._plan_starts(workers, self._steps.build_join_request(fence=restart), {})
 
     def add(self, workers: Sequence[RayNode], configured_names: Collection[str]) -> tuple[NodeResult, ...]:
         """Return the steps that adding the workers would take.
@@ -81,13 +81,14 @@ class Plans:
     def roll(self, workers: Sequence[RayNode] | None = None) -> tuple[NodeResult, ...]:
         """Plan a rolling restart of the given workers, or of all workers by default.
 
-        If any worker could not start again, all other workers are reported as skipped.
+        If the checks show that a worker would fail to restart, the workers that passed are reported as skipped.
         """
         results = self.join(worker_nodes(self._context.config.load()) if workers is None else workers, restart=True)
         failed_names = ", ".join(result.name for result in results if not result.success)
         reason = f"{failed_names} would not start again"
         return tuple(
-            skipped_result(result.name, reason) if failed_names and result.success else result for result in results
+            make_skipped_result(result.name, reason) if failed_names and result.success else result
+            for result in results
         )
 
     def stop(self) -> tuple[NodeResult, ...]:

@@ -27,10 +27,13 @@ ACCESS_ERRORS = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChang
 def prepare_restart(
     context: ClusterContext, head: RayNode, workers: Sequence[RayNode], outcome: str, *, check: bool
 ) -> None:
-    """Save the authentication token, and check that the cluster could start again with the given head.
+    """Save the authentication token, and check that the nodes would be able to start after being stopped.
 
-    The token is saved because stopping the head deletes it. Workers that are down are ignored. If ``check`` is false,
-    no node is checked. Raises ConfigError, or a NodeError whose message lists every problem and ends with ``outcome``.
+    The token must be saved because stopping the head deletes it. Workers that are down are not checked. If ``check`` is
+    false, no node is checked.
+
+    Raises ConfigError, or a NodeError that lists every problem found. ``outcome`` is appended to the NodeError's
+    message to tell the user what state the cluster is in.
     """
     context.config.check()
     config, nodes = context.config.load(), context.nodes

@@ -30,9 +30,10 @@ class RollingRestart:
     ) -> tuple[NodeResult, ...]:
         """Drain, stop and start each worker in turn, waiting until Ray reports it as ALIVE before continuing.
 
-        Workers that are already down are started first, unless they are in ``optional_names``, in which case they are
-        skipped. No worker is stopped while another worker listed in ``needed`` is down. The remaining workers are then
-        left alone, and their results give the reason.
+        Workers that are already down are started first, or skipped if they are in ``optional_names``.
+
+        ``needed`` names the workers that must be up before another worker may be stopped. If one of them is down, the
+        remaining workers are not restarted, and their results explain why.
         """
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
@@ -43,7 +44,9 @@ class RollingRestart:
         results: dict[str, NodeResult] = {}
         failed_name = ""
         for node in sorted(workers, key=lambda worker: worker.name in alive_names):
-            result = skipped_result(node.name, f"{failed_name} is away") if failed_name else self._restart(node, needed)
+            result = (
+                make_skipped_result(node.name, f"{failed_name} is away") if failed_name else self._restart(node, needed)
+            )
             results[node.name] = result
             if not result.success and not failed_name:
                 failed_name = node.name
@@ -58,7 +61,7 @@ class RollingRestart:
             if row:
                 missing_names = [name for name in needed if name != node.name and name not in rows_by_name]
                 if missing_names:
-                    return skipped_result(node.name, f"{', '.join(missing_names)} is away")
+                    return make_skipped_result(node.name, f"{', '.join(missing_names)} is away")
                 self._context.journal.record("away", node=node.name)
                 stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row["node_id"])
                 stop_result = on_all(self._context, [node], stop, doing="draining", done="stopped")[0]
@@ -83,7 +86,7 @@ class RollingRestart:
         return raylet["address"], [row for row in head_probe["nodes"] if row["state"] == "ALIVE"]
 
 
-def skipped_result(node: str, reason: str) -> NodeResult:
+def make_skipped_result(node: str, reason: str) -> NodeResult:
     """Return the failed result for a worker whose restart was skipped because of a problem with another worker."""
     error = f"{node}: not restarted, because {reason}\n  -> see to that first, then restart again, or add --no-check"
     return NodeResult(node, False, WAITING_PHASE, error=error)

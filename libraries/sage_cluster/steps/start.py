@@ -31,7 +31,7 @@ class ClusterStart:
         self._context = context
         self._config = context.config.load()
         self._workers = [node for node in worker_nodes(self._config) if node.name in names]
-        self._held_starts = PreparedWorkerStarts(context)
+        self._prepared_starts = PreparedWorkerStarts(context)
         self._attempts = 0
         self._may_join = threading.Event()
         self._head_future: Future[HeadStartResult] = Future()
@@ -44,7 +44,7 @@ class ClusterStart:
         """
         membership, previously_wanted_names = self._context.membership, self._context.membership.wanted()
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
-        with closing(self._held_starts):
+        with closing(self._prepared_starts):
             thread.start()
             while not self._may_join.wait(SIGNAL_POLL_SECONDS):
                 pass
@@ -53,7 +53,9 @@ class ClusterStart:
                 membership.mark_wanted([self._config.head.host])
             before_workers()
             workers_result = (
-                self._start_workers(self._held_starts) if is_head_starting or self._head_future.result().runs else None
+                self._start_workers(self._prepared_starts)
+                if is_head_starting or self._head_future.result().runs
+                else None
             )
             join_threads([thread])
         head = self._head_future.result()
@@ -69,13 +71,15 @@ class ClusterStart:
 
     def interrupt(self) -> None:
         """Close the extra SSH connections that were opened to prepare the workers."""
-        self._held_starts.close()
+        self._prepared_starts.close()
 
-    def _start_workers(self, held_starts: PreparedWorkerStarts | None) -> OperationResult:
+    def _start_workers(self, prepared_starts: PreparedWorkerStarts | None) -> OperationResult:
         steps, restart_disconnected = WorkerSteps(self._context), self._request.recover
         result = collect_results(
             "start workers",
-            lambda: steps.start(self._workers, restart_disconnected=restart_disconnected, held_starts=held_starts),
+            lambda: steps.start(
+                self._workers, restart_disconnected=restart_disconnected, prepared_starts=prepared_starts
+            ),
         )
         self._context.membership.mark_wanted(node.name for node in result.nodes)  # a failed one may only be cut off
         return result
@@ -95,6 +99,6 @@ class ClusterStart:
     def _on_stage(self, stage: str) -> None:
         if stage == STAGE_BEGUN:
             self._attempts += 1
-            self._held_starts.begin(self._workers[: self._config.cluster.start_concurrency])
+            self._prepared_starts.begin(self._workers[: self._config.cluster.start_concurrency])
         elif stage == STAGE_REGISTERED:
             self._may_join.set()

@@ -11,14 +11,14 @@ from sage_cluster.nodes.status import ProbeResults, probe_all
 def probe_cluster(context: ClusterContext) -> ProbeResults:
     """Probe every node. If the cluster turns out to have a newer configuration, probe again with that configuration."""
     config = context.config.load()
-    probes, local_tag = probe_all(context.nodes, config), context.config.copy.read(config.head.host).tag
+    probes, local_checksum = probe_all(context.nodes, config), context.config.copy.read(config.head.host).tag
     records = [
         (witness, probe["record"])
         for witness, probe in probes[: 1 + WITNESS_WORKER_COUNT]
         if not isinstance(probe, SageError) and "record" in probe
     ]
     context.coordinator.refresh(
-        [node for node, record in records if record.get("definition_tag", "") not in ("", local_tag)]
+        [node for node, record in records if record.get("definition_tag", "") not in ("", local_checksum)]
     )
     new_config = context.config.load()
     return probes if new_config == config else probe_all(context.nodes, new_config)

@@ -47,18 +47,18 @@ class WorkerSteps:
         *,
         fence: bool = False,
         restart_disconnected: bool = False,
-        held_starts: PreparedWorkerStarts | None = None,
+        prepared_starts: PreparedWorkerStarts | None = None,
     ) -> tuple[NodeResult, ...]:
-        """Start the workers that are not in the head's Ray session, and wait until Ray reports them as ALIVE.
+        """Start the workers that have not joined the cluster, and wait until Ray reports them as ALIVE.
 
-        ``fence`` kills their raylets first. ``restart_disconnected`` kills and restarts only the raylets that were
-        already running but have not reconnected to the head. Raises NodeError if the head is not running.
+        If ``fence`` is true, existing raylets are killed first. If ``restart_disconnected`` is true, a running raylet
+        is killed and restarted if it has not reconnected to the head. Raises NodeError if the head is not running.
         """
         if not nodes:
             return ()
         self._context.config.check()
         config = self._context.config.load()
-        head, request = head_node(config), self.join_request(fence=fence)
+        head, request = head_node(config), self.build_join_request(fence=fence)
         self._nodes.fetch_token(head)
         attempted_names: list[str] = []
         start_replies: dict[str, StartResponse] = {}
@@ -69,7 +69,7 @@ class WorkerSteps:
                 self._context,
                 node,
                 lambda seconds: self._nodes.start(
-                    node, request, seconds, held_starts.take(node) if held_starts else None
+                    node, request, seconds, prepared_starts.take(node) if prepared_starts else None
                 ),
             )
             return start_replies[node.name]
@@ -90,7 +90,9 @@ class WorkerSteps:
                 if worker.name in start_replies and runs_as_configured(worker, start_replies[worker.name])
             },
         )
-        endpoints = [raylet_endpoints(node, start_replies[node.name]) for node in nodes if node.name in start_replies]
+        endpoints = [
+            get_raylet_endpoint(node, start_replies[node.name]) for node in nodes if node.name in start_replies
+        ]
         timeout = config.cluster.answer_timeout
         try:
             ray_view = self._nodes.ray_view(head, address=request.head_address, joined=endpoints, timeout=timeout)
@@ -126,8 +128,8 @@ class WorkerSteps:
     def _record_settings(self, nodes: Sequence[RayNode], accepted_names: Collection[str]) -> None:
         """Record the workers' settings in the cluster's shared configuration.
 
-        Changed settings are recorded only if Ray started with them. New workers are always recorded, so that the
-        supervisor can repair those that failed to start.
+        An existing worker's entry is updated only if the worker has started with the new settings. A new worker is
+        recorded even if it failed to start, so that the supervisor can repair it.
         """
         recorded_names = {
             key[1]
@@ -143,7 +145,7 @@ class WorkerSteps:
             lambda key: key in members or (bool(accepted_names) and key[0] in WORKER_SECTIONS)
         )
 
-    def join_request(self, *, fence: bool) -> StartRequest:
+    def build_join_request(self, *, fence: bool) -> StartRequest:
         """Build the start request that makes a worker join the head. Raises NodeError if the head is not running."""
         head = head_node(self._context.config.load())
         head_probe, raylet = self.running_head(versions=head.spec["version_check"])
@@ -152,7 +154,7 @@ class WorkerSteps:
             session=raylet["session"],
             head_address=raylet["address"],
             # Workers of a Ray before 2.55 take over the head's directory.
-            head_raylet={**raylet_endpoints(head, raylet), "temp_dir": head_probe.get("temp_dir", "")},
+            head_raylet={**get_raylet_endpoint(head, raylet), "temp_dir": head_probe.get("temp_dir", "")},
             head_versions=head_probe.get("versions"),
             alive=[row for row in head_probe.get("nodes", []) if row["state"] == "ALIVE"],
         )
@@ -169,9 +171,13 @@ class WorkerSteps:
         return head_probe, head_probe["raylet"]
 
     def stop(self, nodes: Sequence[RayNode], force: bool) -> tuple[NodeResult, ...]:
-        grace = 0.0 if force else self._context.config.load().cluster.stop_timeout
+        grace_seconds = 0.0 if force else self._context.config.load().cluster.stop_timeout
         return on_all(
-            self._context, nodes, lambda node: self._nodes.stop(node, grace=grace), doing="stopping", done="stopped"
+            self._context,
+            nodes,
+            lambda node: self._nodes.stop(node, grace=grace_seconds),
+            doing="stopping",
+            done="stopped",
         )
 
     def check_removable(self, node: RayNode, is_configured: bool) -> tuple[NodeStatus, str]:
@@ -256,7 +262,7 @@ class WorkerSteps:
         return {"drained": True}
 
 
-def raylet_endpoints(node: RayNode, raylet: RayletIdentity) -> RayletEndpoint:
+def get_raylet_endpoint(node: RayNode, raylet: RayletIdentity) -> RayletEndpoint:
     """Return the address and ports at which other nodes reach this node's raylet and worker processes."""
     port = first_worker_port(node.spec["ray_args"])
     return {"node_id": raylet["node_id"], "address": raylet["address"], "ports": raylet["ports"], "worker_port": port}
