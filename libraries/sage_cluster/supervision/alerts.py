@@ -27,7 +27,7 @@ ALERT_NAME_BY_EVENT = {
 """Maps journal event names to alert names."""
 DETAIL_KEYS = ("reason", "action", "seconds", "error", "tried", "job", "attempt")
 POLL_SECONDS = 0.5
-SETTLE_HEARTBEATS = 3
+ALERT_DELAY_HEARTBEATS = 3
 """The number of heartbeat intervals to wait after a manual operation before alerting about a lost node."""
 log = logging.getLogger(__name__)
 
@@ -35,8 +35,8 @@ log = logging.getLogger(__name__)
 class Alerts:
     """Sends alerts to ``receivers`` from a background thread.
 
-    Before a lost node is reported, the cluster's shared state must confirm that this supervisor is the leader. It must
-    also confirm that no operator has stopped the node or is working on it.
+    If several supervisors are running, only the leader reports a lost node. It first checks the cluster's shared state
+    to make sure that no operator has stopped the node or is working on it.
     """
 
     def __init__(
@@ -92,7 +92,7 @@ class Alerts:
         leadership = self._leadership
         if leadership.other_operator_is_active or leadership.is_paused or not leadership.is_leader:
             self._settle_deadline = Deadline(
-                SETTLE_HEARTBEATS * self._context.config.load().recovery.heartbeat_interval
+                ALERT_DELAY_HEARTBEATS * self._context.config.load().recovery.heartbeat_interval
             )
         elif self._settle_deadline.passed():
             for node in self._pending_incidents.keys() & self._context.membership.wanted():

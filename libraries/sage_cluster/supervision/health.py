@@ -43,7 +43,7 @@ class Repair(StrEnum):
 
 @final
 class ConnectionStatus(TypedDict, total=False):
-    """The status of the supervisor's connection to a node. Each value stays in effect until it is replaced."""
+    """An update on the supervisor's connection to a node. Omitted keys keep their previous values."""
 
     contact_error: str
     sshd_refuses: bool
@@ -75,9 +75,9 @@ class NodeRecord:
     rejoin_deadline: float = 0.0  # after a head outage, a kept worker may be missing from Ray's view until then
     tried: list[str] = field(default_factory=list)
     respawn_count: int = 0  # restarts of the node's dashboard
-    next_respawn: float = 0.0
+    next_respawn_time: float = 0.0
     check_failure: str = ""  # why the last health check failed
-    is_sick: bool = False  # quarantined by that check
+    is_unhealthy: bool = False  # quarantined by that check
 
     def is_new(self, now: float, settings: RecoveryConfig) -> bool:
         """Return whether the node's first heartbeat is still expected, so that its health cannot be assessed yet."""
@@ -94,10 +94,10 @@ class NodeRecord:
         self.known_since, self.heartbeat, self.unhealthy_since = now, None, None
 
     def reset(self, now: float) -> None:
-        """Reset the record after an operator has started the node.
+        """Clear the node's repair history after an operator has started the node.
 
-        The repair history is cleared. The last heartbeat is kept only if it shows the node as running. Without that
-        heartbeat, a process exit would go unnoticed until the next one.
+        The last heartbeat is discarded unless it shows that Ray is running. In that case it is kept, so that a crash
+        can be detected even before the next heartbeat arrives.
         """
         self.attempts, self.respawn_count, self.next_attempt, self.tried = 0, 0, 0.0, []
         last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
@@ -219,9 +219,10 @@ class NodeEventQueue:
             self._process_ended.set()
 
     def update(self, records: Mapping[str, NodeRecord], seconds: float) -> set[str]:
-        """Wait for ``seconds`` or until a Ray process exits, then apply the queued events to the node records.
+        """Wait for ``seconds`` or until a Ray process exits, then apply the queued events to ``records``.
 
-        Returns the names of the nodes on which a process exited. Events for a replaced record are dropped.
+        An event is dropped if the record that it was queued for is no longer in ``records``. Returns the names of the
+        nodes on which a process exited.
         """
         self._process_ended.wait(seconds)  # batch heartbeats: waking up for each costs more than applying it
         self._process_ended.clear()
@@ -234,7 +235,7 @@ class NodeEventQueue:
         return nodes_with_exits
 
 
-def ray_node_states(head: NodeRecord | None, now: float, settings: RecoveryConfig) -> dict[str, str] | None:
+def get_ray_node_states(head: NodeRecord | None, now: float, settings: RecoveryConfig) -> dict[str, str] | None:
     """Return the node states that Ray reported in the head's last heartbeat, keyed by node id.
 
     Returns None if Ray could not be queried or the heartbeat is too old.

@@ -29,16 +29,16 @@ class _CheckState:
     failure_count: int = 0
     failure: str = ""
     has_raylet: bool = False
-    is_sick: bool = False
+    is_unhealthy: bool = False
     is_reported: bool = False
 
     @property
-    def needs_decision(self) -> bool:
+    def has_reached_failure_limit(self) -> bool:
         """Whether the health check has failed often enough to consider quarantining the node.
 
         For a stopped node, a single failure is enough.
         """
-        return not self.is_sick and self.failure_count >= (
+        return not self.is_unhealthy and self.failure_count >= (
             self.node.spec["health_check"]["failures"] if self.has_raylet else 1
         )
 
@@ -68,17 +68,17 @@ class HealthChecks:
     def failure_of(self, name: str) -> str:
         return check.failure if (check := self._checks.get(name)) else ""
 
-    def is_sick(self, name: str) -> bool:
-        return check.is_sick if (check := self._checks.get(name)) else False
+    def is_unhealthy(self, name: str) -> bool:
+        return check.is_unhealthy if (check := self._checks.get(name)) else False
 
     def get_unhealthy_names(self) -> set[str]:
-        return {name for name, check in self._checks.items() if check.is_sick}
+        return {name for name, check in self._checks.items() if check.is_unhealthy}
 
     def run_due(self) -> list[RayNode]:
-        """Run the health checks that are due, and return the checked workers that must be drained."""
+        """Run the health checks that are due, and return the unhealthy workers to drain."""
         due_checks = [check for check in self._checks.values() if check.next_run_deadline.passed()]
         self._run_and_evaluate_checks(due_checks)
-        return [check.node for check in due_checks if check.is_sick and check.has_raylet]
+        return [check.node for check in due_checks if check.is_unhealthy and check.has_raylet]
 
     def run_before_repair(self, names: Collection[str]) -> None:
         self._run_and_evaluate_checks(
@@ -87,18 +87,18 @@ class HealthChecks:
 
     def _run_and_evaluate_checks(self, checks: list[_CheckState]) -> None:
         self._run_checks(checks)
-        if not any(check.needs_decision for check in checks):
+        if not any(check.has_reached_failure_limit for check in checks):
             return
         all_checks, checked_names = list(self._checks.values()), {check.node.name for check in checks}
         # A broken check or a shared outage may not have shown on the others yet.
         self._run_checks([check for check in all_checks if check.node.name not in checked_names and not check.failure])
         with self._lock:
             failed_count = sum(bool(check.failure) for check in all_checks)
-            is_widespread = failed_count > max(1, len(all_checks) / 2)
+            are_most_nodes_failing = failed_count > max(1, len(all_checks) / 2)
             for check in checks:
-                if not check.needs_decision:
+                if not check.has_reached_failure_limit:
                     continue
-                if is_widespread:
+                if are_most_nodes_failing:
                     self._report(
                         check, f"{failed_count} of {len(all_checks)} nodes fail their checks, so none is drained"
                     )
@@ -107,7 +107,7 @@ class HealthChecks:
                 elif check.is_reported:  # the nodes of a shared outage do not all recover in the same round
                     check.failure_count, check.is_reported = 0, False
                 else:
-                    check.is_sick = True
+                    check.is_unhealthy = True
 
     def _report(self, check: _CheckState, reason: str) -> None:
         if not check.is_reported:
@@ -132,4 +132,4 @@ class HealthChecks:
             check.failure, check.has_raylet = result["failure"], result["has_raylet"]
             check.failure_count = check.failure_count + 1 if check.failure else 0
             if not check.failure:
-                check.is_sick = check.is_reported = False
+                check.is_unhealthy = check.is_reported = False

@@ -28,7 +28,10 @@ class _RetryDeadlines:
 
 
 class JobRetries:
-    """Retries failed jobs. The head counts the attempts, so another supervisor can take over at any time."""
+    """Retries failed jobs.
+
+    The attempt counts are stored on the head, so they are not lost if another supervisor takes over.
+    """
 
     def __init__(self, repairer: Repairer) -> None:
         self._repairer = repairer
@@ -49,11 +52,11 @@ class JobRetries:
         ]
         if due_runs:
             with self._repairer.operation("work"):
-                self._handle_failures(self._work_manager.failed_jobs(retry=due_runs))
+                self._handle_failures(self._work_manager.check_failed_jobs(retry=due_runs))
         elif self._next_poll.passed():
             self._next_poll = Deadline(POLL_SECONDS)
             try:
-                self._handle_failures(self._work_manager.failed_jobs())
+                self._handle_failures(self._work_manager.check_failed_jobs())
             except (NodeError, SshError) as error:  # the head's watch reports a head that does not answer
                 log.debug("the declared jobs were not checked: %s", error)
 
@@ -74,4 +77,4 @@ class JobRetries:
                     event, node="work", job=job["name"], attempt=job["attempt"], error=job["error"]
                 )
         if unreported_jobs:
-            self._work_manager.failed_jobs(reported=[job["run"] for job in unreported_jobs])
+            self._work_manager.check_failed_jobs(reported=[job["run"] for job in unreported_jobs])

@@ -11,8 +11,13 @@ from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import PAUSED_KEY
-from sage_cluster.coordination.lease import OPERATION_LEASE_NAME, SUPERVISOR_LEASE_NAME, describe, has_holder_exited
-from sage_cluster.coordination.witnesses import latest_lease
+from sage_cluster.coordination.lease import (
+    OPERATION_LEASE_NAME,
+    SUPERVISOR_LEASE_NAME,
+    describe_holder,
+    has_holder_exited,
+)
+from sage_cluster.coordination.witnesses import find_latest_lease
 from sage_cluster.errors import SageError
 from sage_cluster.model import SupervisorView
 from sage_cluster.operation import Operation
@@ -39,7 +44,7 @@ class Leadership:
         self._context = context
         self._operation = operation
         self._coordinator = context.coordinator
-        self._lease = self._coordinator.new_lease(SUPERVISOR_LEASE_NAME, operation)
+        self._lease = self._coordinator.create_lease(SUPERVISOR_LEASE_NAME, operation)
         self._lease_note = ""
         self._standby_reason = ""
         self._lock = threading.Lock()
@@ -58,7 +63,7 @@ class Leadership:
         self._coordinator.pool.close()
 
     def show(self, states: Mapping[str, SupervisorView]) -> None:
-        """Publish the unhealthy nodes to other operators with the next lease renewal."""
+        """Attach the states of unhealthy nodes to the next lease renewal, so that other operators can read them."""
         unhealthy_nodes = [(name, view) for name, view in states.items() if view["state"] != "running"][
             :MAX_PUBLISHED_NODES
         ]
@@ -99,7 +104,7 @@ class Leadership:
         if config.head.host != lease.config.head.host:
             lease.release()
             self._lease, self.is_leader = (
-                (lease := self._coordinator.new_lease(SUPERVISOR_LEASE_NAME, self._operation)),
+                (lease := self._coordinator.create_lease(SUPERVISOR_LEASE_NAME, self._operation)),
                 False,
             )
         lease.config, lease.note = config, self._lease_note
@@ -109,10 +114,10 @@ class Leadership:
         if not self.is_leader:
             other_holder = lease.take()
             self.is_leader = other_holder is None
-            self._record_standby(f"{describe(other_holder)} supervises" if other_holder else "")
+            self._record_standby(f"{describe_holder(other_holder)} supervises" if other_holder else "")
         if self.is_leader:
-            self._coordinator.track_majority(lease)
-        operation_lease = latest_lease(lease.records.values(), OPERATION_LEASE_NAME)
+            self._coordinator.update_quorum_timer(lease)
+        operation_lease = find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME)
         holder = operation_lease["holder"] if operation_lease and operation_lease["is_live"] else None
         self.other_operator_is_active = bool(
             holder and holder["controller"] != lease.holder["controller"] and not has_holder_exited(holder)

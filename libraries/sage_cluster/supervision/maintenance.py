@@ -53,7 +53,7 @@ class MaintenanceTasks:
         for name, task, wake_event in (
             ("work", self._restore_work, self._head_changed),
             ("health checks", self._drain_unhealthy_workers, self._stop_event),
-            ("heads", self._stop_heads, self._stop_event),
+            ("heads", self._stop_leftover_heads, self._stop_event),
         ):
             threading.Thread(
                 target=self._repeat, args=(name, task, wake_event), name=f"task-{name}", daemon=True
@@ -123,18 +123,18 @@ class MaintenanceTasks:
                 else:  # it is tried again after the next check
                     self._context.journal.record("drain failed", node=result.name, error=result.error)
 
-    def _stop_heads(self) -> None:
+    def _stop_leftover_heads(self) -> None:
         if self._leadership.head_missed_stop:
             with self._repairer.operation("stop"):
-                self._complete_stop()
+                self._stop_head_if_requested()
             self._leadership.refresh()
         former_heads = FormerHeads(self._context)
         for head in former_heads.list_pending_heads():
             if former_heads.is_reachable(head):
                 with self._repairer.operation(head.name):
-                    former_heads.retire(head)
+                    former_heads.stop_head(head)
 
-    def _complete_stop(self) -> None:
+    def _stop_head_if_requested(self) -> None:
         config = self._context.config.load()
         if self._coordinator.intent.is_stopped(config.head.host):
             self._context.nodes.stop(head_node(config), grace=config.cluster.stop_timeout)

@@ -70,11 +70,11 @@ class Repairer:
     @contextmanager
     def operation(self, names: str) -> Iterator[None]:
         """Hold the cluster's lock during the block, sharing it with any running repair. Raises ClusterBusyError."""
-        with self._share_operation(names), self._operations.reentrant():
+        with self._hold_shared_lock(names), self._operations.reentrant():
             yield
 
     @contextmanager
-    def _share_operation(self, names: str) -> Iterator[None]:
+    def _hold_shared_lock(self, names: str) -> Iterator[None]:
         with self._lock:
             if self._active_repair_count == 0:
                 self._operation_stack.enter_context(
@@ -100,7 +100,8 @@ class Repairer:
     def _start(self, due_repairs: dict[str, Repair], wanted_names: set[str], interruptions: int) -> dict[str, str]:
         """Start the nodes, and record the results in the journal.
 
-        ``interruptions`` is the number of `interrupt` calls before this repair began.
+        ``interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has changed
+        since, failures are recorded as "repair interrupted".
         """
         head = head_node(self.context.config.load()).name
         for name, repair in due_repairs.items():

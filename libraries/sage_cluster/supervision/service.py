@@ -38,9 +38,9 @@ from sage_cluster.waiting import wait_until
 from sage_cluster.work_manager import load_declared_work
 
 LOCAL_MACHINE_LABEL = "this machine"
-KEPT_RELEASES = 2
+RELEASES_TO_KEEP = 2
 UNREACHABLE_STATES = (NodeState.UNREACHABLE, NodeState.CUT_OFF)
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 
 class LocalService:
@@ -138,7 +138,7 @@ class HeadService:
             return []
         return [result for result in self._configure(self._call(home.prepare_home)) if not result.success]
 
-    def revoke_on(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+    def revoke_key(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
         """Revoke the service's SSH key on the given nodes."""
         return self._authorize(nodes, "", "revoking its key", "key revoked")
 
@@ -152,7 +152,7 @@ class HeadService:
             doing="uninstalling",
             done="uninstalled",
         )
-        head, *workers = self.revoke_on([self._head, *worker_nodes(config)])
+        head, *workers = self.revoke_key([self._head, *worker_nodes(config)])
         if removal_results[0].success:
             self._coordinator.decide({SERVICE_DIGEST_KEY: ""})
         return [removal_results[0] if head.success else head, *workers]
@@ -161,7 +161,7 @@ class HeadService:
     def _head(self) -> RayNode:
         return head_node(self._context.config.load())
 
-    def _call(self, command: Callable[[ServiceSpec], Answer], files: Mapping[str, str] | None = None) -> Answer:
+    def _call(self, command: Callable[[ServiceSpec], ResultT], files: Mapping[str, str] | None = None) -> ResultT:
         head = self._head
         spec: ServiceSpec = {**head.spec, "env": dict(files or {}), "unit": _head_unit_name(head)}
         return self._nodes.call(head, command, spec, 2 * systemd.COMMAND_TIMEOUT_SECONDS + head.spec["answer_timeout"])
@@ -171,7 +171,7 @@ class HeadService:
         self._context.report(head.name, "packaging the supervisor")
         package = build_sage_cluster_package(NodePlatform.of(nodes.facts(head)), settings)
         target_node = replace(head, spec={**head.spec, "sage_home": directory})
-        with nodes.begin(target_node, keep=KEPT_RELEASES, timeout=settings.timeout) as session:
+        with nodes.begin(target_node, keep=RELEASES_TO_KEEP, timeout=settings.timeout) as session:
             nodes.deploy(
                 session, package, timeout=settings.timeout, report=lambda text: self._context.report(head.name, text)
             )
@@ -198,8 +198,8 @@ class HeadService:
             home.TOKEN_FILE_NAME: self._get_token(),
         }
         self._call(home.configure_home, files)
-        is_complete = all(result.success for result in results)
-        self._coordinator.decide({SERVICE_DIGEST_KEY: self._compute_config_digest() if is_complete else "incomplete"})
+        all_succeeded = all(result.success for result in results)
+        self._coordinator.decide({SERVICE_DIGEST_KEY: self._compute_config_digest() if all_succeeded else "incomplete"})
         return results
 
     def _authorize(self, nodes: Sequence[RayNode], key: str, doing: str, done: str) -> tuple[NodeResult, ...]:
@@ -260,11 +260,13 @@ def _head_unit_name(head: RayNode) -> str:
 
 
 def _unit_name(label: str, identity: str) -> str:
-    safe_label = "".join(letter if letter.isascii() and letter.isalnum() else "-" for letter in short_name(label))
+    safe_label = "".join(
+        character if character.isascii() and character.isalnum() else "-" for character in short_name(label)
+    )
     return f"sage-supervisor-{safe_label}-{zlib.crc32(os.fsencode(identity)):08x}.service"
 
 
-def _run_locally(work: Callable[[], Answer]) -> Answer:
+def _run_locally(work: Callable[[], ResultT]) -> ResultT:
     try:
         return work()
     except CannotError as error:

@@ -32,7 +32,7 @@ from sage_cluster.supervision.health import (
     Verdict,
     assess_health,
     compute_backoff,
-    ray_node_states,
+    get_ray_node_states,
 )
 from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.repair import Repairer, RepairOutcome
@@ -76,8 +76,8 @@ class Supervisor:
     ) -> None:
         """Create a supervisor.
 
-        ``still_holds_lock`` is polled to check that no other supervisor can start. This supervisor exits when it
-        returns False.
+        ``still_holds_lock`` is called periodically, and returns whether this process still holds the lock that prevents
+        a second supervisor from starting. If it returns False, the supervisor exits.
         """
         self._context = context.with_own_connections()  # watches must not hold up requests to the witnesses
         self._still_holds_lock = still_holds_lock
@@ -99,7 +99,7 @@ class Supervisor:
         self._settings = context.config.load().recovery
         self._next_config_check, self._rest = Deadline(0), Deadline(0)
         self._yield_deadline = Deadline(0)
-        self._was_busy = self._needs_publish = False
+        self._was_operator_active = self._needs_publish = False
         self._config_error = ""
         self._missing_config_deadline: Deadline | None = None
         self._last_awake_time = 0.0
@@ -164,19 +164,19 @@ class Supervisor:
         """
         self._detect_suspension()
         nodes_with_exits = self._signals.update(self._records, TICK_SECONDS)
-        is_busy, was_busy = self._operator_is_active(), self._was_busy
-        if is_busy:
+        is_operator_active, was_operator_active = self._operator_is_active(), self._was_operator_active
+        if is_operator_active:
             self._yield_deadline = Deadline(0)
         elif not self._yield_deadline.passed():
-            is_busy = True
+            is_operator_active = True
             self._repairer.interrupt()
-        self._was_busy = is_busy
+        self._was_operator_active = is_operator_active
         # An operation may have changed the wanted nodes, so they are read again before anything is judged.
-        if (was_busy and not is_busy) or self._next_config_check.passed():
+        if (was_operator_active and not is_operator_active) or self._next_config_check.passed():
             self._next_config_check = Deadline(CONFIG_POLL_SECONDS)
             self._try_step("looking at the configuration", self._sync_watchers)
         # Skip one cycle after an operation, so that a waiting operator gets the lock before a repair does.
-        may_assess = not is_busy and not was_busy
+        may_assess = not is_operator_active and not was_operator_active
         # Judge process exits and repaired nodes at once, but not all nodes each time, which would take quadratic time.
         if may_assess and self._rest.passed():
             cpu_start = time.thread_time()
@@ -188,7 +188,7 @@ class Supervisor:
             names = {*urgent_names, head.name} if (head := self._get_head_record()) else urgent_names
             records = [record for name in names if (record := self._records.get(name))]
             self._try_step("judging", lambda: self._judge(records, self._settings))
-        self._team.set_head_id(self._stable_head_id() if may_assess else "")
+        self._team.set_head_id(self._get_stable_head_id() if may_assess else "")
         if self._needs_publish:
             self._try_step("publishing", self._publish_states)
 
@@ -245,7 +245,7 @@ class Supervisor:
             self.stop("recovery.enabled was set to false")
             return
         self._settings = config.recovery
-        if not self._was_busy and (reason := self._team.follow(config.recovery)):
+        if not self._was_operator_active and (reason := self._team.apply_settings(config.recovery)):
             self.stop(reason)
         if config is not self._config:
             self._config, self._configured_nodes = config, (head_node(config), *worker_nodes(config))
@@ -323,13 +323,13 @@ class Supervisor:
         self._detect_suspension()  # most likely while it waited for events
         names_under_repair = {name for names, _ in self._repairs for name in names}
         now = time.monotonic()
-        ray_states = ray_node_states(self._get_head_record(), now, settings)
+        ray_states = get_ray_node_states(self._get_head_record(), now, settings)
         is_head_down = self._is_head_down()
         due_repairs: dict[str, Repair] = {}
 
         def assess_node(record: NodeRecord) -> None:
             self._apply_health_check(record, now)
-            if record.is_sick:
+            if record.is_unhealthy:
                 return
             if is_head_down and settings.keep_workers and record.role == "worker":
                 record.rejoin_deadline = now + REJOIN_SECONDS
@@ -360,15 +360,15 @@ class Supervisor:
             self._begin_repair(due_repairs, settings)
 
     def _apply_health_check(self, record: NodeRecord, now: float) -> None:
-        """Quarantine a worker while its health check marks it as unhealthy, and end the quarantine afterwards."""
-        failure, is_sick = self._checks.failure_of(record.name), self._checks.is_sick(record.name)
+        """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
+        failure, is_unhealthy = self._checks.failure_of(record.name), self._checks.is_unhealthy(record.name)
         self._needs_publish |= failure != record.check_failure
-        was_sick, record.is_sick, record.check_failure = record.is_sick, is_sick, failure
-        if is_sick:
-            if not was_sick:
+        was_unhealthy, record.is_unhealthy, record.check_failure = record.is_unhealthy, is_unhealthy, failure
+        if is_unhealthy:
+            if not was_unhealthy:
                 self._journal.record("quarantined", node=record.name, reason=failure)
             self._set_state(record, Health.QUARANTINED, failure)
-        elif was_sick:
+        elif was_unhealthy:
             record.reset(now)
             self._set_state(record, Health.RECOVERING, "its quarantine has ended")
 
@@ -384,15 +384,15 @@ class Supervisor:
         ):
             return False
         head, is_responsive = self._get_head_record(), time.monotonic() - record.heartbeat_at <= settings.suspect_after
-        is_restarted = bool(verdict.repair) or not settings.keep_workers
-        return is_responsive and is_restarted and head is not None and head.state in (Health.LOST, Health.RECOVERING)
+        needs_restart = bool(verdict.repair) or not settings.keep_workers
+        return is_responsive and needs_restart and head is not None and head.state in (Health.LOST, Health.RECOVERING)
 
     def _is_head_down(self) -> bool:
         """Return whether the head is known to be down. Workers cannot be repaired until it is back."""
         head = self._get_head_record()
         return head is not None and head.state in (Health.LOST, Health.RECOVERING, Health.QUARANTINED)
 
-    def _stable_head_id(self) -> str:
+    def _get_stable_head_id(self) -> str:
         """Return the head's Ray node id, or an empty string if the head is not running or any repair is in progress."""
         head = None if self._repairs else self._get_head_record()
         return head.heartbeat.get("node_id", "") if head and head.heartbeat and head.state is Health.RUNNING else ""
@@ -464,13 +464,13 @@ class Supervisor:
 
         After that the failure is only reported, because the head works without a dashboard.
         """
-        if now < record.next_respawn or record.respawn_count > settings.attempts or not self._team.may_repair():
+        if now < record.next_respawn_time or record.respawn_count > settings.attempts or not self._team.may_repair():
             return
         record.respawn_count += 1
         if record.respawn_count > settings.attempts:
             self._journal.record("given up", node=record.name, action=Repair.DASHBOARD.value, reason=record.reason)
             return
-        record.next_respawn = now + compute_backoff(record.respawn_count, settings)
+        record.next_respawn_time = now + compute_backoff(record.respawn_count, settings)
         self._journal.record("decided", node=record.name, action=Repair.DASHBOARD.value, reason=record.reason)
         self._watchers[record.name].request("respawn dashboard")
         self._journal.record("repairing", node=record.name, action=Repair.DASHBOARD.value)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import MOVED_TO_KEY
+from sage_cluster.coordination.intent import NEW_HEAD_KEY
 from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.intent import ALL_NODES_KEY
 from sage_cluster.operation import SERVICE_OPERATION, SUPERVISE_OPERATION
@@ -54,15 +54,15 @@ class SupervisorComponents:
         self._metrics.states = states
         self._leadership.show(states)
 
-    def follow(self, settings: RecoveryConfig) -> str:
+    def apply_settings(self, settings: RecoveryConfig) -> str:
         """Apply the recovery settings. Return the reason why the supervisor should exit, or an empty string."""
         self._metrics.serve(settings.metrics_host, settings.metrics_port)
         self._is_enabled = settings.enabled or not self.is_service
         if self.is_service or self._leadership.head_missed_stop or self._context.membership.wanted():
             return ""
         intent = self._coordinator.intent
-        if successor := intent.value(MOVED_TO_KEY):
-            return f"{intent.author(MOVED_TO_KEY)} moved the head to {successor}"
+        if new_head_host := intent.value(NEW_HEAD_KEY):
+            return f"{intent.author(NEW_HEAD_KEY)} moved the head to {new_head_host}"
         return (
             f"{intent.author(ALL_NODES_KEY)} stopped the cluster"
             if intent.entries.get(ALL_NODES_KEY) != self._initial_stop_entry

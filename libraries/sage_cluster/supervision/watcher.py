@@ -21,7 +21,7 @@ EventCallback = Callable[[NodeEvent], None]
 
 POLL_SECONDS = 2.0  # max delay until `stop` is noticed
 PING_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
-OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
+HEARTBEAT_OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
 RETRY_SECONDS = 1.0
 SSHD_CHECK_SECONDS = 5.0  # each check adds a line to the node's sshd log
 SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
@@ -67,7 +67,8 @@ class NodeWatcher:
     def stop(self, successor: RayNode | None = None) -> None:
         """Stop monitoring, and end the monitoring process on the node.
 
-        The SSH connection stays open if ``successor`` has the same SSH target.
+        ``successor`` is the node that a replacement watcher will monitor. If it has the same SSH target, the connection
+        is left open for reuse.
         """
         self._keeps_connection = successor is not None and successor.target == self._node.target
         self._stop_event.set()
@@ -127,7 +128,7 @@ class NodeWatcher:
         for message in stream.messages():
             self._on_event(message)
             self._last_message_at = now
-        overdue_seconds = OVERDUE_FACTOR * self._heartbeat_seconds
+        overdue_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
         if (
             self._requests
             or now - self._last_ping_at >= PING_SECONDS
