@@ -25,11 +25,11 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.ports import join_host_port
 from sage_cluster.operation import Kind, Operation, format_flags, get_operation_kind
-from sage_cluster.operations.operations import Work, collect_results
+from sage_cluster.operations.operations import OperationBody, collect_results
 from sage_cluster.options import check_options
 from sage_cluster.progress import Report, log_progress
 from sage_cluster.state.holder import current_timestamp
-from sage_cluster.steps.addresses import make_scale_operation, nodes_to_add, nodes_to_remove
+from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
 from sage_cluster.steps.former_heads import FormerHeads
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.start import ClusterStart
@@ -159,13 +159,15 @@ class ClusterManager:
     ) -> OperationResult:
         """Make the cluster match its configuration: start stopped nodes, and drain nodes that are not configured.
 
-        Running nodes keep the settings that they were started with; a rolling restart applies the file's settings to
-        workers. Other operators' changes that are newer than the file stay in effect, unless ``from_file`` is set.
+        Running nodes keep their current settings. To apply new settings to running workers, use a rolling restart.
+
+        If another operator has changed a setting and the local file still has the old value, the change stays in
+        effect. Pass ``from_file`` to use the file's value instead.
         """
         check_options(wait=wait, dry_run=dry_run, from_file=from_file)
         prepare_work(self._shared_config)
 
-        def keys_to_claim() -> list[Key]:
+        def get_keys_to_override() -> list[Key]:
             return (
                 list(self._shared_config.compare().newer_settings)
                 if from_file
@@ -173,7 +175,7 @@ class ClusterManager:
             )
 
         def plan() -> Sequence[NodeResult]:
-            with self._shared_config.assume_edited(keys_to_claim()):
+            with self._shared_config.assume_edited(get_keys_to_override()):
                 return self._plan_start(self._plans.reconcile)
 
         if dry_run:
@@ -181,11 +183,11 @@ class ClusterManager:
 
         def reconcile() -> list[OperationResult]:
             if (
-                keys := keys_to_claim()
+                keys := get_keys_to_override()
             ) and not self._shared_config.adopted_edits:  # adopted edits come from another file
                 self._shared_config.claim(keys)
-                self._coordinator.announce()
-            warnings = FormerHeads(self._context).retire_all()
+                self._coordinator.publish_operation()
+            warnings = FormerHeads(self._context).stop_reachable_heads()
             results = self._start(is_reconcile=True)
             results[0] = _with_warnings(results[0], warnings)
             return [*results, self.workers.drain_unknown()] if _any_node_succeeded(results[0]) else results
@@ -229,15 +231,15 @@ class ClusterManager:
             if target.host == self._shared_config.load().head.host:
                 self._coordinator.check_head()
                 return self._start(may_upgrade=False)
-            if is_new := not head_move.is_recorded:
+            if is_new_move := not head_move.is_recorded:
                 if failures := self._install_environment([head_move.new_head]):
                     return [OperationResult("install", failures)]
                 head_move.record(check=check)
             stop_results = []
-            if is_new or head_move.awaits_handover():
+            if is_new_move or head_move.awaits_handover():
                 stop_results.append(self._end_supervisor())
                 head_move.end_session()
-            if not head_move.hand_over():
+            if not head_move.transfer_to_new_head():
                 return [*stop_results, self._start_supervisor()]
             head, *other_results = self._start(may_upgrade=False)
             return [*stop_results, _with_warnings(head, head_move.warnings), *other_results]
@@ -280,10 +282,14 @@ class ClusterManager:
 
         def uninstall() -> list[NodeResult]:
             local_results, intent = LocalService(self._context).uninstall(), self._coordinator.intent
-            was_only_local = local_results and not any(
+            was_installed_only_locally = local_results and not any(
                 key.startswith((SERVICE_DIGEST_KEY, FORMER_HEAD_PREFIX)) for key in intent.entries
             )
-            return local_results if was_only_local else [*local_results, *_make_head_service(self._context).uninstall()]
+            return (
+                local_results
+                if was_installed_only_locally
+                else [*local_results, *_make_head_service(self._context).uninstall()]
+            )
 
         return self.operations.run(
             Operation(Kind.UNINSTALL, "uninstall supervisor", ("supervisor", "uninstall")), uninstall, wait=wait
@@ -318,11 +324,11 @@ class ClusterManager:
             return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
 
         def scale() -> list[OperationResult]:
-            requested_nodes = nodes_to_remove(self._shared_config, address) if action == "remove" else []
+            requested_nodes = resolve_nodes_to_remove(self._shared_config, address) if action == "remove" else []
             result = actions[action](address)
-            members = set(self.workers.list_workers())
-            removed_nodes = [node for node in requested_nodes if node.name not in members]
-            return [result, self._update_service(removed_nodes)] if _any_node_succeeded(result) else [result]
+            worker_names = set(self.workers.list_workers())
+            removed_nodes = [node for node in requested_nodes if node.name not in worker_names]
+            return [result, self._update_head_service(removed_nodes)] if _any_node_succeeded(result) else [result]
 
         result = self._operate(make_scale_operation(self._shared_config, action, address), wait, scale)
         return self.supervised(result) if self.supervision.died() else result
@@ -369,12 +375,12 @@ class ClusterManager:
         """Close the connections to the nodes. The cluster keeps running."""
         self._context.close()
 
-    def _dry_run(self, operation: str, plan: Work) -> OperationResult:
+    def _dry_run(self, operation: str, plan: OperationBody) -> OperationResult:
         """Call ``plan`` and return its result as a dry run. No lock is taken and the journal is not written."""
         self._coordinator.refresh()
         return collect_results(operation, plan, dry_run=True)
 
-    def _operate(self, operation: Operation | str, wait: float, work: Work) -> OperationResult:
+    def _operate(self, operation: Operation | str, wait: float, work: OperationBody) -> OperationResult:
         self._shared_config.load()  # a wrong configuration is reported at once, not after the wait
         return self.operations.run(operation, work, wait=wait)
 
@@ -396,7 +402,8 @@ class ClusterManager:
 
     def _add_without_deploying(self, address: str) -> OperationResult:
         failures = {
-            result.name: result for result in self._install_environment(nodes_to_add(self._shared_config, address))
+            result.name: result
+            for result in self._install_environment(resolve_nodes_to_add(self._shared_config, address))
         }
         result = self.workers.add_worker(address)
         return replace(result, nodes=tuple(failures.get(node.name, node) for node in result.nodes))
@@ -424,7 +431,9 @@ class ClusterManager:
         return rollout.plan(plan, added_nodes) if rollout else plan()
 
     def _plan_to_add(self, address: str) -> Sequence[NodeResult]:
-        return self._plan_start(partial(self.workers.plan_to_add, address), nodes_to_add(self._shared_config, address))
+        return self._plan_start(
+            partial(self.workers.plan_to_add, address), resolve_nodes_to_add(self._shared_config, address)
+        )
 
     def _add_version_warnings(self, result: OperationResult) -> OperationResult:
         return (
@@ -455,7 +464,7 @@ class ClusterManager:
 
         return self._operate(operation, wait, record)
 
-    def _update_service(self, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
+    def _update_head_service(self, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
         """Send the current configuration to the supervisor service on the head, if that service is installed.
 
         The service's SSH key is also revoked on ``removed_workers``.
@@ -463,7 +472,7 @@ class ClusterManager:
 
         def update() -> None:
             if self._coordinator.intent.value(SERVICE_DIGEST_KEY):
-                _make_head_service(self._context).revoke_on(removed_workers)
+                _make_head_service(self._context).revoke_key(removed_workers)
                 for failure in _make_head_service(self._context).refresh():
                     raise NodeError(f"the supervisor on the head cannot repair {failure.error}")
 
@@ -491,7 +500,7 @@ class ClusterManager:
         if not (rollout := prepared_rollout or self._make_rollout()):
             return start()
         if not prepared_rollout:
-            rollout.prepare(may_change=may_upgrade)
+            rollout.prepare(may_upgrade=may_upgrade)
         return rollout.start(start, self._stop_for_restart)
 
     def _stop_for_restart(self) -> list[OperationResult]:
@@ -502,12 +511,12 @@ class ClusterManager:
 
     def _start_nodes_and_work(self, *, is_reconcile: bool) -> list[OperationResult]:
         self.supervision.end_outdated()  # an older supervisor may not understand the state that this start writes
-        supervisors: list[subprocess.Popen[bytes] | None] = []
+        supervisor_processes: list[subprocess.Popen[bytes] | None] = []
 
         def launch_supervisor() -> None:
             # A restart leaves its nodes wanted, so the supervisor keeps trying if the head fails to start.
             if self._needs_supervisor():
-                supervisors.append(self.supervision.begin())
+                supervisor_processes.append(self.supervision.begin())
 
         cluster_start = ClusterStart(self._context, set(self.workers.list_workers()), StartRequest())
         head_start, workers_result = cluster_start.run(before_workers=launch_supervisor)
@@ -521,10 +530,10 @@ class ClusterManager:
             self._coordinator.accept_edits(lambda key: key[0] == MEMBER_SECTION and key[1] not in members)
             results += [
                 WorkManager(self._context).apply(remove_if_empty=is_reconcile or head_start.is_new),
-                self._update_service(),
+                self._update_head_service(),
             ]
-        if supervisors:
-            results.append(_run_step("supervise", lambda: self.supervision.await_running(supervisors[0])))
+        if supervisor_processes:
+            results.append(_run_step("supervise", lambda: self.supervision.await_running(supervisor_processes[0])))
         return results
 
     def _needs_supervisor(self) -> bool:
@@ -546,7 +555,11 @@ class ClusterManager:
         supervisor_result = self._end_supervisor()
         self._context.membership.mark_all_unwanted()
         workers_result, head_result = self.workers.stop_workers(force), self.head.stop(force=force)
-        return [supervisor_result, workers_result, _with_warnings(head_result, FormerHeads(self._context).retire_all())]
+        return [
+            supervisor_result,
+            workers_result,
+            _with_warnings(head_result, FormerHeads(self._context).stop_reachable_heads()),
+        ]
 
 
 def _make_cluster_operation(action: str, **options: bool) -> Operation:

@@ -9,17 +9,17 @@ from contextlib import suppress
 
 from sage_cluster.config.definition import WORK_SECTIONS
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, MOVED_TO_KEY, PAUSED_KEY, WORK_DIGEST_KEY, Intent
+from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, NEW_HEAD_KEY, PAUSED_KEY, WORK_DIGEST_KEY, Intent
 from sage_cluster.coordination.lease import (
     OPERATION_LEASE_NAME,
     SUPERVISOR_LEASE_NAME,
+    describe_holder,
     get_author,
     get_controller_id,
     has_holder_exited,
 )
-from sage_cluster.coordination.lease import describe as describe_holder
 from sage_cluster.coordination.unfinished import list_unfinished_operations
-from sage_cluster.coordination.witnesses import latest_lease, merge_record_entries
+from sage_cluster.coordination.witnesses import find_latest_lease, merge_record_entries
 from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
 from sage_cluster.nodes.fingerprint import changed_settings
@@ -76,7 +76,7 @@ class ClusterReport:
 
         Returns None if the lease was released, or if its holder is known to have exited.
         """
-        lease = latest_lease(self._records, name)
+        lease = find_latest_lease(self._records, name)
         return None if lease is None or lease["is_released"] or has_holder_exited(lease["holder"]) else lease
 
     def _is_held_elsewhere(self, lease: LeaseState | None) -> bool:
@@ -85,8 +85,8 @@ class ClusterReport:
     def _get_wanted_names(self) -> set[str]:
         """Return the names of the nodes that should be running.
 
-        Earlier releases do not record starts on the cluster. A running node that was started from this machine is
-        therefore included even if the cluster records it as stopped.
+        A running node that was started from this machine is included even if the cluster's shared state says that it is
+        stopped. It may have been started by an older sage-cluster, which does not update that state.
         """
         running_names = {node.name for node, probe in self._probes if probe["raylet"]}
         local_names = {
@@ -161,9 +161,9 @@ class ClusterReport:
         if not holder or get_operation_kind(holder) is Kind.REPAIR:
             yield from self._interruption_warnings()
         yield from self._supervisor_warnings()
-        yield from self._intent_warnings(stopped_names)
+        yield from self._desired_state_warnings(stopped_names)
         yield from self._context.config.warnings()
-        yield from self._drift_warnings()
+        yield from self._config_drift_warnings()
 
     def _interruption_warnings(self) -> Iterator[str]:
         unfinished_operations = list_unfinished_operations(self._intent)
@@ -200,12 +200,12 @@ class ClusterReport:
         elif self._supervision.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
 
-    def _intent_warnings(self, stopped_names: set[str]) -> Iterator[str]:
+    def _desired_state_warnings(self, stopped_names: set[str]) -> Iterator[str]:
         intent = self._intent
-        if successor := intent.value(MOVED_TO_KEY):
+        if new_head_host := intent.value(NEW_HEAD_KEY):
             yield (
-                f"{intent.author(MOVED_TO_KEY)} moved the head to {successor}: sage-cluster head "
-                f"move {successor} follows it"
+                f"{intent.author(NEW_HEAD_KEY)} moved the head to {new_head_host}: sage-cluster head "
+                f"move {new_head_host} follows it"
             )
         for host in intent.values_with_prefix(FORMER_HEAD_PREFIX):
             fix = f"if it is gone for good: sage-cluster scale remove {host}"
@@ -218,7 +218,7 @@ class ClusterReport:
                 is_whole_cluster = intent.value(ALL_NODES_KEY) and not intent.wanted
                 yield f"{author} stopped or removed {'all nodes' if is_whole_cluster else _abbreviate_names(names)}"
 
-    def _drift_warnings(self) -> Iterator[str]:
+    def _config_drift_warnings(self) -> Iterator[str]:
         names_by_change: dict[str, list[str]] = {}
         for node, probe in self._probes:
             if changes := changed_settings(node, probe.get("fingerprint", "")):

@@ -31,7 +31,10 @@ def convert_cluster_status_arguments(_: list[Any], kwargs: dict[str, Any]) -> No
 
 
 def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
-    """Accept NodeStatus's former argument order, in which ``load`` followed ``ports``."""
+    """Adapt positional NodeStatus arguments from callers that predate its ``resources`` field.
+
+    Such callers pass ``load`` directly after ``ports``.
+    """
     if len(args) > _RESOURCES_INDEX and not isinstance(args[_RESOURCES_INDEX], Mapping):
         warn_deprecated("passing load to NodeStatus by position", "keyword arguments", depth=2)
         args.insert(_RESOURCES_INDEX, {})

@@ -42,7 +42,7 @@ TOKEN_EXAMPLE_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a commen
 AUTH_FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
 
 ConfigData = dict[str, Any]
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 
 class ConfigManager:
@@ -85,9 +85,10 @@ class ConfigManager:
         return self._read()[1]
 
     def validate(self) -> Config:
-        """Load the configuration with stricter checks than `load`.
+        """Load the configuration, and raise ConfigError if any hosts or setup commands in it would be ignored.
 
-        Also raises ConfigError if hosts are listed under an unknown key, or if a setup command is harmful.
+        Hosts are ignored if they are listed under an unknown key, and setup commands are ignored if they are unsafe.
+        `load` tolerates both.
         """
         document, config = self._read()
         check_strictly(self._path, document, config)
@@ -123,7 +124,7 @@ class ConfigManager:
         for source in (document.data, config.model_dump(mode="json")):
             value: Any = source
             for part in _split_key(key):
-                if (subscript := _key_or_index(value, part)) is None:
+                if (subscript := _find_key_or_index(value, part)) is None:
                     break
                 value = value[subscript]
             else:
@@ -151,7 +152,7 @@ class ConfigManager:
         def change(data: ConfigData, _: Document) -> bool:
             parent: Any = data
             for part in parts[:-1]:
-                parent = None if (subscript := _key_or_index(parent, part)) is None else parent[subscript]
+                parent = None if (subscript := _find_key_or_index(parent, part)) is None else parent[subscript]
             is_present = isinstance(parent, dict) and (name := _get_key_spelling(parent, parts)) in parent
             if is_present:
                 del parent[name]
@@ -292,7 +293,7 @@ class ConfigManager:
 
         self._update(change)
 
-    def _update(self, change: Callable[[ConfigData, Document], Answer], *, create_if_missing: bool = False) -> Answer:
+    def _update(self, change: Callable[[ConfigData, Document], ResultT], *, create_if_missing: bool = False) -> ResultT:
         """Edit the configuration file under its lock by calling ``change``, and return the result of that call."""
         if not create_if_missing:
             # Fail before locking, which would create a directory and a lock file for a missing configuration.
@@ -353,9 +354,9 @@ def _default_path() -> str:
 
 
 def _find_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:
-    """Return a (parent mapping, key) pair for each worker list that is in effect.
+    """Return the locations of the worker lists that the configuration uses, as (mapping, key) pairs.
 
-    New workers are added to the first list.
+    For example, ``ssh.workers`` is returned as ``(data["ssh"], "workers")``. New workers belong in the first list.
     """
     ssh = data.get("ssh") or {}
     uses_ssh_section = ssh.get("workers") or (ssh.get("workers") is not None and not data.get("workers_ssh_hosts"))
@@ -398,7 +399,7 @@ def _get_key_spelling(container: object, parts: list[str]) -> str:
     )
 
 
-def _key_or_index(value: object, part: str) -> str | int | None:
+def _find_key_or_index(value: object, part: str) -> str | int | None:
     """Convert ``part`` to a mapping key or list index of ``value``. Return None if there is no such item."""
     if isinstance(value, list) and part.isdecimal() and int(part) < len(value):
         return int(part)
@@ -408,8 +409,8 @@ def _key_or_index(value: object, part: str) -> str | int | None:
 def _require_key_or_index(container: object, part: str, key: str, path: Path) -> str | int:
     if isinstance(container, dict):
         return part
-    if (number := _key_or_index(container, part)) is not None:
-        return number
+    if (subscript := _find_key_or_index(container, part)) is not None:
+        return subscript
     raise ConfigError(
         f"{key} cannot be set: {part!r} is in {format_value(container)}, expected a mapping or a longer list",
         where=str(path),

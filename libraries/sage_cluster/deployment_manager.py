@@ -197,17 +197,17 @@ class DeploymentManager:
         head = head_node(config)
         targets = {node.name: node for node in (head, *nodes)}
         timeout = config.deploy.timeout
-        with ExitStack() as sessions:
+        with ExitStack() as session_stack:
 
             def open_session(node: RayNode) -> tuple[NodeSession[DeployResponse], NodePlatform]:
                 session = self._nodes.begin(node, keep=config.deploy.keep, timeout=timeout, dry_run=dry_run)
-                return sessions.enter_context(session), NodePlatform.of(session.facts())
+                return session_stack.enter_context(session), NodePlatform.of(session.facts())
 
             sessions_by_node = {
                 node.name: item for node, item in fan_out(targets.values(), open_session, config.ssh.max_connections)
             }
             platforms = {item[1] for item in sessions_by_node.values() if not isinstance(item, SageError)}
-            packages = {platform: self._package_or_error(wheel, left_out, platform) for platform in platforms}
+            packages = {platform: self._try_build_package(wheel, left_out, platform) for platform in platforms}
             config_data = self._context.config.load_config()
 
             def work(node: RayNode) -> Mapping[str, object]:
@@ -231,7 +231,7 @@ class DeploymentManager:
 
             return on_all(self._context, nodes, work, doing="deploying", done="planned" if dry_run else "deployed")
 
-    def _package_or_error(
+    def _try_build_package(
         self, wheel: Wheel | None, left_out: tuple[OmittedPath, ...], platform: NodePlatform
     ) -> Package | DeploymentError:
         try:
@@ -276,9 +276,9 @@ class DeploymentManager:
             if not self._context.config.load().environment_name:
                 raise
         # The user chose only Ray's version for a managed environment, so any version that Ray allows will do.
-        with_ray = replace(requirements, specifiers=(*requirements.specifiers, "ray[default]"))
+        requirements_with_ray = replace(requirements, specifiers=(*requirements.specifiers, "ray[default]"))
         return self._open_wheel_cache().fetch_dependencies(
-            wheel, replace(platform, installed=(("ray", platform.ray),)), with_ray
+            wheel, replace(platform, installed=(("ray", platform.ray),)), requirements_with_ray
         )
 
     def _open_wheel_cache(self) -> WheelCache:

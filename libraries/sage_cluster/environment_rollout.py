@@ -23,7 +23,7 @@ from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.steps.parallel import on_all
 
-Steps = Callable[[], list[OperationResult]]
+ClusterAction = Callable[[], list[OperationResult]]
 
 
 class Rollout:
@@ -44,12 +44,12 @@ class Rollout:
     def plan(
         self, default_plan: Callable[[], Sequence[NodeResult]], added_nodes: Sequence[RayNode] = ()
     ) -> list[NodeResult]:
-        """Plan the installation on nodes that need it, and use ``default_plan`` for the other nodes.
+        """Return the dry-run result for each node, including any installation of Python and Ray.
 
-        Raises NodeError, SshError.
+        ``default_plan`` is called to get the results for nodes that need no installation. Raises NodeError or SshError.
         """
         if not added_nodes:
-            self._choose_target(records=False)
+            self._choose_target_environment(records=False)
 
         def plan(node: RayNode) -> Mapping[str, object]:
             is_ready = not self.target or NodeEnvironment(self._context, node, self.target).inspect().is_installed
@@ -69,15 +69,15 @@ class Rollout:
         with self._context.config.use_environment(self.target):
             return [unready_results.get(result.name, result) for result in default_plan()]
 
-    def prepare(self, *, may_change: bool = True) -> None:
+    def prepare(self, *, may_upgrade: bool = True) -> None:
         """Install the environment and deploy the project on all nodes, without starting or stopping Ray.
 
         Raises NodeError or DeploymentError.
         """
         coordinator = self._context.coordinator
         coordinator.is_refused = True  # stays set if any step below raises
-        if may_change:
-            self._choose_target()
+        if may_upgrade:
+            self._choose_target_environment()
         if self._changes_environment and self._should_check:
             self._check_deployed_code()
         install_results = self.installer.install(self.target, self._nodes)
@@ -95,7 +95,7 @@ class Rollout:
             self._check_failures(deploy_result.nodes)
         coordinator.is_refused = False
 
-    def start(self, start: Steps, stop: Steps) -> list[OperationResult]:
+    def start(self, start: ClusterAction, stop: ClusterAction) -> list[OperationResult]:
         """Start the cluster in the prepared environment. If a new environment fails, roll back to the previous one."""
         selection = self._initial_selection
         if self._changes_environment:
@@ -135,7 +135,7 @@ class Rollout:
     def _nodes(self) -> list[RayNode]:
         return [self._head, *worker_nodes(self._context.config.load())]
 
-    def _choose_target(self, *, records: bool = True) -> None:
+    def _choose_target_environment(self, *, records: bool = True) -> None:
         if not has_requested_versions(self.target, self._context.config.load()):
             self._was_running = self.installer.is_head_running()
             if self._is_restart or not self._was_running:
@@ -175,7 +175,7 @@ class Rollout:
         return errors or [result.error for result in relevant_results if result.error]
 
     def _roll_back(
-        self, previous_environment: str, reasons: Sequence[str], start: Steps, stop: Steps
+        self, previous_environment: str, reasons: Sequence[str], start: ClusterAction, stop: ClusterAction
     ) -> list[OperationResult]:
         self._context.report("cluster", f"returning to {describe_environment(previous_environment)}")
         self._context.journal.record("environment rolled back", failed=self.target, restored=previous_environment)

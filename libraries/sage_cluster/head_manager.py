@@ -19,7 +19,7 @@ from sage_cluster.nodes.status import head_status, probe_or_error
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
 from sage_cluster.on_node.protocol import Dashboard
 from sage_cluster.operation import Kind, Operation, format_flags
-from sage_cluster.operations.operations import Work
+from sage_cluster.operations.operations import OperationBody
 from sage_cluster.options import check_options
 from sage_cluster.state.auth_token import read
 from sage_cluster.steps.head import check_dashboard, start_head
@@ -40,11 +40,14 @@ class HeadManager:
     def start(self, *, wait: float = 0.0, fence: bool = False, recover: bool = False) -> OperationResult:
         """Start the head and its dashboard unless they are running, and wait until Ray reports the head as ALIVE.
 
-        If only the dashboard fails to respond, the operation has an error but the head's node result is a success.
+        If the head starts but its dashboard does not respond, the result has an error, although the head itself is
+        listed as successful.
 
-        ``fence`` kills any Ray processes on the head first. A new head normally has no workers. With ``recover``, it
-        keeps the workers of the crashed head, provided ``recovery.keep_workers`` stored their state. ``wait`` is the
-        number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
+        If ``fence`` is true, any Ray processes on the head are killed first. If ``recover`` is true and the head has
+        crashed, its workers remain in the cluster. This requires the state that ``recovery.keep_workers`` saves.
+        Otherwise, the head starts without workers.
+
+        ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
         check_options(wait=wait, fence=fence, recover=recover)
         return self._operate("start", wait, lambda: [start_head(self._context, StartRequest(fence, recover)).result])
@@ -111,11 +114,11 @@ class HeadManager:
         return check_dashboard(head, self._nodes.dashboard(head, address=status.address))
 
     def client_environ(self) -> dict[str, str]:
-        """Return the environment variables that Ray clients on the head need to authenticate.
+        """Return the authentication environment variables for Ray clients that run on the head.
 
-        Such clients include drivers and `ray job submit`. If ``cluster.auth_token_path`` is not set, the variables
-        disable authentication, which clients expect by default since Ray 2.61. Raises NodeError if the head was stopped
-        or never ran.
+        Such clients include drivers and `ray job submit`. Since Ray 2.61, they use authentication by default, so the
+        variables turn it off if ``cluster.auth_token_path`` is not set. Raises NodeError if the head was stopped or
+        never ran.
         """
         config = self._config.load()
         if not config.cluster.auth_token_path:
@@ -159,7 +162,7 @@ class HeadManager:
         """Pass the last ``lines`` of a head log to ``on_output``, then follow the log for ``seconds``."""
         self._nodes.follow_log(head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
-    def _operate(self, action: str, wait: float, work: Work, **options: bool) -> OperationResult:
+    def _operate(self, action: str, wait: float, work: OperationBody, **options: bool) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**options)))
         return self._context.operations.run(operation, work, wait=wait)

@@ -13,7 +13,7 @@ from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import (
     FORMER_HEAD_PREFIX,
-    MOVED_TO_KEY,
+    NEW_HEAD_KEY,
     PAUSED_KEY,
     SERVICE_DIGEST_KEY,
     WORK_DIGEST_KEY,
@@ -32,11 +32,11 @@ CHECK_STATUS_ADVICE = "see 'sage-cluster status', then try again"
 
 
 class HeadMove:
-    """The steps of a head move that come before the start of the new head. The caller must hold the cluster's lock.
+    """Prepares another machine to become the head. The caller must hold the cluster's lock.
 
-    First the move is recorded in the old cluster, and that cluster is stopped. Then the shared state is copied to the
-    new cluster, which lists the move as unfinished until it has started. The configuration file is changed last. Any
-    operator can resume the move after any of these steps.
+    There are four steps: record the move in the cluster's shared state, stop the cluster, copy the shared state to the
+    new head, and update the configuration file. The caller then starts the new head. Until it has started, the move is
+    listed as unfinished, and any operator can resume it after any step.
     """
 
     def __init__(self, context: ClusterContext, target: Worker) -> None:
@@ -59,21 +59,21 @@ class HeadMove:
     @property
     def is_recorded(self) -> bool:
         """Whether the cluster's shared state already names the target host as the new head."""
-        return self._coordinator.intent.value(MOVED_TO_KEY) == self._target.host
+        return self._coordinator.intent.value(NEW_HEAD_KEY) == self._target.host
 
     @property
     def new_head(self) -> RayNode:
         return head_node(self._new_config)
 
     def awaits_handover(self) -> bool:
-        """Return whether the shared state still has to be copied to the new cluster.
+        """Return whether the cluster's shared state still has to be copied to the new head.
 
-        A majority of the nodes that store the new cluster's state must confirm this.
+        Returns False if a majority of the nodes that would store the copy cannot be reached.
         """
         witnesses = get_witnesses(self._new_config)
         records = self._coordinator.read_records(self._new_config, witnesses)
         handover_version = Intent(merge_record_entries(records.values())).version(self._former_head_key)
-        return is_majority(witnesses, records) and handover_version < self._coordinator.intent.version(MOVED_TO_KEY)
+        return is_majority(witnesses, records) and handover_version < self._coordinator.intent.version(NEW_HEAD_KEY)
 
     def record(self, *, check: bool) -> None:
         """Record the head move in the cluster's shared state.
@@ -84,8 +84,8 @@ class HeadMove:
         workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
         prepare_restart(self._context, head_node(self._new_config), workers, "the head was not moved", check=check)
         has_witness = bool(self._coordinator.responding_witnesses)
-        if not self._coordinator.decide({MOVED_TO_KEY: self._target.host}, at_once=True) and has_witness:
-            self._coordinator.decide({MOVED_TO_KEY: ""})
+        if not self._coordinator.decide({NEW_HEAD_KEY: self._target.host}, at_once=True) and has_witness:
+            self._coordinator.decide({NEW_HEAD_KEY: ""})
             raise NodeError(
                 "no node has recorded the move, so it was not made", where=self._old_head.name, fix=CHECK_STATUS_ADVICE
             )
@@ -102,20 +102,20 @@ class HeadMove:
             [with_cluster_membership(node, self._target.host) for node in nodes], force=True
         )
         self._is_old_head_stopped = any(result.success and result.name == old_head.name for result in stop_results)
-        self._coordinator.confirm()
+        self._coordinator.check_lease_held()
         changes: dict[Key, object] = {(MEMBER_SECTION, self._target.host): None, ("head", "bind_host"): None}
         if "dashboard_host" in self._settings:
             changes["head", "dashboard_host"] = self._target.host
         self._coordinator.define(changes)
 
-    def hand_over(self) -> bool:
-        """Copy the shared state to the new cluster, and write the new head to the configuration file.
+    def transfer_to_new_head(self) -> bool:
+        """Copy the cluster's shared state to the new head, and name that head in the configuration file.
 
-        Returns whether the new cluster still has to be started.
+        Returns whether the cluster still has to be started with the new head.
         """
         coordinator, old_intent = self._coordinator, self._coordinator.intent
-        coordinator.follow_head(self._new_config)
-        if coordinator.intent.version(self._former_head_key) < old_intent.version(MOVED_TO_KEY):
+        coordinator.move_lease_to_new_head(self._new_config)
+        if coordinator.intent.version(self._former_head_key) < old_intent.version(NEW_HEAD_KEY):
             with suppress(NodeError, SshError):  # it may run as a former head; the start reports any error
                 self._nodes.stop(with_cluster_membership(head_node(self._new_config), self._target.host), grace=0.0)
             inherited_keys = (
@@ -123,19 +123,19 @@ class HeadMove:
             )
             entries = {key: old_intent.value(key) for key in (*inherited_keys, PAUSED_KEY, WORK_DIGEST_KEY)}
             entries[self._former_head_key] = "" if self._is_old_head_stopped else str(self._old_head.target.port)
-            coordinator.list_as_unfinished(
-                entries | dict.fromkeys((MOVED_TO_KEY, f"{FORMER_HEAD_PREFIX}{self._target.host}"), "")
+            coordinator.mark_operation_unfinished(
+                entries | dict.fromkeys((NEW_HEAD_KEY, f"{FORMER_HEAD_PREFIX}{self._target.host}"), "")
             )
         self._update_file()
         new_intent = coordinator.intent
-        self._context.membership.adopt(new_intent.wanted, lambda _: True)
+        self._context.membership.record_remote_changes(new_intent.wanted, lambda _: True)
         if new_intent.value(self._former_head_key):
             self.warnings.append(f"{self._old_head.name} may still run its jobs; it is stopped when it answers again")
         if old_intent.value(SERVICE_DIGEST_KEY):
             self.warnings.append(
                 "the supervisor was installed on the old head: sage-cluster supervisor install --on head"
             )
-        return not new_intent.value(MOVED_TO_KEY) and any(
+        return not new_intent.value(NEW_HEAD_KEY) and any(
             entry.kind == Kind.MOVE for entry in list_unfinished_operations(new_intent)
         )
 

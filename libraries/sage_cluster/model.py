@@ -123,13 +123,17 @@ class SupervisedBy:
 @accept_deprecated_arguments(compat.convert_cluster_status_arguments)
 @dataclass(frozen=True)
 class ClusterStatus:
-    """A snapshot of the whole cluster; ``elapsed`` is in seconds.
+    """A snapshot of the whole cluster's status.
 
-    ``unknown_nodes`` are the names or addresses of nodes that are ALIVE in Ray but not configured. ``supervisor`` is
-    the supervisor's view of each node, and is empty if no supervisor runs. ``incidents`` is the last incident of each
-    node that had one. ``warnings`` concern the whole cluster, such as an interrupted operation or a missing supervisor.
-    ``problem`` is why Ray itself could not be queried. ``supervised_by`` is the supervisor in charge of repairs, on any
-    machine. ``paused`` says who paused repairs and when. ``work`` is the declared work.
+    ``unknown_nodes`` lists the names or addresses of nodes that are ALIVE in Ray but not configured. ``work`` holds the
+    status of the configured jobs and Serve applications. ``elapsed`` is the duration of the query in seconds.
+
+    ``supervisor`` maps node names to the states that the supervisor reports, and is empty if none is running.
+    ``supervised_by`` identifies the active supervisor, which may be on another machine. ``incidents`` maps node names
+    to their most recent failures. ``paused`` says who paused repairs and when.
+
+    ``warnings`` lists cluster-wide issues, such as an interrupted operation or a missing supervisor. ``problem`` is the
+    error message if Ray could not be queried.
     """
 
     head: NodeStatus

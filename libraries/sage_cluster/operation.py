@@ -27,8 +27,10 @@ class Kind(StrEnum):
 class Operation:
     """The description of a cluster operation.
 
-    ``label`` is the name shown to users. The labels of repairs and services must not change, because earlier releases
-    rely on them. ``arguments`` are the `sage-cluster` arguments that complete the operation after an interruption.
+    ``label`` is the name shown to users. Older versions of sage-cluster recognise repairs and supervisor services by
+    their labels, so those labels must not change.
+
+    If the operation is interrupted, running `sage-cluster` with ``arguments`` completes it.
     """
 
     kind: Kind
@@ -49,7 +51,7 @@ class Operation:
 
     @classmethod
     def of(cls, operation: Operation | str) -> Operation:
-        """Convert a plain label to an operation of the kind OTHER. An operation is returned unchanged."""
+        """Return the argument as an `Operation`. A string becomes the label of a new `Kind.OTHER` operation."""
         return cls(Kind.OTHER, operation) if isinstance(operation, str) else operation
 
 

@@ -106,24 +106,25 @@ class WorkManager:
         Returns their statuses, or an empty list if the head already has them. Raises NodeError or SshError.
         """
         try:
-            fallback = self._get_recorded_work() or load_declared_work(self._context.config)
+            fallback_work = self._get_recorded_work() or load_declared_work(self._context.config)
         except ConfigError:  # the head has its own copy, unless its disk was replaced
-            fallback = {"serve": None, "jobs": {}}
-        return self._apply(fallback, is_restore=True)
+            fallback_work = {"serve": None, "jobs": {}}
+        return self._apply(fallback_work, is_restore=True)
 
-    def failed_jobs(self, *, reported: Sequence[str] = (), retry: Sequence[str] = ()) -> list[FailedJob]:
-        """Return the failed jobs, and optionally retry job runs or mark them as reported (see `JobsSpec`).
+    def check_failed_jobs(self, *, reported: Sequence[str] = (), retry: Sequence[str] = ()) -> list[FailedJob]:
+        """Return the configured jobs whose latest run failed.
 
-        The caller must hold the cluster's lock only when passing ``retry``. Raises NodeError or SshError.
+        The runs listed in ``retry`` are resubmitted, for which the caller must hold the cluster's lock. The runs listed
+        in ``reported`` are marked as already reported. Raises NodeError or SshError.
         """
         config, work = self._context.config.load(), self._get_recorded_work()
         if work and not work["jobs"]:
             return []
-        limits = {name: job.get("retries", 0) for name, job in work["jobs"].items()} if work else {}
+        retry_limits = {name: job.get("retries", 0) for name, job in work["jobs"].items()} if work else {}
         head = head_node(config)
-        spec: JobsSpec = {**head.spec, "env": {}, "limits": limits, "reported": [*reported], "retry": [*retry]}
+        spec: JobsSpec = {**head.spec, "env": {}, "limits": retry_limits, "reported": [*reported], "retry": [*retry]}
         if retry:
-            self._coordinator.confirm()
+            self._coordinator.check_lease_held()
         return self._nodes.call(head, check_jobs, spec, 4 * config.cluster.answer_timeout)["failed"]
 
     def _upload(self) -> dict[str, Any]:
@@ -152,7 +153,7 @@ class WorkManager:
     def _get_recorded_work(self) -> dict[str, Any] | None:
         """Return the jobs and applications that are recorded in the cluster's shared state.
 
-        Returns None if they are stored only on the head, which is the case after a start by release 0.2.0.
+        Returns None if sage-cluster 0.2.0 started them, because that version stores them only on the head.
         """
         work = extract_work(
             {key: entry.value for key, entry in self._context.config.compare().recorded_settings.items()}
@@ -167,14 +168,17 @@ class WorkManager:
             RECORDED_WORK_KEY: _serialise_for_head(self._get_recorded_work()),
         }
         spec: WorkSpec = {**head.spec, "env": private_env, "timeout": timeout, "restores": is_restore}
-        self._coordinator.confirm()
+        self._coordinator.check_lease_held()
         wait_count = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
         answer = self._nodes.call(head, apply_work, spec, wait_count * timeout + 2 * config.cluster.answer_timeout)
         return [WorkStatus(**row) for row in answer["work"]]
 
 
 def _serialise_for_head(work: dict[str, Any] | None) -> str:
-    """Serialise jobs and applications as JSON. Retry limits are omitted, because they do not identify a job."""
+    """Serialise jobs and applications as JSON.
+
+    Retry limits are omitted, so that a job with a changed limit still counts as the same job.
+    """
     if work is None:
         return "null"
     jobs = {name: {key: job[key] for key in job.keys() - {"retries"}} for name, job in work["jobs"].items()}

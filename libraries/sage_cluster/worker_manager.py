@@ -18,7 +18,7 @@ from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.options import check_options
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
-from sage_cluster.steps.addresses import make_scale_operation, nodes_to_add, nodes_to_remove
+from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
 from sage_cluster.steps.parallel import on_all
 from sage_cluster.steps.plan import Plans
 from sage_cluster.steps.rolling_restart import WAITING_PHASE, RollingRestart
@@ -53,7 +53,7 @@ class WorkerManager:
         another operation to end. Raises ClusterBusyError, ConfigError or NodeError.
         """
         check_options(names=names, wait=wait, fence=fence)
-        return self._operate_on(names, "start", lambda nodes: self._start(nodes, fence), wait)
+        return self._run_worker_operation(names, "start", lambda nodes: self._start(nodes, fence), wait)
 
     def start_held(self, *, names: Sequence[str], held: object) -> OperationResult:  # noqa: ARG002 - only saved time
         """Deprecated: use `start_workers`."""
@@ -66,7 +66,7 @@ class WorkerManager:
     ) -> OperationResult:
         """Stop all workers or the named ones. ``force`` sends SIGKILL at once. An unreachable worker is a failure."""
         check_options(names=names, wait=wait, force=force)
-        return self._operate_on(names, "stop", lambda nodes: self._stop(nodes, force), wait, force=force)
+        return self._run_worker_operation(names, "stop", lambda nodes: self._stop(nodes, force), wait, force=force)
 
     @accept_deprecated_positional("names", "wait")
     def restart_workers(
@@ -108,7 +108,7 @@ class WorkerManager:
             results |= {result.name: result for result in self._start(get_ready_nodes(), False)}
             return tuple(results.values())
 
-        return self._operate_on(
+        return self._run_worker_operation(
             names, "restart", roll if rolling else restart, wait, rolling=rolling, no_check=not check
         )
 
@@ -132,9 +132,11 @@ class WorkerManager:
         def add() -> tuple[NodeResult, ...]:
             members = set(self.list_workers())
             self._config.claim(
-                (MEMBER_SECTION, node.name) for node in nodes_to_add(self._config, address) if node.name not in members
+                (MEMBER_SECTION, node.name)
+                for node in resolve_nodes_to_add(self._config, address)
+                if node.name not in members
             )
-            nodes = nodes_to_add(self._config, address)  # their names may have been taken during the wait
+            nodes = resolve_nodes_to_add(self._config, address)  # their names may have been taken during the wait
             results = self._steps.start(nodes)
             started_names = {result.name for result in results if result.details.get("already_running") is False}
             try:
@@ -163,7 +165,7 @@ class WorkerManager:
         operation = make_scale_operation(self._config, "remove", address)
 
         def remove() -> tuple[NodeResult, ...]:
-            nodes, configured_names = nodes_to_remove(self._config, address), self._get_removable_names()
+            nodes, configured_names = resolve_nodes_to_remove(self._config, address), self._get_removable_names()
             if self._context.coordinator.is_repeat:  # the interrupted attempt may have removed some already
                 configured_names |= {
                     key[1] for key in self._config.compare().recorded_settings if key[0] == MEMBER_SECTION
@@ -205,11 +207,11 @@ class WorkerManager:
 
     def plan_to_add(self, address: str) -> tuple[NodeResult, ...]:
         """Return the steps that `add_worker` would take. Raises NodeError or SshError if the head is not running."""
-        return Plans(self._context).add(nodes_to_add(self._config, address), self.list_workers())
+        return Plans(self._context).add(resolve_nodes_to_add(self._config, address), self.list_workers())
 
     def plan_to_remove(self, address: str) -> tuple[NodeResult, ...]:
         """Return the steps that `remove_worker` would take."""
-        return Plans(self._context).remove(nodes_to_remove(self._config, address), self._get_removable_names())
+        return Plans(self._context).remove(resolve_nodes_to_remove(self._config, address), self._get_removable_names())
 
     def execute_remote_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> bool:
         """Run a shell command on a node, and return whether it exited with status 0 within ``timeout`` seconds.
@@ -269,7 +271,7 @@ class WorkerManager:
         """Stream a worker's log file to ``on_output``. See `HeadManager.follow_log` for the options."""
         self._nodes.follow_log(self._select_workers([worker])[0], name, on_output, seconds, lines, containing)
 
-    def _operate_on(
+    def _run_worker_operation(
         self,
         names: Sequence[str] | None,
         action: str,
