@@ -30,7 +30,7 @@ Each entry point is called with the path of the SAGE configuration and the facto
 """
 
 
-def controller_addresses(control: str, cluster: str) -> dict[str, str]:
+def make_controller_addresses(control: str, cluster: str) -> dict[str, str]:
     """Return the IP addresses that this machine has in the lab's networks, keyed by host name.
 
     ``control`` and ``cluster`` are network prefixes of three octets, such as ``198.18.0``.
@@ -41,7 +41,7 @@ def controller_addresses(control: str, cluster: str) -> dict[str, str]:
     }
 
 
-CONTROLLER_ADDRESSES = controller_addresses(CONTROL_NETWORK, CLUSTER_NETWORK)
+CONTROLLER_ADDRESSES = make_controller_addresses(CONTROL_NETWORK, CLUSTER_NETWORK)
 
 
 def create_ssh_key(path: Path, comment: str) -> str:
@@ -149,16 +149,20 @@ def render_sage_config(
         "num_cpus": 1,
         "object_store_memory": 80_000_000,
     }
-    minimal_options = {} if dashboard else {"ray_args": ["--include-log-monitor=false"]}
+    minimal_ray_options = {} if dashboard else {"ray_args": ["--include-log-monitor=false"]}
     config = {
         "head": {
             "host": "head",
             "dashboard_host": "0.0.0.0",  # noqa: S104 - inside the sealed network
             **program_paths,
             **node_settings,
-            **({} if dashboard else {"dashboard": False, "ray_args": [*minimal_options["ray_args"], "--no-monitor"]}),
+            **(
+                {}
+                if dashboard
+                else {"dashboard": False, "ray_args": [*minimal_ray_options["ray_args"], "--no-monitor"]}
+            ),
         },
-        "worker": {**node_settings, **minimal_options},
+        "worker": {**node_settings, **minimal_ray_options},
         "ssh": {
             "user": CLUSTER_USER,
             "key_path": str(key),

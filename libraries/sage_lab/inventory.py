@@ -24,7 +24,8 @@ _MAX_PORT = 65535
 class ListedMachine:
     """A machine listed in an inventory file.
 
-    The cluster connects to the machine at ``host``. Only the lab's own commands use ``control_address``.
+    ``host`` is the address that the Ray cluster uses. ``control_address`` is an optional second address, which is used
+    only to manage the machine.
     """
 
     name: str
@@ -85,9 +86,9 @@ class Inventory(DeprecatedInventoryMixin):
         return {**asdict(self), "machines": [asdict(machine) for machine in self.machines]}
 
     def topology(self) -> Topology:
-        """Return a topology with the inventory's workers and spares.
+        """Return a Topology with the same workers and spare nodes as this inventory.
 
-        Its memory and disk sizes are the defaults. They are not read from the machines.
+        Its memory and disk sizes are default values, not the machines' real sizes.
         """
         workers = sum(machine.role == "worker" for machine in self.machines)
         return Topology(
@@ -110,7 +111,7 @@ class Inventory(DeprecatedInventoryMixin):
 def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> ListedMachine:
     entry.check_keys(_MACHINE_KEYS)
 
-    def find_defining_entry(key: str) -> InventoryMapping:
+    def find_mapping_with_key(key: str) -> InventoryMapping:
         return entry if entry.has_key(key) or not root.has_key(key) else root
 
     name = entry.get_string("name")
@@ -118,26 +119,26 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> ListedMac
         raise entry.make_key_error(
             "name", f"{name!r} cannot be a node's name", "use up to 32 lowercase letters, digits and hyphens"
         )
-    port = find_defining_entry("port").get_integer("port", ListedMachine.port) or ListedMachine.port
+    port = find_mapping_with_key("port").get_integer("port", ListedMachine.port) or ListedMachine.port
     if port > _MAX_PORT:
-        raise find_defining_entry("port").make_key_error(
+        raise find_mapping_with_key("port").make_key_error(
             "port", f"{port} is not a port", "give a number from 1 to 65535"
         )
     role: Role = entry.get_choice("role", get_args(Role), "worker")
-    become: BecomeMethod = find_defining_entry("become").get_choice(
+    become: BecomeMethod = find_mapping_with_key("become").get_choice(
         "become", get_args(BecomeMethod), ListedMachine.become
     )
     return ListedMachine(
         name=name,
         role=role,
         host=entry.get_string("host", name),
-        user=find_defining_entry("user").get_string("user"),
-        key=find_defining_entry("key").get_local_path("key"),
+        user=find_mapping_with_key("user").get_string("user"),
+        key=find_mapping_with_key("key").get_local_path("key"),
         port=port,
         control_address=entry.get_string("control_address", ""),
         become=become,
-        python=find_defining_entry("python").get_string("python", ListedMachine.python),
-        ray=find_defining_entry("ray").get_string("ray", ListedMachine.ray),
+        python=find_mapping_with_key("python").get_string("python", ListedMachine.python),
+        ray=find_mapping_with_key("ray").get_string("ray", ListedMachine.ray),
     )
 
 

@@ -235,8 +235,8 @@ class Lab(compat.DeprecatedLabMixin):
     def entered(self) -> Iterator[None]:
         """Enter the lab's network for the duration of a ``with`` block.
 
-        Raises LabError if the lab is rootless and has its own network namespace, because the thread could not leave
-        that namespace again.
+        Only root can leave a network namespace after entering it. For other users, this method therefore raises
+        LabError if it would have to switch to the lab's network namespace.
         """
         if not self._provider.can_leave_network() and not self._is_in_lab_network():
             raise LabError(

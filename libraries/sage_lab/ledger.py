@@ -27,13 +27,13 @@ from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsu
 from sage_lab.errors import LabError, LedgerError, SweepError
 
 
-class NotUndone(str):
+class LeftoverMessage(str):
     """A message about a resource that could not be cleaned up because its machine is unreachable."""
 
     __slots__ = ()
 
 
-UndoCallback = Callable[[str], bool | NotUndone]
+UndoCallback = Callable[[str], bool | LeftoverMessage]
 """A function that removes the named resource and returns whether it existed.
 
 The function must be idempotent and must accept a resource that does not exist. It raises OSError or LabError on
@@ -105,8 +105,9 @@ class Ledger:
     def entries(self) -> list[Entry]:
         """Return all entries in the order they were written, or an empty list if the ledger does not exist.
 
-        A truncated last line is skipped, because its writer died before creating the resource. Raises LedgerError if
-        any other line is invalid or if the ledger belongs to another user.
+        A crash can leave the last line incomplete. That line is safe to skip, because a resource is created only after
+        its entry has been written. Raises LedgerError if any other line is invalid or if the ledger belongs to another
+        user.
         """
         try:
             with self._open(os.O_RDONLY) as descriptor:
@@ -117,11 +118,12 @@ class Ledger:
         return [self._parse_entry(line_number, line) for line_number, line in enumerate(lines, start=1)]
 
     def undo(self, undoers: Mapping[str, UndoHandler] | None = None) -> list[str]:
-        """Remove all recorded resources in reverse order, and return a description of each.
+        """Remove all recorded resources, newest first, and return a description of each.
 
-        A resource on an unreachable machine is described by a ``NotUndone`` string. If a removal fails, the others are
-        still attempted, and one SweepError then lists all failures. In that case the ledger's directory is kept, so
-        that the cleanup can be retried.
+        If a resource is left behind because its machine is unreachable, its description is a ``LeftoverMessage``.
+
+        If a removal fails, the others are still attempted. One SweepError then lists all failures, and the ledger's
+        directory is kept so that the cleanup can be retried.
         """
         if undoers is None:
             import_module("sage_lab.undoers")  # imported late: only a sweep needs these modules
@@ -144,7 +146,7 @@ class Ledger:
                 continue
             try:
                 if outcome := handler.undo(entry.target):
-                    removed_resources.append(outcome if isinstance(outcome, NotUndone) else str(entry))
+                    removed_resources.append(outcome if isinstance(outcome, LeftoverMessage) else str(entry))
             except (OSError, LabError) as error:
                 failures.append(f"{entry}: {error}")
         if failures:

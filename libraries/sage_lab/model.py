@@ -13,7 +13,7 @@ BecomeMethod = Literal["sudo", "login", "none"]
 """How the lab becomes root on a machine: with sudo, by logging in as root with the same key, or not at all."""
 State = Literal["running", "paused", "stopped", "unknown"]
 """A node's state. ``unknown`` means that it does not answer and cannot be inspected from outside."""
-Lifetime = Literal["boot", "lab", "own"]
+MachineLifetime = Literal["boot", "lab", "own"]
 """How long a lab's machines exist.
 
 ``boot`` means until the host reboots, and ``lab`` means until the lab is removed. ``own`` means that the machines exist

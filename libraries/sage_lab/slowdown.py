@@ -11,9 +11,15 @@ from sage_lab.model import Completed
 
 BASELINE_IMPORT_SECONDS = 1.0
 """The CPU time in seconds that a node of normal speed may take to import Ray. A fast machine needs about half."""
-BASELINE_MESSAGES_SECONDS = 0.2
-"""The same for 10,000 messages through a socket. A fast machine needs about a quarter."""
-MAX_MESSAGES_SLOWDOWN = 3.0  # Ray spends only part of its time in system calls
+BASELINE_SOCKET_SECONDS = 0.2
+"""The CPU time in seconds that a node of normal speed may take for 10,000 socket messages.
+
+A fast machine needs about a quarter.
+"""
+MAX_SOCKET_SLOWDOWN = 3.0  # Ray spends only part of its time in system calls
+# The script times both an import and socket messages, because User Mode Linux computes at full speed but makes system
+# calls ten times more slowly. It measures CPU time, so that other load on the host does not affect the result for
+# containers. An emulated guest cannot distinguish that load from its own CPU time.
 PROBE_SCRIPT = f"""
 import ray, select, socket, time
 import_seconds = time.process_time()
@@ -23,7 +29,7 @@ with sender, receiver:
         sender.send(b".")
         select.select([receiver], [], [])
         receiver.recv(1)
-messages = min((time.process_time() - import_seconds) / {BASELINE_MESSAGES_SECONDS}, {MAX_MESSAGES_SLOWDOWN})
+messages = min((time.process_time() - import_seconds) / {BASELINE_SOCKET_SECONDS}, {MAX_SOCKET_SLOWDOWN})
 print("slowdown", max(import_seconds / {BASELINE_IMPORT_SECONDS}, messages))
 """
 _SLOWDOWN_FILE_NAME = "slowdown"
@@ -31,28 +37,24 @@ _LEGACY_FILE_NAME = "pace"
 _IMPORT_TIMEOUT = 300.0
 
 
-def measure(directory: Path, head: str, import_ray: Callable[[str, float], Completed], nodes_per_cpu: int = 1) -> float:
-    """Measure how slow the lab's nodes are by timing ``import ray`` and socket messages on the head node.
+def measure(directory: Path, head: str, run_python: Callable[[str, float], Completed], nodes_per_cpu: int = 1) -> float:
+    """Benchmark the head node, and return the factor by which to multiply the lab's timeouts.
 
-    Both are needed, because User Mode Linux computes at full speed but makes system calls ten times more slowly.
+    ``run_python(source, timeout)`` must run a Python program on the head. The measured factor is multiplied by
+    ``nodes_per_cpu``, the number of nodes that share a single CPU, and is saved in ``directory``.
 
-    Returns the factor to multiply timeouts by, and saves it in ``directory``. ``import_ray`` is a callback that runs a
-    Python program on the head with a timeout in seconds. The result is multiplied by ``nodes_per_cpu``, the number of
-    nodes that share a single CPU.
-
-    CPU time is measured, so that other load on the host does not affect the result for containers. An emulated guest
-    cannot distinguish that load from its own CPU time. Raises NodeNotReadyError if the head cannot import Ray.
+    Raises NodeNotReadyError if the head cannot import Ray.
     """
-    factor = _run_probe(head, import_ray)
+    factor = _run_probe(head, run_python)
     if factor > 1:  # the first import after a boot runs with cold disk and emulator caches
-        factor = min(factor, _run_probe(head, import_ray))
+        factor = min(factor, _run_probe(head, run_python))
     slowdown = round(max(1.0, nodes_per_cpu * factor), 1)
     (directory / _SLOWDOWN_FILE_NAME).write_text(f"{slowdown}\n", encoding="utf-8")
     return slowdown
 
 
-def _run_probe(head: str, import_ray: Callable[[str, float], Completed]) -> float:
-    result = import_ray(PROBE_SCRIPT, _IMPORT_TIMEOUT)
+def _run_probe(head: str, run_python: Callable[[str, float], Completed]) -> float:
+    result = run_python(PROBE_SCRIPT, _IMPORT_TIMEOUT)
     timing_lines = [line.split() for line in result.stdout.splitlines() if line.startswith("slowdown ")]
     if result.returncode != 0 or not timing_lines:
         raise NodeNotReadyError(

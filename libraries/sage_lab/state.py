@@ -49,9 +49,10 @@ def get_state_directory() -> Path:
 def default_name(provider: str | None = None) -> str:
     """Return the lab name to use when none is given.
 
-    $SAGE_LAB takes precedence. Next comes the lab that ``vagrant up`` created in the current directory, unless
-    ``provider`` or its default, $SAGE_LAB_PROVIDER, selects another kind of lab. Otherwise the name is derived from the
-    path of the Python environment.
+    This is $SAGE_LAB, if set. Otherwise, it is the name of the lab that ``vagrant up`` created in the current
+    directory. If there is no such lab, the name is derived from the path of the Python environment.
+
+    The Vagrant lab is ignored if ``provider`` selects another kind of lab. ``provider`` defaults to $SAGE_LAB_PROVIDER.
     """
     if configured_name := os.environ.get("SAGE_LAB"):
         return configured_name
@@ -74,8 +75,10 @@ def find_vagrant_project(name: str) -> VagrantProject | None:
 def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
     """Remove all resources that a lab has created, even if the lab is broken or only partly built.
 
-    Returns the removed resources. Raises SweepError if any could not be removed. If ``unfinished`` is true, a fully
-    built lab is kept, because another process may have finished building it since the caller checked.
+    Returns the removed resources. Raises SweepError if any could not be removed.
+
+    Pass ``unfinished=True`` to remove the lab only if it is still incomplete. This protects a lab that another process
+    has just finished building.
     """
     directory = get_lab_directory(name)
     if not directory.exists() and not directory.with_suffix(".lock").exists():

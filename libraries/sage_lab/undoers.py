@@ -1,4 +1,4 @@
-"""Imports every module that registers an undo function for the ledger; see `Ledger.undo`."""
+"""Import all modules that define cleanup functions, so that the functions are registered for `Ledger.undo`."""
 
 from sage_lab.faults import lease, undo
 from sage_lab.machine import cgroups, mounts
