@@ -69,7 +69,7 @@ def up(
       sage-lab up --provider static --inventory machines.yaml
     """
     from sage_lab.lab import Lab
-    from sage_lab.providers.registry import default_provider
+    from sage_lab.providers.registry import get_default_provider
     from sage_lab.topology import Topology
 
     if topology is not None and (workers is not None or spares):
@@ -83,7 +83,7 @@ def up(
         requested_topology.with_ray(ray),
         name,
         report=lambda text: click.echo(text, err=wants_json()),
-        provider=provider or default_provider(name),
+        provider=provider or get_default_provider(name),
         inventory=inventory,
         replace=replace,
     )
