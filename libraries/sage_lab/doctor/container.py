@@ -44,7 +44,8 @@ def check_requirements(topology: Topology) -> list[Finding]:
 def can_run_lab(findings: Sequence[Finding]) -> bool:
     """Return whether all required checks passed.
 
-    A check is required if it belongs to the same group as the first item of ``findings``.
+    Each check belongs to a group, such as "container lab" or "VM lab". Only the first group in ``findings`` is
+    required. The other groups are for information.
     """
     return all(finding.good for finding in findings if finding.group == findings[0].group)
 

@@ -50,4 +50,4 @@ def _find_missing_packages(group: CheckGroup) -> list[str]:
         for program, package in package_by_program.items()
         if not shutil.which(program, path=commands.SYSTEM_PATH)
     }
-    return sorted(missing_packages | (vm.missing_vagrant_packages() if group == "VM lab" else set()))
+    return sorted(missing_packages | (vm.find_missing_vagrant_packages() if group == "VM lab" else set()))

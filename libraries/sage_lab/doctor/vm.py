@@ -23,7 +23,7 @@ from sage_lab.providers.uml.kernel import (
     is_built,
     try_booting_kernel,
 )
-from sage_lab.providers.vagrant.acceleration import output_contains, try_kvm
+from sage_lab.providers.vagrant.acceleration import search_command_output, try_kvm
 from sage_lab.providers.vagrant.box import BOX_BUILD_SCRIPT
 from sage_lab.topology import GIB, MIB, Topology
 
@@ -79,10 +79,15 @@ def check_non_root_requirements(topology: Topology) -> list[Finding]:
 
 def check_rootless_requirements(topology: Topology) -> list[Finding]:
     """Check that this host can run a rootless lab of the given topology. Boots a test kernel, but changes nothing."""
-    tun_fix = get_tun_access_advice()
+    tun_access_advice = get_tun_access_advice()
     findings = [
         user_namespaces(),
-        _make_finding(str(TUN_DEVICE), not tun_fix, "closed to users" if tun_fix else "open to users", tun_fix),
+        _make_finding(
+            str(TUN_DEVICE),
+            not tun_access_advice,
+            "closed to users" if tun_access_advice else "open to users",
+            tun_access_advice,
+        ),
         _check_uml_available(),
         memory(topology, psutil.virtual_memory().available),
         *(finding for finding in container.check_requirements(topology) if finding.check not in ROOT_ONLY_CHECKS),
@@ -121,18 +126,18 @@ def user_namespaces() -> Finding:
 
 
 def vagrant() -> Finding:
-    is_installed, detail = output_contains(["vagrant", "--version"], "Vagrant")
+    is_installed, detail = search_command_output(["vagrant", "--version"], "Vagrant")
     return _make_finding("vagrant", is_installed, detail, _get_vagrant_install_advice() if not is_installed else "")
 
 
 def libvirt_plugin() -> Finding:
-    is_installed, detail = output_contains(["vagrant", "plugin", "list"], "vagrant-libvirt")
+    is_installed, detail = search_command_output(["vagrant", "plugin", "list"], "vagrant-libvirt")
     return _make_finding(
         "vagrant-libvirt plugin", is_installed, detail, _get_plugin_install_advice() if not is_installed else ""
     )
 
 
-def missing_vagrant_packages() -> set[str]:
+def find_missing_vagrant_packages() -> set[str]:
     """Return the apt packages that still need to be installed for Vagrant and its libvirt plugin.
 
     The set is empty if apt does not offer Vagrant, or if HashiCorp's build is installed.
@@ -143,7 +148,7 @@ def missing_vagrant_packages() -> set[str]:
     return {
         name
         for name in ("vagrant", "vagrant-libvirt")
-        if not output_contains([*status_command, name], "ok installed")[0]
+        if not search_command_output([*status_command, name], "ok installed")[0]
     }
 
 
@@ -165,8 +170,8 @@ def _get_plugin_install_advice() -> str:
 
 def _is_available_from_apt(package: str) -> bool:
     """Return whether apt can install the package. Returns True if apt has not downloaded its package lists yet."""
-    has_package_lists = output_contains(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
-    is_listed, candidate = output_contains(["apt-cache", "policy", package], "Candidate:")
+    has_package_lists = search_command_output(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
+    is_listed, candidate = search_command_output(["apt-cache", "policy", package], "Candidate:")
     return (is_listed and "(none)" not in candidate) or (not has_package_lists and bool(shutil.which("apt-get")))
 
 
@@ -174,7 +179,9 @@ def box() -> Finding:
     """Check that SAGE_BOX names a Vagrant box, or that the default box can be built."""
     if box_name := os.environ.get("SAGE_BOX"):
         return _make_finding("box", True, f"SAGE_BOX is {box_name}", "")
-    can_build, detail = output_contains([str(BOX_BUILD_SCRIPT), "check"], "all that is needed is there", timeout=60.0)
+    can_build, detail = search_command_output(
+        [str(BOX_BUILD_SCRIPT), "check"], "all that is needed is there", timeout=60.0
+    )
     fix = detail.removeprefix("-> ") if detail.startswith("-> ") else f"{BOX_BUILD_SCRIPT} check"
     return _make_finding("box", can_build, "it is built on first use" if can_build else "it cannot be built here", fix)
 
@@ -227,7 +234,7 @@ def libvirtd() -> Finding:
         start_command = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
         return _make_finding("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start_command)
     # With polkit, everybody can connect to the socket, so test access with a real request.
-    has_access, detail = output_contains(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
+    has_access, detail = search_command_output(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
     fix = (
         _LIBVIRT_GROUP_ADVICE if shutil.which("virsh", path=commands.SYSTEM_PATH) else "apt-get install libvirt-clients"
     )
