@@ -1,7 +1,7 @@
 """Run functions of the package ``sage_lab.faults.on_node`` on a lab node.
 
-``Lab.run`` pipes the source code of the function's module and of its imports to the node's Python interpreter, so
-nothing has to be installed on the node. The node prints the result as one line of JSON.
+Nothing has to be installed on the node. Instead, ``Lab.run`` pipes the source code of all necessary modules to the
+node's Python interpreter. The node prints the function's result as one line of JSON.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from sage_lab.faults.on_node import main, network_faults, observe
 from sage_lab.lab import Lab
 
 Request = TypeVar("Request")
-Answer = TypeVar("Answer", bound=Mapping[str, object])
+Response = TypeVar("Response", bound=Mapping[str, object])
 RESULT_PREFIX = "sage-lab-answer:"
 _ON_NODE_PACKAGE = main.__name__.rpartition(".")[0]
 _IMPORT_PATTERN = re.compile(rf"^from {re.escape(_ON_NODE_PACKAGE)}(\.\w+)? import (.+)$", re.MULTILINE)
@@ -39,8 +39,8 @@ print({answer!r} + sys.modules[{main!r}].run(getattr(sys.modules[module], work),
 
 
 def call_on_node(
-    lab: Lab, node: str, function: Callable[[Request], Answer], request: Request, *, needs: str = ""
-) -> Answer:
+    lab: Lab, node: str, function: Callable[[Request], Response], request: Request, *, needs: str = ""
+) -> Response:
     """Call ``function(request)`` as root on a node, and return the result.
 
     The function must belong to the ``on_node`` package, and must take and return JSON values. The module `protocol`
@@ -52,7 +52,7 @@ def call_on_node(
     result = lab.run(node, argv, stdin=build_node_program(function.__module__, needs))
     for line in result.stdout.splitlines():
         if line.startswith(RESULT_PREFIX):
-            answer: Answer = json.loads(line[len(RESULT_PREFIX) :])
+            answer: Response = json.loads(line[len(RESULT_PREFIX) :])
             if "problem" in answer:
                 raise NodeRefusedError(str(answer["problem"]), where=node)
             return answer
@@ -66,7 +66,10 @@ def call_on_node(
 
 @cache
 def build_node_program(*modules: str) -> str:
-    """Bundle these modules and their ``on_node`` imports into one program to run on a node."""
+    """Return the source code of a self-contained program to run on a node.
+
+    The program includes the named modules, and every module that they import from the ``on_node`` package.
+    """
     sources: dict[str, str] = {}
     for module in filter(None, (main.__name__, *modules)):
         _add_module(module, sources)

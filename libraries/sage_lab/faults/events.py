@@ -18,11 +18,13 @@ EVENT_LOG_FILE_NAME = "faults.jsonl"
 def write(
     directory: Path, event: Event, fault: str, kind: str, targets: tuple[str, ...], **extra_fields: object
 ) -> float:
-    """Append an event to the fault log, and return the event's time on this machine's monotonic clock.
+    """Append an event to the fault log, and return the event's ``time.monotonic()`` timestamp.
 
-    ``extra_fields`` may contain ``seconds`` (a duration), ``reason`` and ``injected_at``. ``injected_at`` maps each
-    node to a time on the same monotonic clock, which container nodes share with this machine. ``acted`` is the name
-    that the first release used for ``injected_at``.
+    ``extra_fields`` are added to the event. They may be ``seconds`` (a duration), ``reason``, ``injected_at`` and
+    ``acted``, which is the old name of ``injected_at``.
+
+    ``injected_at`` maps each node to the time of injection on this machine's monotonic clock. Container nodes use the
+    same clock.
     """
     now = time.monotonic()
     line = {

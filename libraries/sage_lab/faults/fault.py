@@ -17,13 +17,13 @@ from sage_lab.faults import events, record
 from sage_lab.faults.catalogue import FaultKind, kind_of
 from sage_lab.faults.errors import FaultError, FaultNotEffectiveError, FaultNotHealedError, FaultOptionError
 from sage_lab.faults.kinds import Injector, Kind
-from sage_lab.faults.lease import end_lease, start_lease
+from sage_lab.faults.lease import cancel_heal_timer, start_heal_timer
 from sage_lab.faults.record import Record
 from sage_lab.lab import Lab
 
 Result = TypeVar("Result")
 EFFECT_TIMEOUT_SECONDS = 15.0
-FILL_BYTES_PER_SECOND = 100_000_000
+MEMORY_FILL_BYTES_PER_SECOND = 100_000_000
 """The assumed speed at which memory can be filled. It is used to extend the timeout of memory faults.
 
 The speed is low because the first access to each page is slow in a virtual machine.
@@ -79,8 +79,10 @@ class Fault(DeprecatedFaultMixin):
     ) -> Self:
         """Prepare a fault for injection, without changing any node.
 
-        This inspects the targets and saves the data that is needed to heal the fault. For a fault that is injected from
-        outside the nodes, it also starts the timer that heals the fault after ``lease`` seconds.
+        Inspects the target nodes, and saves the data that is needed to heal them.
+
+        A timer heals the fault after ``lease`` seconds. If the fault is injected from outside the nodes, as a power cut
+        is, that timer starts now.
 
         Raises FaultOptionError if an option is invalid, and FaultNotEffectiveError if a target does not meet the
         fault's requirements.
@@ -100,7 +102,7 @@ class Fault(DeprecatedFaultMixin):
         record.write(lab.directory, fault_record)
         if not injector.on_node:
             try:
-                start_lease(lab.directory, fault_id, lease)
+                start_heal_timer(lab.directory, fault_id, lease)
             except BaseException:
                 record.remove(lab.directory, fault_id)
                 raise
@@ -159,8 +161,10 @@ class Fault(DeprecatedFaultMixin):
                 self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], lease)
             )
             self.injected_at = dict(zip(self.targets, injection_times, strict=True))
-            fill_seconds = max((plan.get("bytes", 0) for plan in plans.values()), default=0) / FILL_BYTES_PER_SECOND
-            deadline = Deadline((EFFECT_TIMEOUT_SECONDS + fill_seconds) * self.lab.slowdown)
+            memory_fill_seconds = (
+                max((plan.get("bytes", 0) for plan in plans.values()), default=0) / MEMORY_FILL_BYTES_PER_SECOND
+            )
+            deadline = Deadline((EFFECT_TIMEOUT_SECONDS + memory_fill_seconds) * self.lab.slowdown)
             run_in_parallel(
                 self.targets,
                 lambda node: wait_for_probe(
@@ -197,7 +201,7 @@ class Fault(DeprecatedFaultMixin):
         if self.active:
             self._log_event("healed", seconds=seconds)
         record.remove(self.lab.directory, self.id)
-        end_lease(self.lab.directory, self.id)
+        cancel_heal_timer(self.lab.directory, self.id)
         return seconds
 
     def undo(self) -> None:
@@ -269,10 +273,10 @@ def run_in_parallel(nodes: tuple[str, ...], function: Callable[[str], Result]) -
 
 
 def wait_for_probe(probe: Callable[[], str], deadline: Deadline, make_error: Callable[[str], FaultError]) -> None:
-    """Call ``probe`` repeatedly until it returns an empty string instead of a description of a problem.
+    """Call ``probe`` repeatedly until it succeeds.
 
-    A LabError or OSError from ``probe`` also counts as a problem. If a problem remains at the deadline, the FaultError
-    that ``make_error`` builds is raised.
+    ``probe`` returns an empty string on success. On failure, it returns an error message, or raises LabError or
+    OSError. If it still fails at the deadline, this function raises the FaultError ``make_error(message)``.
     """
 
     def check() -> str:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from sage_lab.faults.kinds import Options, Plan
 from sage_lab.faults.means import ByLab, OnNodeInjector
-from sage_lab.faults.nftables import Filter, table_name
+from sage_lab.faults.nftables import Filter, make_table_name
 from sage_lab.faults.on_node.effect import Effect
 from sage_lab.faults.on_node.network_faults import PacketFilterEffect
 from sage_lab.lab import Lab
@@ -21,7 +21,7 @@ FilterFactory = Callable[[Lab, tuple[str, ...], Options], Filter]
 """A function that builds a packet filter from a lab and a fault's targets and options."""
 QdiscFactory = Callable[[Options], str]
 """A function that converts a fault's options to the ``tc`` arguments for a queueing discipline."""
-ProbePlanFactory = Callable[[Lab, tuple[str, ...], Options], Plan]
+ProbeParametersFactory = Callable[[Lab, tuple[str, ...], Options], Plan]
 """A function that returns additional data for the checks that verify a fault."""
 
 
@@ -31,29 +31,29 @@ class PacketFilterInjector(OnNodeInjector):
 
     effect: type[Effect] = PacketFilterEffect
     rules: FilterFactory = lambda _lab, _targets, _options: Filter()
-    queue: QdiscFactory = lambda _options: ""
-    probe_plan: ProbePlanFactory = lambda _lab, _targets, _options: {}
+    make_qdisc: QdiscFactory = lambda _options: ""
+    make_probe_parameters: ProbeParametersFactory = lambda _lab, _targets, _options: {}
 
-    def _get_extra_plan_entries(
+    def _get_extra_parameters(
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
     ) -> Plan:
         del node
-        name, rules = table_name(fault), self.rules(lab, targets, options)
+        name, rules = make_table_name(fault), self.rules(lab, targets, options)
         return {
             "table": name,
             "rules": rules.on_node(name) if any(rules) else "",
-            "queue": self.queue(options).split(),
-            **self.probe_plan(lab, targets, options),
+            "queue": self.make_qdisc(options).split(),
+            **self.make_probe_parameters(lab, targets, options),
         }
 
 
 def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -> ByLab:
     """Return a variant of ``injector`` that filters packets on the lab's network bridge instead of on the node."""
 
-    def plan_table(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        name = f"{table_name(fault)}_{lab.node(node).number}"
+    def prepare_bridge_rules(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
+        name = f"{make_table_name(fault)}_{lab.node(node).number}"
         text = rules(lab, targets, options).at_port(name, lab.node(node).filtered_at)
-        return {"table": name, "rules": text, **injector.probe_plan(lab, targets, options)}
+        return {"table": name, "rules": text, **injector.make_probe_parameters(lab, targets, options)}
 
     return ByLab(
         begin=lambda lab, _, plan: _run_nft(lab, plan["rules"]),
@@ -61,7 +61,7 @@ def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -
         end=lambda lab, _, plan: _run_nft(lab, f"table bridge {plan['table']}\ndelete table bridge {plan['table']}\n"),
         effective_probe=injector.effective_probe,
         recovered_probe=injector.recovered_probe,
-        before=plan_table,
+        before=prepare_bridge_rules,
     )
 
 

@@ -25,9 +25,11 @@ def inject(
 ) -> Fault:
     """Inject a fault into all targets in parallel, and return it once its effect is verified.
 
-    The fault heals itself after ``max(duration, lease)`` seconds, even if this process is killed; ``duration`` has no
-    other effect. FaultNotEffectiveError means that the test is inconclusive. FaultUnsupportedError, FaultOptionError,
-    UnknownFaultError and UnknownNodeError are raised before anything is changed.
+    The fault is healed automatically after ``lease`` seconds, even if this process is killed. If ``duration`` is longer
+    than ``lease``, it replaces ``lease``. Otherwise it is ignored.
+
+    Raises FaultNotEffectiveError if the fault has no effect, which makes a test inconclusive. FaultUnsupportedError,
+    FaultOptionError, UnknownFaultError and UnknownNodeError are raised before anything is changed.
     """
     definition = kind_of(kind)
     target_names = tuple(dict.fromkeys(lab.node(target).name for target in targets))

@@ -47,17 +47,17 @@ class Option:
 
 @dataclass(frozen=True)
 class AtRandom:
-    """Settings that apply when a test chooses a fault at random.
+    """Settings that tell randomized tests how to inject a fault.
 
-    ``role`` is the kind of node to target, and ``seconds`` is the range of durations. A fault has these settings only
-    if the cluster recovers from it without an operator.
+    ``role`` is the kind of node to target, and ``seconds`` is the minimum and maximum duration. Faults that require
+    manual recovery have no such settings.
     """
 
     role: Literal["head", "worker"] = "worker"
     seconds: tuple[float, float] = (0.0, 0.0)
 
 
-SHORT_RANDOM_FAULT = AtRandom(seconds=(2.0, 5.0))
+SHORT_RANDOM_DURATION = AtRandom(seconds=(2.0, 5.0))
 
 
 class Injector(Protocol):
@@ -94,7 +94,10 @@ class Injector(Protocol):
 
 
 def no_requirement(_: Lab) -> str:
-    """Return an empty string, which means that every lab is supported. This is the default for ``Kind.besides``."""
+    """Accept every lab, by returning an empty string instead of an error message.
+
+    This is the default check (``Kind.besides``) for faults that have no special requirements.
+    """
     return ""
 
 

@@ -27,16 +27,15 @@ START_MESSAGE = "go\n"
 _EXIT_TIMEOUT = 5.0
 
 
-def start_lease(directory: Path, fault: str, seconds: float) -> None:
-    """Start a detached watcher process that heals the fault after ``seconds``.
+def start_heal_timer(directory: Path, fault: str, seconds: float) -> None:
+    """Start a background process that heals the fault after ``seconds``.
 
-    The watcher does not proceed until it has been recorded in the ledger, which lists everything that the lab must
-    clean up.
+    The process is recorded in the lab's ledger before it starts its timer, so that removing the lab also kills it.
     """
     call_on_host(lambda: _start_watcher(directory, fault, seconds))
 
 
-def end_lease(directory: Path, fault: str) -> None:
+def cancel_heal_timer(directory: Path, fault: str) -> None:
     """Kill the watcher process that would heal the fault when its time limit expires.
 
     If the watcher itself calls this function, it is left to exit normally.

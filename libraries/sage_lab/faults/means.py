@@ -23,11 +23,10 @@ PrepareHook = Callable[[Lab, str, str, tuple[str, ...], Options], Plan]
 class OnNodeInjector:
     """Injects a fault by running an `Effect` subclass on the target node.
 
-    The request to the node identifies the class by name. The class receives the fault's options and this injector's
-    fixed parameters.
+    The node looks the class up by name, and passes it the fault's options and ``fixed_parameters``.
 
-    The result is verified twice: by a new process on the node, and from outside by ``effective_probe`` or
-    ``recovered_probe``.
+    Injection and recovery are each checked in two places. A new process checks on the node, and ``effective_probe`` or
+    ``recovered_probe`` checks from this machine.
     """
 
     effect: type[Effect]
@@ -39,7 +38,7 @@ class OnNodeInjector:
     on_node: bool = True
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        plan = {**self.fixed_parameters, **options, **self._get_extra_plan_entries(lab, node, fault, targets, options)}
+        plan = {**self.fixed_parameters, **options, **self._get_extra_parameters(lab, node, fault, targets, options)}
         return self._call_on_node(lab, node, main.prepare, fault, plan)["plan"]
 
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
@@ -77,19 +76,22 @@ class OnNodeInjector:
         }
         return call_on_node(lab, node, function, request, needs=module)
 
-    def _get_extra_plan_entries(
+    def _get_extra_parameters(
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
     ) -> Plan:
-        """Return additional data for the fault that must be computed on this machine. Subclasses override this."""
+        """Return additional fault parameters to send to the node.
+
+        Subclasses override this method to supply values that the node cannot compute itself.
+        """
         del lab, node, fault, targets, options
         return {}
 
 
 @dataclass(frozen=True)
 class ByLab:
-    """Injects a fault from outside the target node.
+    """Injects a fault from outside the target node, for example by cutting the node's power.
 
-    The timer that heals the fault automatically is a process on this machine.
+    When the fault's time limit expires, a process on this machine heals it.
     """
 
     begin: Callable[[Lab, str, Plan], None]

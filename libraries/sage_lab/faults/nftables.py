@@ -10,7 +10,7 @@ from sage_lab.faults.on_node.network_faults import CLUSTER_INTERFACE
 _MAX_BASIS_POINTS = 10_000
 
 
-def table_name(fault: str) -> str:
+def make_table_name(fault: str) -> str:
     """Return the name of the nftables table that holds a fault's rules. The name is the same on every target."""
     return f"sage_fault_{fault}"
 

@@ -33,10 +33,10 @@ def resolve_options(kind: Kind, raw_options: Mapping[str, Any]) -> dict[str, Any
     }
 
 
-def parse_options(texts: tuple[str, ...]) -> dict[str, str]:
+def parse_options(assignments: tuple[str, ...]) -> dict[str, str]:
     """Parse strings of the form ``name=value`` into a dictionary. Raises FaultOptionError for any other form."""
     options: dict[str, str] = {}
-    for text in texts:
+    for text in assignments:
         name, separator, value = text.partition("=")
         if not separator or not name:
             raise FaultOptionError(f"{text!r} is not an option", where="--option", fix="write name=value")

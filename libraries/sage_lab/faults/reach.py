@@ -20,15 +20,15 @@ _DEFAULT_MEASURE_SECONDS = 0.3
 _RANDOM_PORT_RANGE = range(20000, 32000)
 _PORT_LOCK = threading.Lock()
 """A given port can be used by only one exchange at a time."""
-_START_MARGIN_SECONDS = 0.6
+_PEER_EXTRA_RUN_SECONDS = 0.6
 """The extra seconds for which the peer keeps running, so that it overlaps with a node that starts late."""
 
 
 @dataclass(frozen=True)
 class TrafficCounts:
-    """The counts of the test packets that were sent to a node and from it.
+    """Statistics of the test packets that were sent to a node (``incoming``) and from it (``outgoing``).
 
-    In each direction, the sender counts ``sent``, and the receiver counts all other values.
+    In both dictionaries, the value of ``sent`` comes from the sender. All other values come from the receiver.
     """
 
     incoming: dict[str, int]
@@ -55,8 +55,9 @@ def measure_traffic(
 ) -> TrafficCounts:
     """Exchange UDP datagrams between a node and a peer, and return the packet counts.
 
-    The peer is another node or the controller. Both machines use ``port``, or random ports if ``port`` is 0. Each sends
-    ``burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if the controller cannot send.
+    ``peer`` is the name of another node, or "controller" for this machine. Both sides use ``port``, or random ports if
+    ``port`` is 0. Each sends ``burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if this machine
+    cannot send.
     """
     node_address = (lab.node(node).cluster_address, port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311 - no secret
     peer_address = (_get_peer_address(lab, peer), port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311
@@ -72,22 +73,23 @@ def measure_traffic(
         **node_request,
         "local": peer_address,
         "peer": node_address,
-        "seconds": seconds + _START_MARGIN_SECONDS,
+        "seconds": seconds + _PEER_EXTRA_RUN_SECONDS,
     }
     with _PORT_LOCK if port else contextlib.nullcontext(), ThreadPoolExecutor(max_workers=1) as pool:
         node_future = pool.submit(call_on_node, lab, node, exchange.handle_request, node_request)
         if peer == CONTROLLER_NAME:
             try:
-                peer_counts = lab.inside(lambda: exchange.exchange_datagrams(peer_request, node_future.done))
+                peer_packet_counts = lab.inside(lambda: exchange.exchange_datagrams(peer_request, node_future.done))
             except OSError as error:
                 raise FaultError(
                     f"{error}: nothing was sent to {node}", where=f"controller, UDP {peer_address[1]}"
                 ) from error
         else:
-            peer_counts = call_on_node(lab, peer, exchange.handle_request, peer_request)
-        node_counts = node_future.result()
+            peer_packet_counts = call_on_node(lab, peer, exchange.handle_request, peer_request)
+        node_packet_counts = node_future.result()
     return TrafficCounts(
-        incoming={**node_counts, "sent": peer_counts["sent"]}, outgoing={**peer_counts, "sent": node_counts["sent"]}
+        incoming={**node_packet_counts, "sent": peer_packet_counts["sent"]},
+        outgoing={**peer_packet_counts, "sent": node_packet_counts["sent"]},
     )
 
 

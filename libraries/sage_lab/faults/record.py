@@ -24,7 +24,7 @@ RECORD_DIRECTORY_NAME = "faults"
 
 @dataclass(frozen=True)
 class Record:
-    """The saved description of an active fault, with which any process can heal the fault.
+    """A description of an active fault. It is saved to disk so that any process can heal the fault.
 
     ``lease`` is the number of seconds after which the fault heals automatically.
     """

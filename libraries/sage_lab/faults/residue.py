@@ -157,10 +157,11 @@ def _compare_node(old_snapshot: NodeSnapshot, new_snapshot: NodeSnapshot, disk_u
 
 
 def _determine_origin(item: str) -> Origin:
-    """Determine from its name whether a leftover table, mount or process was created by a fault.
+    """Determine whether a fault created a leftover firewall table, mount or process.
 
-    Faults put a marker in the names of everything that they create. An item without the marker has an unknown origin.
-    The cluster cannot have caused it, because the cluster's user cannot create such items.
+    Faults put a marker in the name of everything that they create. Returns ``Origin.LAB`` if ``item`` contains the
+    marker, and ``Origin.UNKNOWN`` otherwise. The cluster is never blamed, because it lacks the privileges to create
+    such items.
     """
     return Origin.LAB if _FAULT_MARKER_PATTERN.search(item) else Origin.UNKNOWN
 
@@ -176,9 +177,10 @@ def _find_new_processes(old_processes: dict[str, str], new_processes: dict[str, 
 
 
 def _compute_clock_shift(old_range: tuple[float, float], new_range: tuple[float, float]) -> float:
-    """Return how many seconds a node's clock must at least have shifted between two measurements.
+    """Return how many seconds a node's clock has shifted between two measurements.
 
-    Each measurement consists of a lower and an upper bound for the clock's offset.
+    Each measurement gives the clock's offset as a (min, max) range. The result is the gap between the two ranges, or 0
+    if they overlap. It is negative if the clock was set back.
     """
     return max(0.0, new_range[0] - old_range[1]) or min(0.0, new_range[1] - old_range[0])
 

@@ -8,9 +8,9 @@ from pathlib import Path
 from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeStateError, SweepError
 from sage_lab.faults import record
 from sage_lab.faults.fault import Fault
-from sage_lab.faults.lease import end_lease
+from sage_lab.faults.lease import cancel_heal_timer
 from sage_lab.lab import Lab
-from sage_lab.ledger import NotUndone, undoes
+from sage_lab.ledger import LeftoverMessage, undoes
 from sage_lab.state import is_complete, read_description
 
 
@@ -18,12 +18,12 @@ from sage_lab.state import is_complete, read_description
     record.LEDGER_KIND,
     owns=lambda lab_directory, target: Path(target) == record.get_record_path(lab_directory, Path(target).stem),
 )
-def discard_fault(target: str) -> bool | NotUndone:
+def discard_fault(target: str) -> bool | LeftoverMessage:
     """Delete the record of an active fault while its lab is being removed.
 
-    The fault normally disappears together with its nodes. Machines that existed before the lab are not removed, so the
-    fault is first healed on them. If such a machine is unreachable, the record is still deleted, and the return value
-    describes the fault that remains.
+    Healing is normally unnecessary, because the nodes are destroyed. If the machines outlive the lab, the fault is
+    healed first. If one of them is unreachable, the record is deleted anyway, and a message about the unhealed fault is
+    returned.
     """
     path = Path(target)
     if not path.exists():
@@ -37,22 +37,22 @@ def discard_fault(target: str) -> bool | NotUndone:
     return unhealed_fault or True
 
 
-def _heal_reachable_targets(path: Path) -> NotUndone | None:
+def _heal_reachable_targets(path: Path) -> LeftoverMessage | None:
     """Heal the fault that is recorded at ``path`` on all reachable targets. Raises SweepError if healing fails."""
     try:
         fault = next(candidate for candidate in record.read_all(path.parent.parent) if candidate.id == path.stem)
         try:
             lab = Lab.attach(path.parent.parent.name)
         except MachineError as error:  # a machine's name no longer resolves
-            return NotUndone(f"'{fault.kind}' on {', '.join(fault.targets)}: {error.where}: {error.what}")
+            return LeftoverMessage(f"'{fault.kind}' on {', '.join(fault.targets)}: {error.where}: {error.what}")
         unreachable_nodes = [node for node in fault.targets if not _is_reachable(lab, node)]
         if reachable_nodes := tuple(node for node in fault.targets if node not in unreachable_nodes):
             Fault(lab, replace(fault, targets=reachable_nodes)).heal()
-        end_lease(lab.directory, fault.id)
+        cancel_heal_timer(lab.directory, fault.id)
     except LabError as error:
         raise SweepError(f"the fault is not healed: {error}", where=str(path), fix="heal it by hand") from error
     return (
-        NotUndone(f"'{fault.kind}' on {', '.join(unreachable_nodes)}: the machine does not answer")
+        LeftoverMessage(f"'{fault.kind}' on {', '.join(unreachable_nodes)}: the machine does not answer")
         if unreachable_nodes
         else None
     )
