@@ -9,8 +9,8 @@ from sage_lab.faults.means import OnNodeInjector
 from sage_lab.faults.on_node.environment_faults import (
     EmptiedTempDir,
     MissingPath,
+    OccupiedPort,
     StaleSession,
-    TakenPort,
     WrongRayVersion,
 )
 from sage_lab.faults.on_node.gpu_faults import LostGpu
@@ -37,7 +37,7 @@ KINDS = (
         "port taken",
         Family.ENVIRONMENT,
         "Starts another process that listens on a port that Ray needs.",
-        OnNodeInjector(TakenPort, effective_probe=_check_port_open),
+        OnNodeInjector(OccupiedPort, effective_probe=_check_port_open),
         (Option("port", 6379, "the TCP port", least=1, most=65535, of_cluster="gcs port"),),
     ),
     Kind(

@@ -11,7 +11,7 @@ import time
 from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_netem_support, check_nftables_support, check_tbf_support
 from sage_lab.faults.filtering import PacketFilterInjector, QdiscFactory, make_bridge_injector
-from sage_lab.faults.kinds import SHORT_RANDOM_FAULT, AtRandom, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import ByLab, OnNodeInjector, Probe
 from sage_lab.faults.on_node.network_faults import LinkDown
 from sage_lab.faults.reach import CONTROLLER_NAME, TrafficCounts, measure_traffic
@@ -126,7 +126,7 @@ def _check_plugged(lab: Lab, node: str, _: Plan) -> str:
 def _check_reachable(lab: Lab, node: str, _: Plan) -> str:
     """Check that this machine can open a TCP connection to the node over the cluster network.
 
-    The opposite direction is not tested, because the node may have no source address while its interface is down.
+    Connections from the node are not tested: while its interface is down, it may have no IP address to connect from.
     """
     target = lab.node(node)
     address = (target.cluster_address, target.port)
@@ -149,7 +149,7 @@ _PACKET_LOSS_INJECTOR = PacketFilterInjector(
 _RATE_LIMIT_INJECTOR = PacketFilterInjector(
     effective_probe=_check_rate_limited,
     recovered_probe=_check_link_healthy,
-    queue=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BURST_KILOBYTES}kb latency 50ms",
+    make_qdisc=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BURST_KILOBYTES}kb latency 50ms",
     rules=lambda _lab, _targets, options: nftables.Filter(
         input_rules=nftables.make_rate_limit_rules(int(options["kilobytes"]))
     ),
@@ -164,14 +164,14 @@ def _make_rate_limit_filter(_lab: Lab, _targets: tuple[str, ...], options: Optio
 def _define_netem_fault(
     name: str,
     description: str,
-    queue: QdiscFactory,
+    make_qdisc: QdiscFactory,
     probe: Probe,
     *options: Option,
     recovered_probe: Probe = _check_link_healthy,
     at_random: AtRandom | None = None,
 ) -> Kind:
     """Define a fault that passes a node's outgoing packets through netem, the kernel's network emulator."""
-    injector = PacketFilterInjector(effective_probe=probe, recovered_probe=recovered_probe, queue=queue)
+    injector = PacketFilterInjector(effective_probe=probe, recovered_probe=recovered_probe, make_qdisc=make_qdisc)
     return Kind(
         name,
         Family.LINK,
@@ -193,7 +193,7 @@ KINDS = (
         Option("milliseconds", 100.0, "the delay", least=5, most=10_000),
         Option("jitter", 0.0, "the random variation in milliseconds", least=0, most=10_000),
         recovered_probe=_check_not_delayed,
-        at_random=SHORT_RANDOM_FAULT,
+        at_random=SHORT_RANDOM_DURATION,
     ),
     Kind(
         "lossy",
@@ -204,7 +204,7 @@ KINDS = (
         besides=check_nftables_support,
         at_port=make_bridge_injector(_PACKET_LOSS_INJECTOR, _PACKET_LOSS_INJECTOR.rules),
         needs=Capability.CLUSTER_LINK,
-        at_random=SHORT_RANDOM_FAULT,
+        at_random=SHORT_RANDOM_DURATION,
     ),
     _define_netem_fault(
         "corrupting",
@@ -248,7 +248,7 @@ KINDS = (
             recovered_probe=_check_plugged,
         ),
         needs=Capability.UNPLUG,
-        at_random=SHORT_RANDOM_FAULT,
+        at_random=SHORT_RANDOM_DURATION,
     ),
     Kind(
         "interface down",

@@ -9,7 +9,7 @@ from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_nftables_support
 from sage_lab.faults.errors import FaultOptionError
 from sage_lab.faults.filtering import FilterFactory, PacketFilterInjector, make_bridge_injector
-from sage_lab.faults.kinds import SHORT_RANDOM_FAULT, AtRandom, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import Probe
 from sage_lab.faults.reach import CONTROLLER_NAME, measure_traffic, probe_connection
 from sage_lab.lab import Lab
@@ -39,20 +39,24 @@ def _check_connected(lab: Lab, node: str, plan: Plan) -> str:
 def _make_injector(
     rules: FilterFactory, open_directions: tuple[bool, bool] = (False, False), probe: Probe = _check_partitioned
 ) -> PacketFilterInjector:
-    """Build the injector for a network partition.
+    """Return an injector that partitions the network with the given firewall rules.
 
-    ``open_directions`` is a pair of booleans that says whether incoming and outgoing packets must still get through.
+    ``open_directions`` says which traffic should still pass, as (incoming, outgoing). For example, (True, False) means
+    that the node can receive but not send.
     """
 
-    def probe_plan(lab: Lab, targets: tuple[str, ...], options: Options) -> Plan:
+    def make_probe_parameters(lab: Lab, targets: tuple[str, ...], options: Options) -> Plan:
         return {"passes": list(open_directions), "witness": _choose_probe_peer(lab, targets, options)}
 
     return PacketFilterInjector(
-        effective_probe=probe, recovered_probe=_check_connected, rules=rules, probe_plan=probe_plan
+        effective_probe=probe,
+        recovered_probe=_check_connected,
+        rules=rules,
+        make_probe_parameters=make_probe_parameters,
     )
 
 
-def _make_constant_rules(rules: nftables.Filter) -> FilterFactory:
+def _make_fixed_filter_factory(rules: nftables.Filter) -> FilterFactory:
     return lambda _lab, _targets, _options: rules
 
 
@@ -61,15 +65,15 @@ def _list_other_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
 
 
 def _choose_probe_peer(lab: Lab, targets: tuple[str, ...], options: Options) -> str:
-    """Choose a machine on the other side of the partition, from which to test connectivity to the targets.
+    """Return the name of a machine that the partition cuts off from ``targets``.
 
-    The controller (this machine) is used unless it can reach both sides. In that case, a node that is not a target is
-    used.
+    The partition is verified by sending packets between that machine and the targets. The local machine is the default.
+    If it stays connected to both sides of the partition, the first node that is not a target is chosen.
     """
     return _list_other_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 
 
-def _make_split_filter(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.Filter:
+def _make_partition_filter(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.Filter:
     other_nodes = _list_other_nodes(lab, targets)
     if not other_nodes:
         raise FaultOptionError("all nodes are on one side", where="halves", fix="name some of the nodes as targets")
@@ -91,7 +95,7 @@ def _define_partition_fault(
     name: str, description: str, injector: PacketFilterInjector, *options: Option, at_random: AtRandom | None = None
 ) -> Kind:
     # Only some kernels support reject rules on a bridge.
-    port_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.rules)
+    bridge_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.rules)
     return Kind(
         name,
         Family.PARTITION,
@@ -100,7 +104,7 @@ def _define_partition_fault(
         options,
         needs=Capability.CLUSTER_LINK,
         besides=check_nftables_support,
-        at_port=port_injector,
+        at_port=bridge_injector,
         at_random=at_random,
     )
 
@@ -109,25 +113,25 @@ KINDS = (
     _define_partition_fault(
         "isolated",
         "Silently drops all cluster network traffic to and from each target.",
-        _make_injector(_make_constant_rules(nftables.DROP_ALL_FILTER)),
-        at_random=SHORT_RANDOM_FAULT,
+        _make_injector(_make_fixed_filter_factory(nftables.DROP_ALL_FILTER)),
+        at_random=SHORT_RANDOM_DURATION,
     ),
     _define_partition_fault(
         "one way in",
         "Drops the targets' incoming packets; outgoing ones still arrive.",
-        _make_injector(_make_constant_rules(nftables.DROP_INCOMING_FILTER), (False, True)),
-        at_random=SHORT_RANDOM_FAULT,
+        _make_injector(_make_fixed_filter_factory(nftables.DROP_INCOMING_FILTER), (False, True)),
+        at_random=SHORT_RANDOM_DURATION,
     ),
     _define_partition_fault(
         "one way out",
         "Drops the targets' outgoing packets; incoming ones still arrive.",
-        _make_injector(_make_constant_rules(nftables.DROP_OUTGOING_FILTER), (True, False)),
-        at_random=SHORT_RANDOM_FAULT,
+        _make_injector(_make_fixed_filter_factory(nftables.DROP_OUTGOING_FILTER), (True, False)),
+        at_random=SHORT_RANDOM_DURATION,
     ),
     _define_partition_fault(
         "halves",
         "Splits the cluster network in two: the targets and the rest.",
-        _make_injector(_make_split_filter),
+        _make_injector(_make_partition_filter),
         _CONTROLLER_SIDE_OPTION,
     ),
     _define_partition_fault(
@@ -139,6 +143,6 @@ KINDS = (
     _define_partition_fault(
         "rejecting",
         "Cuts the targets off so that connections are refused at once instead of timing out.",
-        _make_injector(_make_constant_rules(nftables.make_reject_filter()), probe=_check_refused),
+        _make_injector(_make_fixed_filter_factory(nftables.make_reject_filter()), probe=_check_refused),
     ),
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass
 
-from sage_lab.faults.kinds import SHORT_RANDOM_FAULT, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import ByLab, OnNodeInjector
 from sage_lab.faults.on_node.descriptor_faults import ExhaustedDescriptors
 from sage_lab.faults.on_node.resource_faults import CpuHog, MemoryHog
@@ -20,11 +20,11 @@ _BANNER_TIMEOUT = 0.5
 class MemoryHogInjector(OnNodeInjector):
     """Injects the fault that fills a node's memory.
 
-    This injector adds the key ``whole`` to the fault's plan. Its value is true if the node has its own kernel, and
-    therefore owns all the memory that it sees.
+    The code on the node needs to know whether the machine's whole memory belongs to the node, as it does in a virtual
+    machine but not in a container. This injector passes that information as the parameter ``whole``.
     """
 
-    def _get_extra_plan_entries(
+    def _get_extra_parameters(
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
     ) -> Plan:
         del node, fault, targets, options
@@ -57,7 +57,7 @@ KINDS = (
         "Runs busy loops as root.",
         OnNodeInjector(CpuHog),
         (Option("processes", os.cpu_count() or 1, "the number of loops", least=1, most=256),),
-        at_random=SHORT_RANDOM_FAULT,
+        at_random=SHORT_RANDOM_DURATION,
     ),
     Kind(
         "memory hog",

@@ -11,10 +11,10 @@ from sage_lab.lab import Lab
 
 
 def _check_lab_owns_directory(lab: Lab) -> str:
-    """Return why the lab does not support shared directory faults, or an empty string if it does.
+    """Return an error message unless the lab itself created the nodes' shared directory.
 
-    These faults are allowed only if the lab created the shared directory itself. A file system that the user has
-    mounted may hold other people's data.
+    Returns an empty string if it did. Faults must not break a directory that the user has mounted, because it may hold
+    other people's data.
     """
     return "" if lab.provider in {"container", "compose"} else "only container labs have their own shared directory"
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 
-from sage_lab.faults.kinds import SHORT_RANDOM_FAULT, AtRandom, Family, Kind, Option, Plan
+from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Plan
 from sage_lab.faults.means import OnNodeInjector, Probe
 from sage_lab.faults.on_node.environment_faults import MissingPath
 from sage_lab.faults.on_node.ssh_faults import ChangedHostKey, MisbehavingSshd, SaturatedSshd, StoppedSshd
@@ -22,7 +22,7 @@ AUTHORIZED_KEYS = "/home/sage/.ssh/authorized_keys"
 _BANNER_TIMEOUT = 1.0
 _LOGIN_TIMEOUT = 10.0
 _LOGIN_ATTEMPTS = 2
-_SERVER_FULL_ERRORS = (
+_CONNECTION_LIMIT_ERRORS = (
     "Connection closed by",
     "Connection reset by",
     "Not allowed at this time",
@@ -31,7 +31,7 @@ _SERVER_FULL_ERRORS = (
 """The errors that different OpenSSH clients print when the server has too many unauthenticated connections."""
 
 
-def _expect_banner_error(expected_error: type[OSError]) -> Probe:
+def _make_banner_error_check(expected_error: type[OSError]) -> Probe:
     """Return a function that checks that reading a node's SSH banner raises ``expected_error``.
 
     The banner is read over the control network.
@@ -57,7 +57,7 @@ def _login(lab: Lab, node: str, timeout: float = _LOGIN_TIMEOUT) -> tuple[int, s
     return result.returncode, result.stderr.strip()
 
 
-def _expect_login_error(text: str) -> Probe:
+def _make_login_error_check(text: str) -> Probe:
     def probe(lab: Lab, node: str, _: Plan) -> str:
         exit_status, output = _login(lab, node)
         return (
@@ -82,11 +82,11 @@ def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
     return "" if elapsed >= float(plan["seconds"]) else f"a login took {elapsed:.1f} s"
 
 
-def _check_server_full(lab: Lab, node: str, _: Plan) -> str:
+def _check_connection_limit_reached(lab: Lab, node: str, _: Plan) -> str:
     """Check that the SSH server accepts connections, but closes each one before authentication."""
     for _attempt in range(_LOGIN_ATTEMPTS):
         exit_status, output = _login(lab, node)
-        if exit_status == 0 or not any(text in output for text in _SERVER_FULL_ERRORS):
+        if exit_status == 0 or not any(text in output for text in _CONNECTION_LIMIT_ERRORS):
             return f"a login ended with {exit_status}: {output or 'no output'}"
     return ""
 
@@ -103,10 +103,10 @@ KINDS = (
         "Stops the SSH server; open connections stay up.",
         OnNodeInjector(
             StoppedSshd,
-            effective_probe=_expect_banner_error(ConnectionRefusedError),
+            effective_probe=_make_banner_error_check(ConnectionRefusedError),
             recovered_probe=_check_login,
         ),
-        at_random=SHORT_RANDOM_FAULT,
+        at_random=SHORT_RANDOM_DURATION,
     ),
     _define_ssh_fault(
         "key refused",
@@ -114,7 +114,7 @@ KINDS = (
         OnNodeInjector(
             MissingPath,
             {"path": AUTHORIZED_KEYS},
-            effective_probe=_expect_login_error("Permission denied"),
+            effective_probe=_make_login_error_check("Permission denied"),
             recovered_probe=_check_login,
             lasts=True,
         ),
@@ -124,7 +124,7 @@ KINDS = (
         "Replaces the SSH server's host key.",
         OnNodeInjector(
             ChangedHostKey,
-            effective_probe=_expect_login_error("Host key verification failed"),
+            effective_probe=_make_login_error_check("Host key verification failed"),
             recovered_probe=_check_login,
             lasts=True,
         ),
@@ -135,7 +135,7 @@ KINDS = (
         OnNodeInjector(
             MisbehavingSshd,
             {"manner": "silent"},
-            effective_probe=_expect_banner_error(TimeoutError),
+            effective_probe=_make_banner_error_check(TimeoutError),
             recovered_probe=_check_login,
         ),
     ),
@@ -145,10 +145,10 @@ KINDS = (
         OnNodeInjector(
             MisbehavingSshd,
             {"manner": "reset"},
-            effective_probe=_expect_banner_error(ConnectionResetError),
+            effective_probe=_make_banner_error_check(ConnectionResetError),
             recovered_probe=_check_login,
         ),
-        at_random=SHORT_RANDOM_FAULT,
+        at_random=SHORT_RANDOM_DURATION,
     ),
     _define_ssh_fault(
         "slow login",
@@ -163,7 +163,7 @@ KINDS = (
         "Occupies all login slots, so that the SSH server refuses new connections.",
         OnNodeInjector(
             SaturatedSshd,
-            effective_probe=_check_server_full,
+            effective_probe=_check_connection_limit_reached,
             recovered_probe=_check_login,
             lasts=True,
         ),
