@@ -21,7 +21,10 @@ class JumpedClock(Effect):
     """Shifts the wall clock by ``seconds``."""
 
     def prepare(self) -> dict[str, Any]:
-        """Record the offset between the wall clock and the hardware counter. The offset is valid until a reboot."""
+        """Record the offset between the wall clock and the raw monotonic clock.
+
+        Healing uses this offset to restore the correct time. The offset is valid until the node reboots.
+        """
         return {"right": time.time() - _read_hardware_clock(), "boot": _read_boot_id()}
 
     def begin(self) -> None:
@@ -51,7 +54,7 @@ class DriftingClock(Effect):
     """Makes the clock run ``percent`` percent too fast. A negative value makes it run too slowly."""
 
     def prepare(self) -> dict[str, Any]:
-        """Record the clock's tick length and its offset from the hardware counter."""
+        """Record the wall clock's current speed (its tick length) and its offset from the raw monotonic clock."""
         return {"right": time.time() - _read_hardware_clock(), "tick": _adjust_tick(None), "boot": _read_boot_id()}
 
     def begin(self) -> None:
@@ -101,10 +104,10 @@ def _adjust_tick(tick: int | None) -> int:
 
 
 def _measure_drift() -> float:
-    """Measure the fraction by which the clock runs faster than the hardware counter."""
-    clock_start, counter_start = time.time(), _read_hardware_clock()
+    """Measure the wall clock's drift against the raw monotonic clock. For example, 0.05 means 5% too fast."""
+    clock_start, hardware_clock_start = time.time(), _read_hardware_clock()
     time.sleep(_MEASURE_SECONDS)  # the measurement interval
-    return (time.time() - clock_start) / (_read_hardware_clock() - counter_start) - 1
+    return (time.time() - clock_start) / (_read_hardware_clock() - hardware_clock_start) - 1
 
 
 def _read_boot_id() -> str:

@@ -1,4 +1,7 @@
-"""Test whether a TCP port accepts connections. This module runs both on nodes and on the controller."""
+"""Test whether a TCP port accepts connections.
+
+This module is used both on lab nodes and on the machine that runs the tests.
+"""
 
 from __future__ import annotations
 

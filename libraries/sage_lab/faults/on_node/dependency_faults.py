@@ -42,10 +42,10 @@ def kill(request: dict[str, str]) -> dict[str, str]:
 
 
 def _find_processes(name: str) -> list[list[int]]:
-    """Return the pid and start time of each process of a dependency.
+    """Return the pid and start time of each process of the named server, such as a database.
 
-    A process belongs to the dependency if it or one of its ancestors runs in the dependency's directory. Process titles
-    and process groups cannot be used, because servers change them.
+    These are the processes that run in the server's directory, and all their descendants. Process titles and process
+    groups would be unreliable, because servers change them.
     """
     directory = Path(DEPENDENCY_HOME, name)
     pids_in_directory = {pid for pid in processes.iter_pids() if _runs_in_directory(pid, directory)}

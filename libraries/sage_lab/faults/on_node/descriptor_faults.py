@@ -39,7 +39,10 @@ class ExhaustedDescriptors(Effect):
         return {"processes": target_processes}
 
     def begin(self) -> None:
-        """Lower each process's soft limit on open files to its lowest unused descriptor number."""
+        """Prevent each target process from opening another file.
+
+        The soft limit on open files is lowered to the number that the process's next file descriptor would get.
+        """
         for pid, start_time, _, hard_limit, _ in self.plan["processes"]:
             if processes.read_state(pid, start_time):
                 _set_file_limits(pid, _find_free_descriptor(pid), hard_limit)

@@ -12,15 +12,15 @@ from sage_lab.faults.on_node.effect import CannotError, Effect
 from sage_lab.faults.on_node.processes import CLUSTER_USER
 
 _BLOCK_BYTES = 4096
-_MAX_STEP_BYTES = 1 << 26
+_MAX_CHUNK_BYTES = 1 << 26
 _TOLERANCE_BYTES = 64 * 1024
 
 
 class FullDisk(Effect):
     """Fills the file system that contains ``directory`` until only ``leave`` bytes are free.
 
-    When the root file system is filled, Ray's temporary directory is filled too if it is a separate mount. The
-    parameter ``ray`` is the path of that directory.
+    Ray's temporary directory (the parameter ``ray``) may be on a separate disk. In that case, a request to fill the
+    root file system fills both disks.
     """
 
     @property
@@ -29,9 +29,9 @@ class FullDisk(Effect):
         return [Path(directory, f".sage-fault-{self.fault}") for directory in self.plan["places"]]
 
     def prepare(self) -> dict[str, Any]:
-        """Choose the disks to fill.
+        """Choose the disks to fill, and return a directory on each.
 
-        The choice is saved for healing, because the directory or its mount may change during the fault.
+        Healing reuses this list instead of choosing again, because directories and mounts may change in the meantime.
         """
         directory, ray_directory = Path(self.plan["directory"]), Path(self.plan["ray"])
         if not directory.is_dir():
@@ -44,12 +44,12 @@ class FullDisk(Effect):
         bytes_to_leave = int(self.plan["leave"])
         for path in self._filler_files:
             with path.open("wb") as file:
-                step_bytes = _MAX_STEP_BYTES
-                while step_bytes >= _BLOCK_BYTES:
+                chunk_bytes = _MAX_CHUNK_BYTES
+                while chunk_bytes >= _BLOCK_BYTES:
                     if (
-                        bytes_to_leave and _get_free_bytes(path.parent) - step_bytes < bytes_to_leave
-                    ) or not _extend_file(file.fileno(), step_bytes):
-                        step_bytes //= 2
+                        bytes_to_leave and _get_free_bytes(path.parent) - chunk_bytes < bytes_to_leave
+                    ) or not _extend_file(file.fileno(), chunk_bytes):
+                        chunk_bytes //= 2
 
     def heal(self) -> None:
         for path in self._filler_files:
@@ -140,9 +140,9 @@ def _get_free_bytes(directory: Path) -> int:
 
 
 def _try_write(probe_file: Path) -> int:
-    """Try to write a test file that is too large for a full disk, as the cluster's user.
+    """Test whether the cluster's user can still write to a disk, by writing a temporary file.
 
-    Returns 0 on success, or the error number on failure.
+    The file is large enough for the write to fail on a nearly full disk. Returns 0 on success, or the error number.
     """
     try:
         return run_as_cluster_user(lambda: probe_file.write_bytes(bytes(2 * _TOLERANCE_BYTES)))

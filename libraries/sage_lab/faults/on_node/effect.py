@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-WAIT_SECONDS = 5.0
+DEFAULT_WAIT_TIMEOUT = 5.0
 POLL_SECONDS = 0.02
 
 
@@ -15,7 +15,7 @@ class CannotError(Exception):
     """A fault cannot be injected or healed on this node. The message says why."""
 
 
-def wait(condition: Callable[[], Any], timeout_message: str, deadline: float = WAIT_SECONDS) -> None:
+def wait(condition: Callable[[], Any], timeout_message: str, deadline: float = DEFAULT_WAIT_TIMEOUT) -> None:
     """Wait until the condition is true. Raises CannotError with ``timeout_message`` after ``deadline`` seconds."""
     expires_at = time.monotonic() + deadline
     while not condition():
@@ -24,10 +24,10 @@ def wait(condition: Callable[[], Any], timeout_message: str, deadline: float = W
         time.sleep(POLL_SECONDS)
 
 
-def check_not_moved(path: Path) -> None:
-    """Raise CannotError if another fault has already replaced ``path`` and kept a backup of it.
+def require_no_backup(path: Path) -> None:
+    """Raise CannotError if another fault has already made a backup of ``path``.
 
-    With two backups, healing could restore the wrong file.
+    If this fault made a second backup, healing could restore the wrong one.
     """
     if backups := list(path.parent.glob(f"{path.name}.sage-fault-*")):
         raise CannotError(f"{backups[0]} is there already")
@@ -39,8 +39,8 @@ class Effect:
     The dictionary ``plan`` holds the fault's options and the data that ``prepare`` returned.
     """
 
-    needs_holder_process = False
-    """Whether a background process, called the holder, must run ``hold`` for as long as the fault is active."""
+    needs_background_process = False
+    """Whether a background process must run ``hold`` for as long as the fault is active."""
 
     def __init__(self, fault: str, plan: dict[str, Any]) -> None:
         self.fault = fault

@@ -12,17 +12,17 @@ from typing import Any
 
 from sage_lab.faults.on_node import lease, processes
 from sage_lab.faults.on_node.as_user import chown_to_cluster_user
-from sage_lab.faults.on_node.effect import CannotError, Effect, check_not_moved
+from sage_lab.faults.on_node.effect import CannotError, Effect, require_no_backup
 from sage_lab.faults.on_node.sockets import find_listeners
 
 STALE_SESSION_NAME = "session_2020-01-01_00-00-00_000000_1"
 LATEST_LINK_NAME = "session_latest"
 
 
-class TakenPort(Effect):
+class OccupiedPort(Effect):
     """Occupies ``port`` with a listening process."""
 
-    needs_holder_process = True
+    needs_background_process = True
 
     def prepare(self) -> dict[str, Any]:
         port_listeners = find_listeners(int(self.plan["port"]))
@@ -39,16 +39,16 @@ class TakenPort(Effect):
                 time.sleep(3600)  # until it is killed
 
     def effective(self) -> str:
-        holder_process = lease.find_holder(self.fault)
+        background_process = lease.find_background_process(self.fault)
         pids = [pid for pid, _ in find_listeners(int(self.plan["port"]))]
         return (
             ""
-            if holder_process and pids == [holder_process[0]]
+            if background_process and pids == [background_process[0]]
             else f"port {self.plan['port']} is held by {pids or 'no process'}"
         )
 
     def recovered(self) -> str:
-        return "the holder of the port still runs" if lease.find_holder(self.fault) else ""
+        return "the holder of the port still runs" if lease.find_background_process(self.fault) else ""
 
 
 class StaleSession(Effect):
@@ -119,9 +119,9 @@ class EmptiedTempDir(Effect):
 
     @property
     def _marker_file(self) -> Path:
-        """Return the path of a marker file, which shows that this fault emptied the directory.
+        """Return the path of the marker file that this fault leaves in the directory that it empties.
 
-        An empty directory alone would prove nothing, because stopping the cluster also deletes Ray's sessions.
+        The marker distinguishes the fault from a normal cluster shutdown, which also deletes Ray's session files.
         """
         return Path(self.plan["directory"], f".sage-fault-{self.fault}")
 
@@ -171,7 +171,7 @@ class MissingPath(Effect):
     def prepare(self) -> dict[str, Any]:
         if not Path(self.plan["path"]).exists():
             raise CannotError(f"{self.plan['path']} is not there")
-        check_not_moved(Path(self.plan["path"]))
+        require_no_backup(Path(self.plan["path"]))
         return {}
 
     def begin(self) -> None:
@@ -226,10 +226,10 @@ class WrongRayVersion(MissingPath):
 
 
 def _move(source: Path, target: Path) -> None:
-    """Move ``source`` to ``target``.
+    """Move ``source`` to ``target``, by renaming it if possible and by copying it otherwise.
 
-    A directory in the lower layer of an overlay file system cannot be renamed, so it is copied and then deleted.
-    Copying can be slow and may be interrupted, so ``target`` appears only once the copy is complete.
+    Copying is needed on overlayfs, which cannot rename a directory of a lower layer. The copy has a temporary name
+    until it is complete, so an interruption never leaves a partial ``target``.
     """
     try:
         source.rename(target)

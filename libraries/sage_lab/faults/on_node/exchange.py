@@ -1,6 +1,6 @@
 """Measure packet delivery between two machines by exchanging UDP datagrams.
 
-Both machines run this module. Each can be a node or the controller.
+Both machines run this module. Each is either a lab node or the machine that runs the tests.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ _READY_MESSAGE = "ready"
 _OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
 
 
-def arm(effect: Effect, seconds: float) -> None:
+def start_heal_timer(effect: Effect, seconds: float) -> None:
     """Start a timer process that heals the fault after ``seconds``, measured on the monotonic clock.
 
     If the fault needs a background process to stay active, start that process too. Both processes outlive the caller.
@@ -45,7 +45,7 @@ def arm(effect: Effect, seconds: float) -> None:
         raise CannotError(f"the lease did not start: {answer or 'it ended'}")
 
 
-def disarm(fault: str) -> None:
+def cancel_heal_timer(fault: str) -> None:
     """Kill a fault's timer process and the process that keeps the fault active, if they are still running."""
     path = LEASE_DIRECTORY / f"{fault}.json"
     if not path.exists():
@@ -55,11 +55,11 @@ def disarm(fault: str) -> None:
     if pid != os.getpid():
         processes.send_signal(pid, start_time, signal.SIGKILL)
     if content["holder"]:
-        _kill_holder(*content["holder"])
+        _kill_background_process(*content["holder"])
     path.unlink()
 
 
-def find_holder(fault: str) -> tuple[int, int] | None:
+def find_background_process(fault: str) -> tuple[int, int] | None:
     """Return the pid and start time of the process that keeps a fault active, or None if it is not running."""
     path = LEASE_DIRECTORY / f"{fault}.json"
     if not path.exists():
@@ -72,8 +72,8 @@ def _run_timer(effect: Effect, deadline: float, write_fd: int) -> None:
     try:
         _exempt_from_oom_killer()
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # so that a dead holder leaves no zombie
-        holder_identity = _start_holder(effect, write_fd) if effect.needs_holder_process else None
-        _record_pids(effect.fault, holder_identity)
+        background_process = _start_background_process(effect, write_fd) if effect.needs_background_process else None
+        _record_pids(effect.fault, background_process)
         os.write(write_fd, _READY_MESSAGE.encode())
     except OSError as error:
         os.write(write_fd, str(error).encode())
@@ -85,15 +85,15 @@ def _run_timer(effect: Effect, deadline: float, write_fd: int) -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     while (LEASE_DIRECTORY / f"{effect.fault}.json").exists():
         try:
-            if holder_identity:
-                _kill_holder(*holder_identity)
+            if background_process:
+                _kill_background_process(*background_process)
             effect.heal()
-            disarm(effect.fault)
+            cancel_heal_timer(effect.fault)
         except (CannotError, OSError, subprocess.SubprocessError):  # busy, or another fault prevents forking
             time.sleep(_RETRY_SECONDS)
 
 
-def _start_holder(effect: Effect, write_fd: int) -> list[int]:
+def _start_background_process(effect: Effect, write_fd: int) -> list[int]:
     pid = os.fork()
     if pid == 0:
         os.close(write_fd)
@@ -106,7 +106,7 @@ def _start_holder(effect: Effect, write_fd: int) -> list[int]:
     return [pid, processes.read_start_time(pid)]
 
 
-def _kill_holder(leader_pid: int, start_time: int) -> None:
+def _kill_background_process(leader_pid: int, start_time: int) -> None:
     """Kill the process group that keeps a fault active, and wait until all of its processes have exited."""
     wait(
         lambda: not processes.kill_group(leader_pid, start_time),
@@ -115,12 +115,12 @@ def _kill_holder(leader_pid: int, start_time: int) -> None:
     )
 
 
-def _record_pids(fault: str, holder_identity: list[int] | None) -> None:
+def _record_pids(fault: str, background_process: list[int] | None) -> None:
     LEASE_DIRECTORY.mkdir(mode=0o700, exist_ok=True)
     path = LEASE_DIRECTORY / f"{fault}.json"
     temporary_path = path.with_suffix(".new")
     timer_identity = [os.getpid(), processes.read_start_time(os.getpid())]
-    temporary_path.write_text(json.dumps({"timer": timer_identity, "holder": holder_identity}), encoding="utf-8")
+    temporary_path.write_text(json.dumps({"timer": timer_identity, "holder": background_process}), encoding="utf-8")
     temporary_path.replace(path)
 
 

@@ -27,7 +27,10 @@ def run(function: Callable[[Any], object], request: str) -> str:
 
 
 def prepare(request: EffectRequest) -> dict[str, dict[str, Any]]:
-    """Prepare the requested fault. Return its options and the collected data together under the key ``plan``."""
+    """Collect the data that is needed to inject and heal the requested fault.
+
+    Returns ``{"plan": data}``, where the data also includes the fault's options.
+    """
     return {"plan": {**request["plan"], **_create_effect(request).prepare()}}
 
 
@@ -37,7 +40,7 @@ def inject(request: EffectRequest) -> dict[str, float]:
     Returns the time of injection on this node's monotonic clock, under the key ``injected_at``.
     """
     effect = _create_effect(request)
-    lease.arm(effect, request["lease"])
+    lease.start_heal_timer(effect, request["lease"])
     injected_at = time.monotonic()
     effect.begin()
     return {"injected_at": injected_at}
@@ -45,7 +48,7 @@ def inject(request: EffectRequest) -> dict[str, float]:
 
 def heal(request: EffectRequest) -> dict[str, str]:
     """Stop the timer and background process of the requested fault, then undo the fault."""
-    lease.disarm(request["fault"])
+    lease.cancel_heal_timer(request["fault"])
     _create_effect(request).heal()
     return {}
 

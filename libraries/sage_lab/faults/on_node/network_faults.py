@@ -28,7 +28,8 @@ _FEATURE_TESTS = {
 class PacketFilterEffect(Effect):
     """Adds nftables rules, a tc queueing discipline, or both to the cluster network interface.
 
-    The parameter ``rules`` defines the nftables table named ``table``. ``queue`` holds the arguments for ``tc``.
+    The parameters are ``rules`` (an nftables script), ``table`` (the name of the table that the script creates) and
+    ``queue`` (the arguments for ``tc``).
     """
 
     def prepare(self) -> dict[str, Any]:

@@ -52,10 +52,10 @@ _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.
 
 
 def observe(_: object) -> NodeObservation:
-    """Return a snapshot of the parts of this node's state that a fault could leave changed.
+    """Return a snapshot of this node's state, for detecting changes that a fault has left behind.
 
-    Disk space that Ray's sessions and log files use is counted as free, because no fault caused that usage. The same
-    applies to deleted files that Ray keeps open to store objects that do not fit into shared memory.
+    Normal disk usage must not look like such a change, so the following count as free space: Ray's session directories,
+    log files, and deleted files that are still open. Ray stores objects in deleted files when shared memory is full.
     """
     disk_path = "/var/tmp"  # noqa: S108 - on the node, where / may be read-only
     disk_stats = os.statvfs(disk_path)
@@ -110,10 +110,9 @@ def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
 
 
 def _find_unexpected_processes() -> dict[str, str]:
-    """Return the command lines of all processes that are not expected on this node.
+    """Return the command lines of unexpected processes, keyed by ``<pid>.<start time>``.
 
-    The processes of the cluster's user, of the operating system and of this program are expected. Each key of the
-    result consists of a pid and a start time.
+    A process is unexpected unless it belongs to the cluster's user, the operating system or this program.
     """
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestors(os.getpid()))
@@ -175,8 +174,8 @@ def is_system_process(control_groups: Iterable[str], programs: Iterable[str]) ->
     ``control_groups`` holds the lines of the process's /proc/PID/cgroup. ``programs`` holds the executables of the
     process and its ancestors.
 
-    The SSH service does not count as part of the system. Without PAM, processes that an SSH session leaves behind stay
-    in the control group of that service.
+    Membership in the SSH service's cgroup does not make a process a system process. If sshd runs without PAM, that
+    cgroup also contains everything that users have started over SSH.
     """
     is_systemd_service = any(_SERVICE_CGROUP_PATTERN.search(line) for line in control_groups)
     return is_systemd_service or any(program.rpartition("/")[2] in _JOB_SCHEDULERS for program in programs)

@@ -51,7 +51,7 @@ class SignalEffect(Effect):
 class CrashLoop(Effect):
     """Kills each Ray process of one kind as soon as it starts, until the fault is healed."""
 
-    needs_holder_process = True
+    needs_background_process = True
 
     def prepare(self) -> dict[str, Any]:
         return {"processes": _require_processes(self.plan["role"])}
@@ -63,7 +63,7 @@ class CrashLoop(Effect):
             time.sleep(_POLL_SECONDS)
 
     def effective(self) -> str:
-        if not lease.find_holder(self.fault):
+        if not lease.find_background_process(self.fault):
             return "the process that kills new instances is not running"
         surviving_pids = [pid for pid, start_time in self.plan["processes"] if processes.read_state(pid, start_time)]
         return f"processes {surviving_pids} still run" if surviving_pids else ""

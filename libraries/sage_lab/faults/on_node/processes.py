@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 CLUSTER_USER = "sage"
-AGENT_TITLES = {"ray::DashboardAgent", "ray::RuntimeEnvAgent"}
+RAY_AGENT_PROCESS_TITLES = {"ray::DashboardAgent", "ray::RuntimeEnvAgent"}
 _PROCESS_GONE_ERRORS = (FileNotFoundError, ProcessLookupError)
 
 
@@ -110,7 +110,7 @@ def has_role(role: str, argv: list[str]) -> bool:
     title = argv[0].strip()
     if role == "agent":
         return title == "ray::DashboardAgent"
-    return role == "worker" and title.startswith("ray::") and title not in AGENT_TITLES
+    return role == "worker" and title.startswith("ray::") and title not in RAY_AGENT_PROCESS_TITLES
 
 
 def send_signal(pid: int, start_ticks: int, signal_number: signal.Signals) -> bool:

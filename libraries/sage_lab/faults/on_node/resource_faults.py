@@ -21,7 +21,7 @@ _UNLIMITED_THRESHOLD_BYTES = 1 << 60
 class CpuHog(Effect):
     """Loads the CPU with busy loops. The option ``processes`` sets the number of loops."""
 
-    needs_holder_process = True
+    needs_background_process = True
 
     def hold(self) -> None:
         for _ in range(int(self.plan["processes"]) - 1):
@@ -31,8 +31,8 @@ class CpuHog(Effect):
             pass
 
     def effective(self) -> str:
-        holder_process = lease.find_holder(self.fault)
-        member_pids = processes.list_group_members(holder_process[0]) if holder_process else []
+        background_process = lease.find_background_process(self.fault)
+        member_pids = processes.list_group_members(background_process[0]) if background_process else []
         busy_pids = [pid for pid in member_pids if processes.read_cpu_seconds(pid) > 0]
         requested_count = int(self.plan["processes"])
         return (
@@ -42,16 +42,17 @@ class CpuHog(Effect):
         )
 
     def recovered(self) -> str:
-        return "the hog still runs" if lease.find_holder(self.fault) else ""
+        return "the hog still runs" if lease.find_background_process(self.fault) else ""
 
 
 class MemoryHog(Effect):
     """Allocates memory until the node uses the requested percentage of its memory limit.
 
-    If the parameter ``whole`` is true, the node has its own kernel, and its limit is the machine's total memory.
+    A container's limit comes from its cgroup. If the node is a whole machine (the parameter ``whole`` is true), the
+    limit is its total memory.
     """
 
-    needs_holder_process = True
+    needs_background_process = True
 
     def prepare(self) -> dict[str, Any]:
         limit = self._read_usage_and_limit()[1]
@@ -76,7 +77,7 @@ class MemoryHog(Effect):
         """
         if self.plan["bytes"] > self.plan["limit"]:
             return "" if self._count_oom_kills() > self.plan["killed"] else "the OOM killer has not killed any process"
-        if not lease.find_holder(self.fault):
+        if not lease.find_background_process(self.fault):
             return "the memory hog is not running"
         used_bytes = self._read_usage_and_limit()[0]
         return (
@@ -86,7 +87,7 @@ class MemoryHog(Effect):
         )
 
     def recovered(self) -> str:
-        return "the hog still runs" if lease.find_holder(self.fault) else ""
+        return "the hog still runs" if lease.find_background_process(self.fault) else ""
 
     def _read_usage_and_limit(self) -> tuple[int, int]:
         return read_machine_memory() if self.plan["whole"] else read_cgroup_memory()

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_lab.faults.on_node import lease, sshd
-from sage_lab.faults.on_node.effect import Effect, check_not_moved, wait
+from sage_lab.faults.on_node.effect import Effect, require_no_backup, wait
 from sage_lab.faults.on_node.sockets import find_listeners
 
 HOST_KEY = Path("/etc/ssh/ssh_host_ed25519_key")
@@ -38,7 +38,7 @@ class StoppedSshd(Effect):
 class MisbehavingSshd(Effect):
     """Replaces the SSH server with one that stays silent, resets connections, or delays them by ``seconds``."""
 
-    needs_holder_process = True
+    needs_background_process = True
 
     def begin(self) -> None:
         sshd.stop()
@@ -69,10 +69,13 @@ class MisbehavingSshd(Effect):
         sshd.start()
 
     def effective(self) -> str:
-        holder_process, listener_pids = lease.find_holder(self.fault), [pid for pid, _ in find_listeners(sshd.SSH_PORT)]
+        background_process, listener_pids = (
+            lease.find_background_process(self.fault),
+            [pid for pid, _ in find_listeners(sshd.SSH_PORT)],
+        )
         return (
             ""
-            if holder_process and holder_process[0] in listener_pids
+            if background_process and background_process[0] in listener_pids
             else f"{listener_pids or 'no process'} listens for SSH"
         )
 
@@ -90,7 +93,7 @@ class ChangedHostKey(Effect):
     """Replaces the SSH server's host key."""
 
     def prepare(self) -> dict[str, Any]:
-        check_not_moved(HOST_KEY)
+        require_no_backup(HOST_KEY)
         return {}
 
     def begin(self) -> None:
@@ -118,13 +121,14 @@ class ChangedHostKey(Effect):
 class SaturatedSshd(Effect):
     """Makes OpenSSH refuse new connections by exhausting its limit on unauthenticated connections."""
 
-    needs_holder_process = True
+    needs_background_process = True
 
     @property
     def _config_files(self) -> list[Path]:
         """Return the paths of the two sshd configuration files that this fault writes.
 
-        One name sorts first and the other last, because OpenSSH versions differ in which file takes precedence.
+        The names start with ``00`` and ``99``, because some OpenSSH versions give precedence to the first file in the
+        directory and others to the last.
         """
         return [SSHD_CONFIG_DIRECTORY / f"{prefix}-sage-fault-{self.fault}.conf" for prefix in ("00", "99")]
 
@@ -134,9 +138,9 @@ class SaturatedSshd(Effect):
         sshd.reload()
 
     def hold(self) -> None:
-        """Keep SSH connections open without logging in.
+        """Keep opening SSH connections without logging in, so that the server stays at its connection limit.
 
-        New connections are opened continually, because the server stops counting the old ones when it reloads.
+        Opening them only once would not be enough, because the server resets its connection count when it reloads.
         """
         open_connections: list[socket.socket] = []
         while True:
@@ -153,7 +157,7 @@ class SaturatedSshd(Effect):
             sshd.reload()
 
     def effective(self) -> str:
-        return "" if lease.find_holder(self.fault) else "the holder of the login slots does not run"
+        return "" if lease.find_background_process(self.fault) else "the holder of the login slots does not run"
 
 
 def _open_idle_connection() -> socket.socket | None:

@@ -16,9 +16,9 @@ SSHD_PATH = "/usr/sbin/sshd"
 
 
 def stop() -> None:
-    """Kill the SSH listeners and wait until they have exited.
+    """Kill the processes that listen on the SSH port, and wait until they have exited.
 
-    Waiting for a free port would not work, because another process may take the port at once.
+    This does not wait for the port to become free, because another process may take it immediately.
     """
     ssh_listeners = find_listeners(SSH_PORT)
     for pid, start_time in ssh_listeners:
@@ -51,10 +51,11 @@ def reload() -> None:
 
 
 def find_server_pids() -> set[int]:
-    """Return the pids of the SSH server and its session handlers. Commands that the sessions run are not included.
+    """Return the pids of all sshd processes: the server, and the processes that handle its connections.
 
-    Processes are identified by their executable rather than their title, so sessions that outlive their server are
-    found too. Since OpenSSH 9.8, the session handler is a separate program in the same directory as ``sftp-server``.
+    Commands that users run over SSH are not included. Processes are matched by executable rather than by title, so
+    connection handlers are found even after the server has exited. Since OpenSSH 9.8, the handlers have their own
+    executable, in the same directory as ``sftp-server``.
     """
     return {pid for pid in processes.iter_pids() if is_sshd_executable(processes.read_executable_path(pid))}
 
