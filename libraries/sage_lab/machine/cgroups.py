@@ -26,10 +26,10 @@ _REMOVAL_TIMEOUT = 10.0
 def list_hierarchies(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
     """Return the mount point of each cgroup hierarchy, as listed in proc_pid_mountinfo(5).
 
-    A chroot or container runtime may mount a hierarchy more than once. In that case, the mount closest to the
-    hierarchy's root is used. The list is empty for a rootless lab, because the hierarchies belong to root.
+    If a hierarchy is mounted several times, as in a chroot or container, the mount that shows the most of it is used.
+    Returns an empty list if the lab runs without root, because only root may change the hierarchies.
     """
-    if user_namespace.HOLDER_PID_SYMLINK.is_symlink():
+    if user_namespace.NAMESPACE_HOLDER_PID_SYMLINK.is_symlink():
         return []
     mount_by_device: dict[str, tuple[str, Path]] = {}
     for line in mounts.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
@@ -83,7 +83,7 @@ def remove(name: str) -> bool:
         with contextlib.suppress(FileNotFoundError):
             retry_while_busy(path.rmdir, deadline)  # briefly busy after its last process exits
     with lock.hold_host_lock():
-        _remove_empty_root()
+        _remove_parent_cgroup_if_empty()
         _update_parent_shares()
     return bool(groups)
 
@@ -130,9 +130,9 @@ def set_cpu_shares(name: str, shares: int) -> None:
 
 
 def _update_parent_shares() -> None:
-    """Give the parent cgroup of all labs as many CPU shares as the lab with the most shares.
+    """Set the CPU shares of the labs' parent cgroup to the highest value among its children.
 
-    This prevents a large number of labs from starving other programs.
+    All labs together then have the CPU weight of a single lab, so that they cannot starve other programs.
     """
     for hierarchy in list_hierarchies():
         groups = [path for path in (hierarchy / PARENT_CGROUP).glob("*") if path.is_dir()]
@@ -186,10 +186,10 @@ def read_memory_usage(name: str) -> tuple[int, int]:
 
 
 def starved_seconds(name: str) -> float:
-    """Return the total seconds during which all runnable processes of a cgroup were waiting for a CPU.
+    """Return the total seconds for which a cgroup was ready to run but got no CPU time.
 
-    Time that the processes spend waiting for each other does not count. Returns 0 if the kernel has no pressure
-    statistics.
+    Only competition from outside the cgroup counts, not competition among its own processes. Returns 0 if the kernel
+    does not provide ``cpu.pressure``.
     """
     for hierarchy in list_hierarchies():
         with contextlib.suppress(OSError):
@@ -226,7 +226,7 @@ def _thaw_cgroups(groups: list[Path]) -> None:
                 (path / file).write_text(value, encoding="utf-8")
 
 
-def _remove_empty_root() -> None:
+def _remove_parent_cgroup_if_empty() -> None:
     """Remove the parent cgroup of all labs if it is empty."""
     for hierarchy in list_hierarchies():
         try:

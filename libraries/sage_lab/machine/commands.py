@@ -1,7 +1,7 @@
 """Run commands on the local machine.
 
-Each command is killed when its parent process dies. It also inherits the parent's lock on the lab. As a result, the
-lock only becomes free once all commands of its previous holder have exited.
+If the calling process dies, its commands are killed. Commands also inherit the lab locks that the caller holds, so no
+other process can lock the same lab until they have exited.
 """
 
 from __future__ import annotations
@@ -94,13 +94,14 @@ def try_run(
 ) -> Completed:
     """Run a command to completion, and return its output and exit status.
 
-    Output is captured in files, so background processes started by the command do not block the call. If ``console`` is
-    given, stdout and stderr are both saved to that file. After ``timeout`` seconds, kills the command, calls
-    ``on_timeout`` and raises CommandTimeoutError.
+    Output is captured in files rather than pipes, so the call returns even if the command leaves background processes
+    running. If ``console`` is given, stdout and stderr are both saved to that file. The command gets a fixed PATH, a
+    fixed locale and the variables in ``environment``.
 
-    The command inherits all held lab locks unless ``inherit_locks`` is false. Disable it for commands that run on a
-    node, because another thread may hold a lock. The command's environment consists of a fixed PATH, a fixed locale and
-    ``environment``.
+    After ``timeout`` seconds, kills the command, calls ``on_timeout`` and raises CommandTimeoutError.
+
+    By default, the command inherits every lab lock that this process holds. Pass ``inherit_locks=False`` for a command
+    that runs on a node, so that it does not keep holding a lock that another thread acquired.
     """
     wrapped_argv = with_parent_death_signal([find_program(argv[0]), *argv[1:]])
     started_at = time.monotonic()

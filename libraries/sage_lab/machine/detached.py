@@ -48,10 +48,10 @@ def read_running_pid(file: Path) -> int:
 
 @undoes("process", owns=lambda lab, target: ".." not in target.split("/") and Path(target).is_relative_to(lab))
 def kill_process(file: str) -> bool:
-    """Kill the process named in a PID file, and wait until its children have exited too.
+    """Kill the process named in a PID file, and wait until it and its children have exited.
 
-    The children must be set up to die with their parent, for example by ``unshare --kill-child``. Returns whether the
-    process was running. Raises SweepError if any process survives.
+    Only the process itself is signalled. Start it with ``unshare --kill-child`` or similar, so that its children die
+    with it. Returns whether the process was running. Raises SweepError if any process survives.
     """
     path = Path(file)
     pid = read_running_pid(path)

@@ -13,11 +13,13 @@ _MAX_SYMLINKS = 40  # the kernel's own limit
 
 
 def shared_directories() -> list[Path]:
-    """Return the host directories that must be mounted on a node to run the current Python environment.
+    """Return the host directories that a node must mount in order to use the current Python environment.
 
-    These are the environment itself, the cache of other Ray releases, the base interpreter, and the installation prefix
-    of each symlink that leads to the interpreter. They must have the same paths on the node. /usr is omitted because
-    nodes already have it. Raises LabError if Ray could not run from these directories.
+    The list covers the virtual environment, its base Python installation and the cache of other Ray releases. If the
+    interpreter is a chain of symlinks, every installation along the chain is included. /usr is omitted because nodes
+    already have it.
+
+    Each directory must be mounted at the same path as on the host. Raises LabError if Ray could not run from there.
     """
     if any(character.isspace() for character in sys.prefix):
         raise LabError(

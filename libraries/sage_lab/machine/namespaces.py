@@ -1,7 +1,8 @@
-"""Switches between the host's namespaces and a lab's network.
+"""Switch between the host's Linux namespaces and those of a lab.
 
-Namespaces are per thread, and new threads and child processes inherit them. A process that has entered a lab manages
-mounts and containers in a short-lived thread that switches back to the host's namespaces.
+Each thread has its own current namespaces, which new threads and child processes inherit. Mounts and containers must be
+managed from the host's namespaces. A process that has entered a lab therefore does such work in a temporary thread,
+which switches back to the host.
 """
 
 from __future__ import annotations
@@ -54,9 +55,11 @@ def require_root(action: str) -> None:
 def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
-    The thread joins the network namespace ``network``, if given, and sees the file ``hosts`` as /etc/hosts. Mounts
-    below the directory ``hidden`` are detached for this thread, so that it does not keep any lab's disks in use. Raises
-    LabError if /etc/hosts does not exist or the caller is not root.
+    ``network`` is the network namespace to join, if any. ``hosts`` is the file to mount as /etc/hosts. ``hidden`` is
+    the directory that contains the labs' disks. They are unmounted for this thread only, so that it does not keep them
+    busy.
+
+    Raises LabError if /etc/hosts does not exist or the caller is not root.
     """
     require_root("entering the lab's network")
     if not Path("/etc/hosts").exists():
@@ -199,7 +202,7 @@ def _get_host_namespaces() -> HostNamespaces | None:
         try:
             fallback_process = _find_ancestor_outside_lab() if user_namespace.is_root() else "thread-self"
             _SavedNamespaces.host = _open_namespaces(
-                str(detached.read_running_pid(user_namespace.HOLDER_PID_SYMLINK) or fallback_process)
+                str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_process)
             )
         except OSError as error:
             raise LabError(

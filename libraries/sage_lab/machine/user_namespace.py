@@ -1,8 +1,10 @@
-"""Support rootless labs by making an ordinary user root in a user namespace.
+"""Let ordinary users run labs, by giving them root privileges inside a user namespace.
 
-All labs of one user share a user namespace and a mount namespace. An idle process, called the holder, keeps both alive
-until the last lab is removed. Every process that works on a lab joins these namespaces. Privileged operations are
-allowed there, but cgroups are unavailable and only one UID is mapped.
+All labs of one user share a user namespace and a mount namespace, and every process that manages these labs joins both.
+A namespace disappears with its last process, so an idle process (the "holder") stays inside until the last lab is
+removed.
+
+Privileged operations are allowed in these namespaces, but cgroups are unavailable and only one UID is mapped.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError
 from sage_lab.machine import detached, kernel, lock
 
-HOLDER_PID_SYMLINK = Path("/run/sage-lab.holder")
+NAMESPACE_HOLDER_PID_SYMLINK = Path("/run/sage-lab.holder")
 """A symlink to the PID file of the process that keeps the rootless namespaces alive. It exists only inside them."""
 SSH_CONFIG_DIRECTORY = Path("/etc/ssh/ssh_config.d")
 """The directory of system-wide SSH client settings, which is hidden from rootless labs.
@@ -36,22 +38,24 @@ _THREAD_EXIT_TIMEOUT = 1.0
 
 def is_root() -> bool:
     """Return whether this process is the host's real root user, as opposed to root in a rootless lab."""
-    return os.geteuid() == 0 and not HOLDER_PID_SYMLINK.is_symlink()
+    return os.geteuid() == 0 and not NAMESPACE_HOLDER_PID_SYMLINK.is_symlink()
 
 
-def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> None:
-    """Become root by permanently joining the namespaces that the user's labs share.
+def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]], None]) -> None:
+    """Make this process root inside a user namespace. This cannot be undone.
 
-    Does nothing for the real root user. ``home`` is the directory that contains the labs. The namespaces are created if
-    necessary, together with a process that keeps them alive. That process is started through ``on_host``, because the
-    caller may be inside a lab that no longer exists.
+    Does nothing for the real root user. All labs in ``labs_directory`` share the namespace. If it does not exist yet,
+    it is created, along with an idle process that keeps it alive.
 
-    Raises LabError if the host forbids user namespaces or the calling process has several threads.
+    ``call_on_host`` must call a given function outside any lab. It is used to start the idle process, because the
+    caller may still be inside a lab that has been removed.
+
+    Raises LabError if the host forbids user namespaces or this process has several threads.
     """
     if is_root():
         return
-    holder_pid_file = _get_holder_pid_file(home)
-    with lock.hold(_get_lock_path(home)):
+    holder_pid_file = _get_holder_pid_file(labs_directory)
+    with lock.hold(_get_lock_path(labs_directory)):
         holder_pid = detached.read_running_pid(holder_pid_file)
         if os.geteuid() != 0:
             os.environ.setdefault("HOME", str(Path.home()))  # uid 0 would get root's home directory
@@ -64,30 +68,30 @@ def become_root(home: Path, on_host: Callable[[Callable[[], None]], None]) -> No
                 where=f"process {os.getpid()}",
                 fix="run the command again, from a shell outside of the lab",
             )
-        if not holder_pid and _has_labs(home):  # the lab may have been removed in the meantime
-            on_host(lambda: detached.start(["sleep", "infinity"], holder_pid_file))
+        if not holder_pid and _has_labs(labs_directory):  # the lab may have been removed in the meantime
+            call_on_host(lambda: detached.start(["sleep", "infinity"], holder_pid_file))
 
 
-def path_exists_in_namespace(home: Path, path: Path) -> bool:
-    """Return whether ``path`` exists in the mount namespace of the rootless labs stored in ``home``.
+def path_exists_in_namespace(labs_directory: Path, path: Path) -> bool:
+    """Return whether ``path`` exists in the mount namespace of the rootless labs stored in ``labs_directory``.
 
     The caller does not need to be in that namespace.
     """
-    holder_pid = detached.read_running_pid(_get_holder_pid_file(home))
+    holder_pid = detached.read_running_pid(_get_holder_pid_file(labs_directory))
     return holder_pid != 0 and Path(f"/proc/{holder_pid}/root{path}").exists()
 
 
-def clean_up_if_unused(home: Path) -> None:
-    """Stop the process that keeps the rootless namespaces alive, and remove the state directory ``home``.
+def clean_up_if_unused(labs_directory: Path) -> None:
+    """Stop the process that keeps the rootless namespaces alive, and remove ``labs_directory``.
 
     Raises OSError if a lab still exists.
     """
     if not is_root():
-        with lock.hold(_get_lock_path(home)):
-            if not _has_labs(home):
-                detached.kill_process(str(_get_holder_pid_file(home)))
-                _get_holder_pid_file(home).unlink(missing_ok=True)
-    home.rmdir()
+        with lock.hold(_get_lock_path(labs_directory)):
+            if not _has_labs(labs_directory):
+                detached.kill_process(str(_get_holder_pid_file(labs_directory)))
+                _get_holder_pid_file(labs_directory).unlink(missing_ok=True)
+    labs_directory.rmdir()
 
 
 def how_to_allow() -> str:
@@ -95,28 +99,31 @@ def how_to_allow() -> str:
 
     If a sysctl disables them, the advice is a command that changes the sysctl permanently.
     """
-    for name, (forbidding_value, allowing_value) in USER_NAMESPACE_SYSCTLS.items():
+    for name, (disabled_value, enabled_value) in USER_NAMESPACE_SYSCTLS.items():
         sysctl_path = Path("/proc/sys", name.replace(".", "/"))
-        if sysctl_path.exists() and sysctl_path.read_text(encoding="utf-8").strip() == forbidding_value:
-            return f"echo {name}={allowing_value} | sudo tee -a {_SYSCTL_FILE} && sudo sysctl -p {_SYSCTL_FILE}"
+        if sysctl_path.exists() and sysctl_path.read_text(encoding="utf-8").strip() == disabled_value:
+            return f"echo {name}={enabled_value} | sudo tee -a {_SYSCTL_FILE} && sudo sysctl -p {_SYSCTL_FILE}"
     return "run it outside of containers and chroots, or as root"
 
 
-def _get_holder_pid_file(home: Path) -> Path:
-    return home / ".holder"
+def _get_holder_pid_file(labs_directory: Path) -> Path:
+    return labs_directory / ".holder"
 
 
-def _get_lock_path(home: Path) -> Path:
+def _get_lock_path(labs_directory: Path) -> Path:
     """Return the path of the lock file that guards creating and removing the rootless namespaces.
 
     The name does not end in ``.lock``, because that suffix is reserved for the locks of individual labs.
     """
-    return home / ".holder-lock"
+    return labs_directory / ".holder-lock"
 
 
-def _has_labs(home: Path) -> bool:
-    """Return whether the directory ``home`` contains a lab or the lock file of a lab that is being built."""
-    return any(path not in {_get_holder_pid_file(home), _get_lock_path(home)} for path in home.iterdir())
+def _has_labs(labs_directory: Path) -> bool:
+    """Return whether ``labs_directory`` contains a lab or the lock file of a lab that is being built."""
+    return any(
+        path not in {_get_holder_pid_file(labs_directory), _get_lock_path(labs_directory)}
+        for path in labs_directory.iterdir()
+    )
 
 
 def _switch_namespaces(work: Callable[[], None]) -> None:
@@ -158,7 +165,7 @@ def _create_namespaces(holder_pid_file: Path) -> None:
         resolv_conf.write_bytes(dns_settings)
     if SSH_CONFIG_DIRECTORY.is_dir():
         kernel.mount("tmpfs", SSH_CONFIG_DIRECTORY, "tmpfs")
-    HOLDER_PID_SYMLINK.symlink_to(holder_pid_file)
+    NAMESPACE_HOLDER_PID_SYMLINK.symlink_to(holder_pid_file)
 
 
 def _join_namespaces(pid: int) -> None:
