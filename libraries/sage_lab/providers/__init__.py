@@ -15,7 +15,7 @@ from typing import Any, ClassVar, TypeVar
 from sage_lab import slowdown
 from sage_lab.errors import UnsupportedError
 from sage_lab.machine import namespaces, user_namespace
-from sage_lab.model import LOOPBACK_ADDRESS, Completed, LabNode, Lifetime, NodeHealth
+from sage_lab.model import LOOPBACK_ADDRESS, Completed, LabNode, MachineLifetime, NodeHealth
 from sage_lab.progress import Report
 from sage_lab.topology import Topology
 
@@ -86,9 +86,11 @@ class Machine(LabNode, ABC):
     def connect(self, port: int, *, host: str = LOOPBACK_ADDRESS, timeout: float = 10.0) -> socket.socket:
         """Connect to a TCP port on the node, and return a socket whose timeout is ``timeout`` seconds.
 
-        The static provider opens an SSH tunnel to the node and connects from there to ``host``. Other providers connect
-        to the node's control address, so the server must listen on that address. Raises OSError if nothing listens on
-        the port, and LabError for other failures.
+        The connection normally goes to ``control_address``, so the server must listen on that address. For machines
+        from an inventory file, it goes through an SSH tunnel instead, and ``host`` is the server's address as seen from
+        the node.
+
+        Raises OSError if nothing listens on the port, and LabError for other failures.
         """
         return self.provider.inside(lambda: socket.create_connection((self.control_address, port), timeout))
 
@@ -157,7 +159,7 @@ class Provider(ABC):
 
     name: ClassVar[str]
     """The name that selects the provider: ``container``, ``uml``, ``vagrant``, ``compose`` or ``static``."""
-    lifetime: ClassVar[Lifetime] = "lab"
+    lifetime: ClassVar[MachineLifetime] = "lab"
     """How long the machines exist. If they outlive the lab, their faults are healed before the lab is removed."""
     reasons: ClassVar[Mapping[Capability, str]]
     """Maps each unsupported capability to the reason why it is unsupported."""
@@ -215,14 +217,14 @@ class Provider(ABC):
         return self.scale_timeout(_SSH_BANNER_TIMEOUT)
 
     def count_machines_per_cpu(self) -> int:
-        """Return the number of machines that have to share a single CPU.
-
-        Returns 1 if the host has several CPUs or the machines run on other hosts.
-        """
+        """Return the number of machines if they all run on a single-CPU host, and 1 otherwise."""
         return len(self.machines) if os.cpu_count() == 1 else 1
 
     def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
-        """Return the command that a user can run to add ``nodes``. ``topology`` must already include them."""
+        """Return the command that a user can run to add ``nodes`` to the lab.
+
+        ``topology`` describes the lab as it will be with the new nodes.
+        """
         spares = "".join(f" --spare {spare}" for spare in topology.spares)
         return f"sage-lab up --replace --name {self.lab} --provider {self.name} --workers {topology.workers}{spares}"
 

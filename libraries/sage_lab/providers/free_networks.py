@@ -28,10 +28,10 @@ def choose_subnets(
 ) -> list[str]:
     """Choose ``count`` free /24 networks, and return their prefixes, such as ``198.18.2``.
 
-    ``libvirt_networks`` is the XML of libvirt's networks. ``routes`` is the output of ``ip -json route``. ``labs`` is
-    the directory of all labs. It is searched for networks that other labs have reserved but not yet created.
+    A network is taken if it appears in ``libvirt_networks`` (libvirt's XML) or in ``routes`` (the output of ``ip -json
+    route``), or if a lab in the directory ``labs`` has reserved it. Raises LabError if too few are free.
 
-    The caller must hold the host-wide lock until it has saved the result. Raises LabError if too few networks are free.
+    Call this function and save its result inside ``hold_host_lock()``, so that two labs cannot choose the same network.
     """
     routes_json = commands.run(["ip", "-json", "route", "show", "table", "all"]).stdout if routes is None else routes
     used_networks = [
@@ -70,11 +70,11 @@ def _read_lab_networks(labs: Path) -> Iterable[ipaddress.IPv4Network]:
         # An unreadable file can be ignored. Either it is being rewritten and its networks already exist, or its lab has
         # been removed.
         with contextlib.suppress(ValueError, KeyError):
-            choices = load_choices(path)
+            choices = load_saved_settings(path)
             yield from (ipaddress.IPv4Network(f"{choices[link]}.0/24") for link in ("control", "cluster"))
 
 
-def load_choices(path: Path) -> dict[str, Any]:
+def load_saved_settings(path: Path) -> dict[str, Any]:
     """Load the settings, such as subnets, that a lab saved when it was built.
 
     Returns an empty dict if the file does not exist.

@@ -18,7 +18,7 @@ from sage_lab.machine.namespaces import in_host_namespaces
 from sage_lab.model import Completed, NodeHealth, State
 from sage_lab.progress import Report, report_step
 from sage_lab.providers import Capability, Machine, Provider, sshd
-from sage_lab.providers.container.layers import Layers
+from sage_lab.providers.container.layers import FileSystemLayers
 from sage_lab.topology import Topology
 
 Result = TypeVar("Result")
@@ -84,7 +84,7 @@ class NamespacedProvider(Provider):
         super().__init__(lab, directory)
         self.topology = topology
         self.ledger = Ledger(directory)
-        self.layers = Layers(directory, self.ledger)
+        self.layers = FileSystemLayers(directory, self.ledger)
         self.ray_home = other_ray.get_environment_path(topology.ray) if topology.ray else sys.prefix
         """The path of the Python environment from which the nodes run Ray.
 
@@ -231,7 +231,7 @@ class NamespacedMachine(Machine):
 
     def _get_disk_usage(self) -> tuple[int, int]:
         """Return the used and total bytes of the node's disk."""
-        return self.provider.layers.usage(self.name)
+        return self.provider.layers.get_disk_usage(self.name)
 
     def _get_state(self) -> State:
         return self.provider.runtime.inspect(self.name)[0]

@@ -21,7 +21,7 @@ DEFAULT_PROVIDER = CONTAINER_PROVIDER if user_namespace.is_root() else UML_PROVI
 """The default provider, which depends on the user because containers need root."""
 
 
-def default_provider(name: str | None = None) -> str:
+def get_default_provider(name: str | None = None) -> str:
     """Return the name of the provider to use when none is given.
 
     This is ``vagrant`` if ``vagrant up`` created the named lab. Otherwise it is ``container`` for root and ``uml`` for
@@ -98,8 +98,8 @@ class Choice:
     def make(self, lab: str, directory: Path) -> Provider:
         """Instantiate the lab's provider, without creating any machine."""
         if self.adopted:
-            from sage_lab.providers.vagrant.adopted import AdoptedProvider  # noqa: PLC0415 - as above
+            from sage_lab.providers.vagrant.adopted import ExistingVagrantProvider  # noqa: PLC0415 - as above
 
-            return AdoptedProvider(lab, directory, self.topology, self.adopted)
+            return ExistingVagrantProvider(lab, directory, self.topology, self.adopted)
         constructor: Callable[[str, Path, Topology | Inventory], Provider] = provider_class(self.provider)
         return constructor(lab, directory, self.inventory or self.topology)

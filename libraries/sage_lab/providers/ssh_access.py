@@ -22,7 +22,7 @@ from sage_cli.waiting import Deadline
 from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeStateError, UnsupportedError
 from sage_lab.machine import commands
 from sage_lab.model import LOOPBACK_ADDRESS, BecomeMethod, Completed
-from sage_lab.providers.known_hosts import host_name, look_up_host_keys
+from sage_lab.providers.known_hosts import format_host_name, look_up_host_keys
 from sage_lab.providers.ssh_tunnel import as_socket
 
 ChannelT = TypeVar("ChannelT")
@@ -233,7 +233,7 @@ class SshAccess:
         client = paramiko.SSHClient()
         try:
             client.set_log_channel(_TRANSPORT_LOG.name)
-            name = host_name(access.address, access.port)
+            name = format_host_name(access.address, access.port)
             for key_type, key in look_up_host_keys(Path(access.known_hosts), name).items():
                 client.get_host_keys().add(name, key_type, key)
             client.set_missing_host_key_policy(paramiko.RejectPolicy())

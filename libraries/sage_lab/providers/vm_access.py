@@ -22,8 +22,8 @@ _LOGIN_TIMEOUT = 60.0
 class VmAccess:
     """The SSH connections to all virtual machines of a lab.
 
-    ``login`` holds the ``user`` and ``key`` for root access. ``port`` is the port of the management SSH server, if the
-    machines have one. ``root_prefix`` is prepended to every command that runs as root.
+    ``login`` is a dictionary with the SSH ``user`` and ``key`` that give root access. If the machines run a second SSH
+    server for management, ``port`` is its port. ``root_prefix`` is prepended to every command that runs as root.
     """
 
     def __init__(
