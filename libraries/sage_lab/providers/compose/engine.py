@@ -76,7 +76,7 @@ class Engine:
     def execute(self, node: str, user: User, argv: Sequence[str], *, timeout: float, stdin: str | None) -> Completed:
         """Run a command in a node's container. On timeout, kills the command and raises CommandTimeoutError."""
         stdin_options = ["--interactive"] if stdin is not None else []
-        command = ["exec", *stdin_options, "--workdir", user.home, *user.options, self.container(node)]
+        command = ["exec", *stdin_options, "--workdir", user.home, *user.options, self.get_container_name(node)]
         # Enforce the timeout inside the container: killing the docker client would leave the command running.
         command += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
         started_at = time.monotonic()
@@ -87,7 +87,7 @@ class Engine:
 
     def inspect(self, node: str) -> tuple[State, int]:
         """Return the state of a node's container and the host PID of its init process. The PID is 0 if stopped."""
-        arguments = ["--format", "{{.State.Status}} {{.State.Pid}}", self.container(node)]
+        arguments = ["--format", "{{.State.Status}} {{.State.Pid}}", self.get_container_name(node)]
         try:
             state, pid = self.run("container", "inspect", *arguments).split()
         except HostCommandError as error:
@@ -97,13 +97,13 @@ class Engine:
         return NODE_STATE_BY_CONTAINER_STATUS.get(state, "stopped"), int(pid)
 
     def pause(self, node: str) -> None:
-        self.run("pause", self.container(node))
+        self.run("pause", self.get_container_name(node))
 
     def resume(self, node: str) -> None:
-        self.run("unpause", self.container(node))
+        self.run("unpause", self.get_container_name(node))
 
     def limit_processes(self, node: str, limit: int) -> None:
-        self.run("update", "--pids-limit", str(limit), self.container(node))
+        self.run("update", "--pids-limit", str(limit), self.get_container_name(node))
 
     def memory(self, node: str, pid: int) -> tuple[int, int]:  # noqa: ARG002 - see Runtime
         """Return the memory usage and the memory limit of a node's container, in bytes."""
@@ -117,13 +117,13 @@ class Engine:
 
     def read_logs(self, node: str) -> str:
         """Return the stdout and stderr of a node's container. Raises HostCommandError on failure."""
-        result = _run_docker(["--host", self.address, "logs", self.container(node)], timeout=60.0)
+        result = _run_docker(["--host", self.address, "logs", self.get_container_name(node)], timeout=60.0)
         return result.stdout + result.stderr
 
     def require_free_name(self) -> None:
-        """Raise LabNameError if a Compose project with this name already exists.
+        """Raise LabNameError if a Compose project with the lab's name already exists.
 
-        Otherwise, removing the lab would also remove that project.
+        This check protects the existing project from being deleted when the lab is removed.
         """
         if existing_kinds := [kind for kind, names in self._list_docker_objects().items() if names]:
             raise LabNameError(
@@ -132,7 +132,7 @@ class Engine:
                 fix="choose another --name, or use the SAGE_LAB_HOME of that lab",
             )
 
-    def container(self, service: str) -> str:
+    def get_container_name(self, service: str) -> str:
         return f"{self.project}.{service}"
 
     def remove(self) -> bool:
@@ -169,7 +169,7 @@ class Engine:
         commands.run(["tar", "--create", "--numeric-owner", "--file", str(archive), "--directory", str(root), "."])
         self.run("import", "--change", "ENV PATH=" + commands.SYSTEM_PATH, str(archive), self.image)
         archive.unlink()
-        build_container = self.container("provision")
+        build_container = self.get_container_name("provision")
         volume_options = [
             argument for source, target in mounts.items() for argument in ("--volume", f"{source}:{target}:ro")
         ]

@@ -12,7 +12,7 @@ from sage_cli.data import bundled_path
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.model import LabNode
 from sage_lab.providers.container.layers import SHARED_LAYER_NAME
-from sage_lab.providers.container.runc import available_capabilities
+from sage_lab.providers.container.runc import list_available_capabilities
 from sage_lab.topology import Topology
 
 BASE_COMPOSE_FILE = bundled_path("compose.yaml")
@@ -24,7 +24,7 @@ _READ_ONLY_OPTIONS = {"read_only": True}
 def render_env_file(topology: Topology, image: str, control: str, cluster: str) -> str:
     """Return the content of the env file for compose.yaml.
 
-    The disk size is added to the memory limit, because a node's disk is a tmpfs.
+    A node's disk is stored in RAM (tmpfs), so its memory limit is the sum of its memory and disk sizes.
     """
     values = {
         "SAGE_IMAGE": image,
@@ -79,7 +79,7 @@ def _define_service(
         "container_name": f"{project}.{node.name}",
         "hostname": node.name,
         "environment": {"CONTROL_ADDRESS": node.control_address, "CLUSTER_ADDRESS": node.cluster_address},
-        "cap_add": [name.removeprefix("CAP_") for name in available_capabilities()],
+        "cap_add": [name.removeprefix("CAP_") for name in list_available_capabilities()],
         "volumes": volumes,
         "networks": {
             "control": {"ipv4_address": node.control_address},

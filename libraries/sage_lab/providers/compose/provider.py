@@ -37,7 +37,7 @@ class ComposeProvider(NamespacedProvider):
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
         self._shared_directories = [*base_layer.list_program_directories(), *environment.shared_directories()]
-        self._apply_choices(free_networks.load_choices(directory / free_networks.NODES_FILE_NAME))
+        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.NODES_FILE_NAME))
 
     def describe(self) -> Mapping[str, Any]:
         """Return the paths of the nodes' Python environment and a digest of compose.yaml."""
@@ -48,7 +48,7 @@ class ComposeProvider(NamespacedProvider):
         self.install_ray(report)
         self._choose_engine_and_networks()
         user_key, host_keys = self.make_keys()
-        controller_addresses = files.controller_addresses(self._choices["control"], self._choices["cluster"])
+        controller_addresses = files.make_controller_addresses(self._choices["control"], self._choices["cluster"])
         files.write_all(
             self.directory, self.machines, host_keys, controller=controller_addresses, environment_home=self.ray_home
         )
@@ -90,9 +90,9 @@ class ComposeProvider(NamespacedProvider):
             control_prefix, cluster_prefix = free_networks.choose_subnets(2, labs=self.directory.parent)
             choices = {"engine": engine.address, "control": control_prefix, "cluster": cluster_prefix}
             (self.directory / free_networks.NODES_FILE_NAME).write_text(json.dumps(choices) + "\n", encoding="utf-8")
-        self._apply_choices(choices)
+        self._apply_settings(choices)
 
-    def _apply_choices(self, choices: Mapping[str, str]) -> None:
+    def _apply_settings(self, choices: Mapping[str, str]) -> None:
         self._choices = choices
         self.runtime: Engine = Engine(choices.get("engine", ""), self.lab)
         self.machines = tuple(
@@ -148,12 +148,12 @@ class ComposeMachine(NamespacedMachine):
             links.set_cluster_link(pid, plugged_in=True)
 
     def _start_container(self) -> None:
-        self.provider.runtime.run("start", self.provider.runtime.container(self.name))
+        self.provider.runtime.run("start", self.provider.runtime.get_container_name(self.name))
 
     def _kill_container(self) -> None:
         if pid := self.provider.runtime.inspect(self.name)[1]:
             links.disable_interfaces(pid)
-            self.provider.runtime.run("kill", self.provider.runtime.container(self.name))
+            self.provider.runtime.run("kill", self.provider.runtime.get_container_name(self.name))
 
     def _is_plugged_in(self, pid: int) -> bool:
         return links.is_plugged_in(pid) if pid else not self._unplugged_marker.exists()
