@@ -1,9 +1,8 @@
 # ruff: noqa: SIM905 - lists of words read best as text
 """Build the base file system layer that all container nodes share.
 
-The layer is an overlay on the host's ``/``. It exposes only programs, libraries and the public settings in /etc.
-Everything else is hidden by overlayfs opaque directories and whiteouts, including files that this module does not know
-about.
+The layer is an overlay on the host's ``/``. Nodes see only the host's programs, its libraries and the public settings
+in /etc. All other files are hidden by default, using overlayfs whiteouts and opaque directories.
 """
 
 from __future__ import annotations
@@ -61,10 +60,10 @@ def is_system_account(uid: int) -> bool:
 
 
 def prepare(upper_directory: Path, shared_directories: Sequence[Path]) -> None:
-    """Populate the upper directory of an overlay on ``/``, so that it hides the host's private files.
+    """Create the overlayfs layer that hides the host's private files from the nodes.
 
-    ``upper_directory`` must be empty and on a tmpfs. A mount point that all users can access is created for each of
-    ``shared_directories``.
+    The layer is written to ``upper_directory``, which must be empty and on a tmpfs. It includes a world-accessible
+    mount point for each of ``shared_directories``.
     """
     upper_directory.chmod(0o755)
     for name in (entry.name for entry in os.scandir("/")):

@@ -1,4 +1,7 @@
-"""The disks of a container lab. Each is a tmpfs of limited size that serves as the upper layer of an overlay."""
+"""The disks of container nodes.
+
+A node's disk is a size-limited tmpfs, which is used as the writable layer of an overlay file system.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from sage_lab.machine import kernel
 SHARED_LAYER_NAME = "_shared"  # no node has an underscore in its name
 
 
-class Layers:
+class FileSystemLayers:
     """The file system layers of a lab. Each mount is recorded for cleanup before it is created."""
 
     def __init__(self, directory: Path, ledger: Ledger) -> None:
@@ -33,15 +36,15 @@ class Layers:
         kernel.mount(source, target, filesystem_type, options=options)
 
     @property
-    def shared(self) -> Path:
+    def shared_directory(self) -> Path:
         """The directory that all nodes share."""
         return self.path(SHARED_LAYER_NAME)
 
     def mount_shared(self, size: int) -> None:
         """Mount a world-writable tmpfs of ``size`` bytes on the directory that all nodes share."""
-        self.mount("tmpfs", self.shared, "tmpfs", f"mode=1777,size={size}")
+        self.mount("tmpfs", self.shared_directory, "tmpfs", f"mode=1777,size={size}")
 
-    def overlay(self, lower_directories: str, layer: Path, target: Path) -> None:
+    def mount_overlay(self, lower_directories: str, layer: Path, target: Path) -> None:
         """Mount an overlay file system on ``target``, with ``layer`` as its writable layer.
 
         ``lower_directories`` is a colon-separated list of the read-only layers.
@@ -53,7 +56,7 @@ class Layers:
             "overlay", target, "overlay", f"lowerdir={lower_directories},upperdir={layer}/upper,workdir={layer}/work"
         )
 
-    def usage(self, name: str) -> tuple[int, int]:
+    def get_disk_usage(self, name: str) -> tuple[int, int]:
         """Return the used and total bytes of a node's disk."""
         disk = shutil.disk_usage(self.path(name))
         return disk.used, disk.total

@@ -22,7 +22,7 @@ from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_in_network
 from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER_LAST_OCTET, LabNode
 
 NETWORK_PREFIX_BY_LINK = {"control": CONTROL_NETWORK, "cluster": CLUSTER_NETWORK}
-MOUNT_MARKER = Path("/run/sage-lab.netns")
+NETNS_MOUNT_MARKER_FILE = Path("/run/sage-lab.netns")
 """A marker file that exists if /run/netns was mounted for a lab rather than by another program."""
 _LINK_UP_TIMEOUT = 10.0
 _ENABLE_LOOPBACK_COMMANDS = ["link set dev lo up"]
@@ -58,9 +58,9 @@ class Network:
                     fix="choose another --name",
                 )
             # Recorded before the namespaces, so that it is undone after them.
-            if MOUNT_MARKER.exists() or NETNS_DIRECTORY not in kernel.mount_points():
+            if NETNS_MOUNT_MARKER_FILE.exists() or NETNS_DIRECTORY not in kernel.mount_points():
                 self._ledger.record("networks-directory", NETNS_DIRECTORY)
-                MOUNT_MARKER.touch()
+                NETNS_MOUNT_MARKER_FILE.touch()
             for name in names:
                 self._ledger.record("network", name)
             run_ip_batch([f"netns add {name}" for name in names])
@@ -212,10 +212,10 @@ def remove_netns_directory(target: str) -> bool:
     """Unmount and remove /run/netns if it is empty and was mounted for a lab."""
     directory = Path(target)
     with lock.hold_host_lock():
-        if not MOUNT_MARKER.exists() or (directory.exists() and any(directory.iterdir())):
+        if not NETNS_MOUNT_MARKER_FILE.exists() or (directory.exists() and any(directory.iterdir())):
             return False
         was_mounted = unmount(target)
         if directory.exists():
             directory.rmdir()
-        MOUNT_MARKER.unlink()
+        NETNS_MOUNT_MARKER_FILE.unlink()
     return was_mounted

@@ -100,15 +100,17 @@ class ContainerProvider(NamespacedProvider):
         self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={GIB}")
         (layer / "upper").mkdir()
         base_layer.prepare(layer / "upper", self._shared_directories)
-        self.layers.overlay("/", layer, bundle / "rootfs")
+        self.layers.mount_overlay("/", layer, bundle / "rootfs")
         self.ledger.record("cgroup", self._cgroup_name)
-        self._spec_template = self.runtime.template(bundle)
+        self._spec_template = self.runtime.get_spec_template(bundle)
         self._write_spec(
             "base",
             network=None,
             argv=base_layer.build_provision_command(),
             environment=base_layer.build_provision_environment(authorized_key, self.ray_home),
-            mounts=(runc.read_only_mount(base_layer.PROVISION_SCRIPTS_DIRECTORY, base_layer.PROVISION_MOUNT_POINT),),
+            mounts=(
+                runc.define_read_only_mount(base_layer.PROVISION_SCRIPTS_DIRECTORY, base_layer.PROVISION_MOUNT_POINT),
+            ),
         )
         base_layer.check_provision_result(self.runtime.run_to_completion("base", bundle, timeout=_PROVISION_TIMEOUT))
         base_layer.write_network_files(bundle / "rootfs" / "etc", files.render_hosts_file(self.machines))
@@ -118,7 +120,7 @@ class ContainerProvider(NamespacedProvider):
         """Create a node's size-limited disk, and write the node's host name and SSH host key to it."""
         layer, bundle = self.layers.path(node.name), self.layers.bundle(node.name)
         self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={self.topology.disk}")
-        self.layers.overlay(f"{self.layers.path('base')}/upper:/", layer, bundle / "rootfs")
+        self.layers.mount_overlay(f"{self.layers.path('base')}/upper:/", layer, bundle / "rootfs")
         etc_directory = bundle / "rootfs" / "etc"
         (etc_directory / "hostname").write_text(f"{node.name}\n", encoding="utf-8")
         host_key_path = self.directory / "keys" / node.name / files.HOST_KEY_FILE_NAME
@@ -126,7 +128,7 @@ class ContainerProvider(NamespacedProvider):
             target = etc_directory / "ssh" / source.name
             target.touch(mode=mode)
             target.write_bytes(source.read_bytes())
-        shared_mount = runc.bind_mount(self.layers.shared, Path(files.SHARED_DIRECTORY))
+        shared_mount = runc.define_bind_mount(self.layers.shared_directory, Path(files.SHARED_DIRECTORY))
         self._write_spec(node.name, network=self.network.get_namespace_path(node), mounts=(shared_mount,))
 
     def _write_spec(self, name: str, *, network: Path | None, **spec_options: Sequence[Any]) -> None:

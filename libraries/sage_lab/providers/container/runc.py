@@ -54,10 +54,10 @@ def build_oci_spec(
 ) -> dict[str, Any]:
     """Build a node's OCI specification from the ``runc spec`` template.
 
-    If ``network`` is None, the node gets an empty network namespace. The disk size is added to the memory limit,
-    because a node's disk is a tmpfs.
+    If ``network`` is None, the node gets an empty network namespace. The node's disk is stored in RAM (tmpfs), so its
+    memory limit is the sum of its memory and disk sizes.
     """
-    capabilities = available_capabilities()
+    capabilities = list_available_capabilities()
     namespaces = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]
     if Path("/proc/self/ns/cgroup").exists():
         namespaces.append({"type": "cgroup"})
@@ -79,7 +79,7 @@ def build_oci_spec(
         "mounts": [
             *(_with_shm_size(mount, topology) for mount in template["mounts"]),
             {**run_directory_mount, "options": ["nosuid", "nodev", "mode=755", f"size={topology.shared_memory}"]},
-            *(read_only_mount(path, path) for path in shared),
+            *(define_read_only_mount(path, path) for path in shared),
             *mounts,
         ],
         "linux": {
@@ -96,7 +96,7 @@ def build_oci_spec(
     }
 
 
-def available_capabilities() -> list[str]:
+def list_available_capabilities() -> list[str]:
     """Return the Linux capabilities to grant to a node, limited to those in this process's bounding set."""
     status_lines = Path("/proc/self/status").read_text(encoding="utf-8").splitlines()
     bounding_set = int(next(line.split()[1] for line in status_lines if line.startswith("CapBnd:")), 16)
@@ -113,7 +113,7 @@ class Runtime:
     def group(self, node: str) -> str:
         return f"{cgroups.PARENT_CGROUP}/{self._lab}/{node}"
 
-    def template(self, directory: Path) -> dict[str, Any]:
+    def get_spec_template(self, directory: Path) -> dict[str, Any]:
         """Return the default OCI specification from ``runc spec``. ``directory`` is used for a temporary file."""
         directory.mkdir(parents=True, exist_ok=True)
         file = directory / "config.json"
@@ -174,7 +174,7 @@ class Runtime:
     def pause(self, node: str) -> None:
         """Suspend every process of the container.
 
-        On a busy machine runc gives up before every process has stopped, so it is retried.
+        ``runc pause`` is retried, because on a busy machine it can time out before all processes have stopped.
         """
         deadline = Deadline(PAUSE_TIMEOUT)
         while True:
@@ -210,12 +210,12 @@ def _with_shm_size(mount: dict[str, Any], topology: Topology) -> dict[str, Any]:
     return {**mount, "options": [*options, f"size={topology.shared_memory}"]}
 
 
-def read_only_mount(source: Path, target: Path) -> dict[str, Any]:
+def define_read_only_mount(source: Path, target: Path) -> dict[str, Any]:
     """Return the OCI mount entry for a read-only bind mount of a host path."""
-    return bind_mount(source, target, "ro")
+    return define_bind_mount(source, target, "ro")
 
 
-def bind_mount(source: Path, target: Path, access: str = "rw") -> dict[str, Any]:
+def define_bind_mount(source: Path, target: Path, access: str = "rw") -> dict[str, Any]:
     """Return the OCI mount entry for a bind mount of a host path."""
     return {
         "destination": str(target),

@@ -1,7 +1,7 @@
 # ruff: noqa: SIM905 - lists of words read best as text
-"""System calls that nodes may not use: those that reach kernel state shared by all containers.
+"""The seccomp profile of container nodes.
 
-Container engines refuse these too, by their default profile:
+The profile blocks system calls that access kernel state outside the container. Docker blocks them by default too:
 https://docs.docker.com/engine/security/seccomp/#significant-syscalls-blocked-by-the-default-profile
 """
 
