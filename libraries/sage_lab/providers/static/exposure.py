@@ -1,4 +1,7 @@
-"""Warns if Ray's dashboard on existing machines is exposed to the network, or unreachable for the lab."""
+"""Warnings about Ray's dashboard on machines from an inventory file.
+
+A warning is given if the dashboard is open to the whole network, or if the lab cannot connect to it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ _RISK_MESSAGE = "anyone who reaches it can run code as the cluster's user"
 def config_warnings(config: Path) -> list[str]:
     """Return a warning if the configuration exposes Ray's dashboard to the network without authentication.
 
-    Release 0.2 wrote such configurations.
+    Configuration files that sage-lab 0.2 generated have this problem.
     """
     try:
         _, content = read_yaml(config)
@@ -40,7 +43,7 @@ def config_warnings(config: Path) -> list[str]:
     ]
 
 
-def head_warnings(head: LabNode, connection: SshAccess, config: Path) -> list[str]:
+def collect_head_warnings(head: LabNode, connection: SshAccess, config: Path) -> list[str]:
     """Return warnings about access to Ray's dashboard on the head node.
 
     There is a warning if the head's SSH server forbids port forwarding. There is another if the dashboard port is open

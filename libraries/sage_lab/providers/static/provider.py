@@ -78,7 +78,7 @@ class StaticProvider(Provider):
         (self.directory / _FACTS_FILE).write_text(json.dumps(facts) + "\n", encoding="utf-8")
         files.write_static(self.directory, self._inventory)
         head = self.machines[0]
-        for warning in exposure.head_warnings(head, head.connection, self.directory / "config.yaml"):
+        for warning in exposure.collect_head_warnings(head, head.connection, self.directory / "config.yaml"):
             log.warning("lab %s: %s", self.lab, warning)
 
     def warnings(self) -> list[str]:
@@ -111,7 +111,7 @@ class StaticProvider(Provider):
 
         This requires a separate control address and an interface named ``cluster0`` on every machine.
         """
-        facts = free_networks.load_choices(self.directory / _FACTS_FILE)
+        facts = free_networks.load_saved_settings(self.directory / _FACTS_FILE)
         has_two_addresses = all(node.control_address != node.cluster_address for node in self.machines)
         return (
             bool(facts)
