@@ -26,7 +26,7 @@ def box_directory() -> Path:
     return Path(os.environ.get("SAGE_BOX_DIRECTORY") or cache_directory() / "box").absolute()
 
 
-def kernel_directory() -> Path:
+def get_kernel_directory() -> Path:
     """Return the root directory of the container in which User Mode Linux runs.
 
     The directory contains only the kernel executable, its libraries and its modules.
@@ -36,10 +36,10 @@ def kernel_directory() -> Path:
 
 def kernel() -> Path:
     """Return the path of the User Mode Linux executable. $SAGE_UML_KERNEL overrides the default."""
-    return Path(os.environ.get(KERNEL_ENV_VAR) or kernel_directory() / KERNEL_EXECUTABLE.lstrip("/")).absolute()
+    return Path(os.environ.get(KERNEL_ENV_VAR) or get_kernel_directory() / KERNEL_EXECUTABLE.lstrip("/")).absolute()
 
 
-def kernel_mounts() -> list[tuple[Path, Path]]:
+def list_kernel_mounts() -> list[tuple[Path, Path]]:
     """Return the bind mounts for the kernel and any installed modules, as (host path, container path) pairs."""
     modules_directory = kernel().parent.parent / "lib" / "uml" / "modules"
     return [
@@ -50,14 +50,14 @@ def kernel_mounts() -> list[tuple[Path, Path]]:
 
 def is_built() -> bool:
     """Return whether the User Mode Linux kernel and the base disk image have been built."""
-    return kernel_directory().exists() and (box_directory() / DISK_IMAGE_NAME).exists()
+    return get_kernel_directory().exists() and (box_directory() / DISK_IMAGE_NAME).exists()
 
 
 def get_kernel_setup_advice() -> str:
     """Return advice on how to get a working User Mode Linux kernel and disk image."""
     if os.environ.get(KERNEL_ENV_VAR) and is_built():
         return f"set {KERNEL_ENV_VAR} to a kernel built with ARCH=um, or unset it"
-    return f"remove {kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
+    return f"remove {get_kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 
 
 def get_owner_uid() -> int:
@@ -78,7 +78,7 @@ def try_booting_kernel() -> tuple[bool, str]:
     Returns a success flag and a message. The message gives the kernel's version and seccomp mode, or the reason for the
     failure.
     """
-    root = kernel_directory()
+    root = get_kernel_directory()
     for path in (root, kernel()):
         if not path.exists():
             return False, f"there is no {path}"

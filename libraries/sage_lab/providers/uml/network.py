@@ -28,9 +28,9 @@ class TapNetwork(Network):
         run_ip_batch(ip_commands, namespace=self.lab)
 
     def unplug(self, node: LabNode) -> None:
-        """Detach the node's cluster port from its bridge.
+        """Disconnect the node from the cluster network by detaching its tap device from the bridge.
 
-        The tap device stays up, because the guest would not notice when the device came back up.
+        Taking the device down instead would not be reversible, because the guest does not notice when it comes back up.
         """
         run_ip_batch([f"link set dev cluster-{node.number} nomaster"], namespace=self.lab)
 

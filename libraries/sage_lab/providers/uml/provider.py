@@ -28,13 +28,13 @@ from sage_lab.providers.uml.kernel import (
     KERNEL_UID,
     TUN_DEVICE,
     box_directory,
+    get_kernel_directory,
     get_kernel_setup_advice,
     get_owner_uid,
     get_tun_access_advice,
     is_built,
     kernel,
-    kernel_directory,
-    kernel_mounts,
+    list_kernel_mounts,
     try_booting_kernel,
 )
 from sage_lab.providers.uml.network import TapNetwork
@@ -47,7 +47,7 @@ _GUEST_PYTHON_PREFIX = "/opt/sage"
 _RAY_DISK_DEVICE = "/dev/ubdb"
 _CLUSTER_CGROUP = "ssh.service"
 """The cgroup in the guest that contains all processes started through the cluster's SSH server."""
-_JOIN_CGROUP_PREFIX = (
+_JOIN_CGROUP_COMMAND_PREFIX = (
     *("sh", "-c", 'test ! -w "$0" || echo $$ >"$0"; exec "$@"'),
     f"/sys/fs/cgroup/system.slice/{_CLUSTER_CGROUP}/cgroup.procs",
 )
@@ -81,11 +81,11 @@ class UmlProvider(ContainerProvider):
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
-        self.kernel, self.disk = kernel_directory(), box_directory() / DISK_IMAGE_NAME
+        self.kernel, self.disk = get_kernel_directory(), box_directory() / DISK_IMAGE_NAME
         if not user_namespace.is_root():
             self.runtime = RootlessRuntime(lab, directory, self.ledger)
         login = {"user": "root", "key": str(directory / "keys" / files.CLUSTER_USER)}
-        self.access = VmAccess(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_PREFIX)
+        self.access = VmAccess(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
 
     def describe(self) -> Mapping[str, Any]:
         images = (kernel(), self.disk)
@@ -125,7 +125,7 @@ class UmlProvider(ContainerProvider):
         with report_step(report, "network laid"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} machines powered on"):
-            template = self.runtime.template(self.layers.bundle("template"))
+            template = self.runtime.get_spec_template(self.layers.bundle("template"))
             for node in self.machines:
                 self._write_machine_files(node, user_key, template)
             self.start_all()
@@ -218,8 +218,8 @@ class UmlProvider(ContainerProvider):
                     "source": str(self.get_machine_directory(node)),
                     "options": ["bind"],
                 },
-                runc.read_only_mount(self.disk, Path("/box/disk")),
-                *(runc.read_only_mount(source, target) for source, target in kernel_mounts()),
+                runc.define_read_only_mount(self.disk, Path("/box/disk")),
+                *(runc.define_read_only_mount(source, target) for source, target in list_kernel_mounts()),
             ],
             "linux": {
                 "namespaces": [

@@ -26,9 +26,9 @@ The kernel comes after ``unshare`` and ``tini``, and before the guest's processe
 
 
 class RootlessRuntime(runc.Runtime):
-    """Runs the same OCI specification as runc, but without control groups.
+    """A replacement for runc that needs neither root nor cgroups, and reads the same OCI specification.
 
-    Killing a container's first process ends the container. Pausing sends SIGSTOP to all of its processes.
+    It stops a container by killing the container's first process, and pauses one by sending SIGSTOP to all processes.
     """
 
     def __init__(self, lab: str, directory: Path, ledger: Ledger) -> None:
@@ -36,7 +36,7 @@ class RootlessRuntime(runc.Runtime):
         self._bundles_directory = directory / "bundles"
         self._ledger = ledger
 
-    def template(self, directory: Path) -> dict[str, Any]:  # noqa: ARG002 - see runc.Runtime
+    def get_spec_template(self, directory: Path) -> dict[str, Any]:  # noqa: ARG002 - see runc.Runtime
         return {}
 
     def start(self, node: str, bundle: Path) -> None:
