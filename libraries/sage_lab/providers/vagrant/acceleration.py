@@ -80,10 +80,11 @@ def acceleration(report: Report) -> str:
 
 
 def is_kvm_root_only() -> bool:
-    """Return whether only root can open /dev/kvm. This happens if udev has not set the device's permissions.
+    """Return whether only root can open /dev/kvm.
 
-    In that case libvirt detects KVM, but the QEMU user cannot use it. libvirt then probes QEMU again at every step,
-    which costs about a minute per machine.
+    This happens if udev has not set the device's permissions. libvirt, which runs as root, then finds KVM, while QEMU
+    cannot use it. The mismatch makes libvirt detect QEMU's features again for every operation, which costs about a
+    minute per machine.
     """
     return KVM_DEVICE.is_char_device() and not KVM_DEVICE.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
@@ -207,7 +208,7 @@ def _find_console_line(console: Path, *texts: str) -> str:
     return next((line for line in lines if any(text in line for text in texts)), "")
 
 
-def output_contains(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:
+def search_command_output(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:
     """Run a command and search its output for ``text``.
 
     Returns (True, the first matching line) if the text is found, and (False, the last line) otherwise.

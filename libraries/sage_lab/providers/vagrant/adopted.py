@@ -32,7 +32,7 @@ def read_project_topology(project: VagrantProject) -> Topology:
     )
 
 
-class AdoptedProvider(VagrantProvider):
+class ExistingVagrantProvider(VagrantProvider):
     """A provider for machines that the user created by running ``vagrant up`` directly."""
 
     lifetime = "own"
@@ -44,7 +44,7 @@ class AdoptedProvider(VagrantProvider):
     def describe(self) -> Mapping[str, Any]:
         """Return the machine IDs and the time of the last ``vagrant up``.
 
-        These values reveal a later ``vagrant up``, which may have replaced a machine or changed its address.
+        If these values change, ``vagrant up`` has run again, and may have replaced a machine or changed its address.
         """
         return {"machines": self.project.machines(), "saved_at": self.project.settings().get("saved_at")}
 

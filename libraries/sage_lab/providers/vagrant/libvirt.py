@@ -39,7 +39,7 @@ def make_object_name(lab: str, short_name: str) -> str:
 
 
 class Domain:
-    """One virtual machine."""
+    """A libvirt virtual machine (a "domain"), controlled through ``virsh``."""
 
     def __init__(self, lab: str, node: str, link: str) -> None:
         self.name = make_object_name(lab, node)
@@ -139,7 +139,7 @@ def dump_networks_xml() -> str:
 def start_pool() -> None:
     """Start libvirt's default storage pool and enable its autostart. Does nothing if the pool is already active.
 
-    vagrant-libvirt defines the pool without autostart, but fails if the pool is inactive.
+    The vagrant-libvirt plugin needs an active pool, but the pool that it creates does not start again after a reboot.
     """
     if _POOL_NAME in _read_virsh_lines("pool-list", "--name"):
         return
@@ -168,7 +168,7 @@ def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]
 def require_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
     """Raise LabNameError if libvirt already has a machine, volume or network with one of these names.
 
-    Otherwise, removing the lab would also remove that object.
+    This check protects the existing object from being deleted when the lab is removed.
     """
     taken_names = {*_read_virsh_lines("list", "--all", "--name"), *_read_virsh_lines("net-list", "--all", "--name")} & {
         *domains,
@@ -184,9 +184,10 @@ def require_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
 
 
 def reject_orphaned_domains(domains: Sequence[str]) -> None:
-    """Raise LabNameError if libvirt has a machine that Vagrant does not know about.
+    """Raise LabNameError if any of the named machines already exists in libvirt.
 
-    ``domains`` are the names of the machines that Vagrant has not created yet.
+    Pass the machines that Vagrant has yet to create. If one of them exists, it is an orphan that Vagrant has no record
+    of.
     """
     if taken_names := sorted(set(_read_virsh_lines("list", "--all", "--name")) & set(domains)):
         raise LabNameError(

@@ -28,7 +28,7 @@ from sage_lab.progress import Report, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_acceleration
-from sage_lab.providers.vagrant.settings import cluster_mac_address
+from sage_lab.providers.vagrant.settings import make_cluster_mac_address
 from sage_lab.providers.vm_access import VmAccess
 from sage_lab.providers.vm_write_protection import write_protect
 from sage_lab.topology import Topology
@@ -49,7 +49,7 @@ _SSH_READY_TIMEOUT = {"kvm": 60.0, "qemu": 600.0}
 """Maps each libvirt driver to the seconds to wait for a machine's SSH server after power-on."""
 _BANNER_TIMEOUT = {"kvm": 2.0, "qemu": 20.0}
 """Maps each libvirt driver to the seconds to wait for a running machine's SSH banner."""
-_QUERY_TIMEOUT_FACTOR = 5
+_HEALTH_QUERY_TIMEOUT_FACTOR = 5
 """The timeout of a health query, as a multiple of the banner timeout."""
 _SET_CLOCK_TIMEOUT = 60.0
 _RAY_DISK_DEVICE = "vdb"
@@ -70,7 +70,7 @@ class VagrantProvider(Provider):
         super().__init__(lab, directory)
         self._topology = topology
         self.project = VagrantProject(directory / "vagrant")
-        self._apply_choices(free_networks.load_choices(directory / free_networks.NODES_FILE_NAME))
+        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.NODES_FILE_NAME))
 
     def describe(self) -> Mapping[str, Any]:
         """Return $SAGE_BOX, $SAGE_ACCELERATION and a digest of the Vagrantfile and the provisioning scripts."""
@@ -81,7 +81,8 @@ class VagrantProvider(Provider):
     def prepare(self, report: Report) -> None:
         """Start libvirt's storage pool, and build the Vagrant box if needed.
 
-        This must run before the process enters the lab's user namespace, which has too few UIDs for the build.
+        Call this before entering the lab's user namespace. Building a box needs several UIDs, and that namespace has
+        only one.
         """
         libvirt.start_pool()
         if os.environ.get("SAGE_ACCELERATION"):
@@ -160,9 +161,10 @@ class VagrantProvider(Provider):
         connection.run(["date", f"--set={seconds_behind:+.3f} seconds"], root=True, timeout=_SET_CLOCK_TIMEOUT)
 
     def _select_timeout(self, timeout_by_driver: Mapping[str, float]) -> float:
-        """Look up the timeout for this lab's libvirt driver.
+        """Return the timeout for this lab's libvirt driver, ``kvm`` or ``qemu``.
 
-        The result is at least the KVM timeout multiplied by the lab's slowdown factor, because nested KVM can be slow.
+        Even KVM can be slow inside another virtual machine. The result is therefore never less than the ``kvm`` timeout
+        scaled to the measured speed of the nodes.
         """
         return max(timeout_by_driver[self._choices["driver"]], self.scale_timeout(timeout_by_driver["kvm"]))
 
@@ -192,7 +194,7 @@ class VagrantProvider(Provider):
         networks_xml = libvirt.dump_networks_xml()
         with lock.hold_host_lock():
             control_prefix, cluster_prefix = free_networks.choose_subnets(2, networks_xml, labs=self.directory.parent)
-            self._save_choices(
+            self._save_settings(
                 {"driver": driver, "control": control_prefix, "cluster": cluster_prefix, "addresses": {}}
             )
 
@@ -211,7 +213,7 @@ class VagrantProvider(Provider):
         key_path.parent.mkdir(mode=0o700, exist_ok=True)
         for suffix in ("", ".pub"):
             shutil.copy(self.project.key_path.with_suffix(suffix), key_path.with_suffix(suffix))
-        self._save_choices(
+        self._save_settings(
             {
                 **{name: settings[name] for name in ("driver", "control", "cluster", "lab_port")},
                 "addresses": {node.name: node.domain.address(settings["control"]) for node in self.machines},
@@ -225,7 +227,7 @@ class VagrantProvider(Provider):
             self.directory,
             self.machines,
             host_keys,
-            controller=files.controller_addresses(self._choices["control"], self._choices["cluster"]),
+            controller=files.make_controller_addresses(self._choices["control"], self._choices["cluster"]),
             environment_home=_GUEST_PYTHON_PREFIX,
             # Three emulated machines with a dashboard saturate two cores.
             dashboard=self._choices["driver"] == "kvm",
@@ -235,7 +237,8 @@ class VagrantProvider(Provider):
     def _scan_host_key(self, node: LabNode) -> str:
         """Fetch a node's SSH host key with ssh-keyscan.
 
-        The key is read from the management SSH server, which only starts in the last provisioning step.
+        The key comes from the node's second SSH server, which the lab uses to manage the node. That server starts at
+        the end of provisioning. Until then, this method raises NodeNotReadyError.
         """
         scan_command = [
             "ssh-keyscan",
@@ -256,19 +259,19 @@ class VagrantProvider(Provider):
             )
         return keys[0]
 
-    def _save_choices(self, choices: dict[str, Any]) -> None:
+    def _save_settings(self, choices: dict[str, Any]) -> None:
         (self.directory / free_networks.NODES_FILE_NAME).write_text(
             json.dumps(choices, indent=1) + "\n", encoding="utf-8"
         )
-        self._apply_choices(choices)
+        self._apply_settings(choices)
 
-    def _apply_choices(self, choices: dict[str, Any]) -> None:
+    def _apply_settings(self, choices: dict[str, Any]) -> None:
         self._choices = choices
         self.acceleration = DRIVER_DISPLAY_NAMES.get(choices.get("driver", ""), "")
         self.access = VmAccess(self.directory, choices.get("login", {}), choices.get("lab_port"))
         self.machines = tuple(
             VirtualMachine(
-                **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, cluster_mac_address(node))
+                **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, make_cluster_mac_address(node))
             )
             for node in map(self._with_addresses, list_topology_nodes(self._topology))
         )
@@ -326,7 +329,9 @@ class VirtualMachine(Machine):
         if state == "running" and sshd.is_reachable(self.provider.inside, self, timeout=timeout):
             # A server that sent its banner may still hang or reject the key.
             with contextlib.suppress(NodeStateError, CommandTimeoutError, MachineError):
-                usage = self.provider.access.to(self, files.CLUSTER_USER).sizes(timeout=_QUERY_TIMEOUT_FACTOR * timeout)
+                usage = self.provider.access.to(self, files.CLUSTER_USER).sizes(
+                    timeout=_HEALTH_QUERY_TIMEOUT_FACTOR * timeout
+                )
                 is_reachable = True
         return NodeHealth.of(self, state=self.domain.state(), ssh=is_reachable, plugged=self.domain.plugged(), **usage)
 

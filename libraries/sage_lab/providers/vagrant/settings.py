@@ -29,7 +29,7 @@ _LEGACY_NETWORK_PREFIXES = "198.18.2 198.18.3"
 _NETWORK_PREFIXES_PATTERN = re.compile(r"(\d+\.\d+\.\d+)\s+(\d+\.\d+\.\d+)")
 
 
-def cluster_mac_address(node: LabNode) -> str:
+def make_cluster_mac_address(node: LabNode) -> str:
     """Return the MAC address of a node's interface in the cluster network."""
     return f"02:00:c6:13:01:{node.number:02x}"
 
@@ -57,7 +57,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
     saved_settings = project.settings() if existing_machines else {}
     # The spare is always defined, so that `vagrant up new-worker` can add it.
     nodes = list_topology_nodes(replace(topology, spares=tuple(dict.fromkeys((*topology.spares, SPARE)))))
-    _refuse_renumbering(saved_settings, existing_machines, nodes)
+    _require_unchanged_node_numbers(saved_settings, existing_machines, nodes)
     name = saved_settings.get("name") or _choose_lab_name(project, is_new=not existing_machines)
     libvirt.reject_orphaned_domains(
         [libvirt.make_object_name(name, node.name) for node in nodes if node.name not in existing_machines]
@@ -72,7 +72,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
         {
             "name": node.name,
             "number": node.number,
-            "link": cluster_mac_address(node),
+            "link": make_cluster_mac_address(node),
             "autostart": node.name != SPARE or SPARE in (*topology.spares, *existing_machines),
             "console": _create_console_log(
                 console_directory / f"{libvirt.make_object_name(name, node.name)}.console.log",
@@ -155,7 +155,7 @@ def _choose_networks(*, is_new: bool) -> list[str]:
     return list(match.groups())
 
 
-def _refuse_renumbering(
+def _require_unchanged_node_numbers(
     saved_settings: dict[str, Any], existing_machines: dict[str, str], nodes: tuple[LabNode, ...]
 ) -> None:
     number_by_name = {node.name: node.number for node in nodes}
