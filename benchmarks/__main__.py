@@ -28,10 +28,10 @@ from benchmarks import (
     survival,
     tables,
 )
-from benchmarks.command_starts import measure_command_starts
-from benchmarks.controller.campaign import run_campaign
+from benchmarks.command_starts import measure_cli_startup
+from benchmarks.controller.campaign import run_fault_rounds
 from benchmarks.errors import BenchmarkError
-from benchmarks.full_machines import MACHINE_COUNTS, measure_machines
+from benchmarks.full_machines import MACHINE_COUNTS, measure_machine_boots
 from benchmarks.power_on import measure_power_on
 from benchmarks.repair import measure_repair
 from benchmarks.run import BENCHMARK_NAMES, run
@@ -96,7 +96,7 @@ def start_command(lab: str, workers: int, repeat: int, today: bool, pinned: bool
 @repeat_option
 def burst_command(lab: str, workers: int, repeat: int) -> None:
     """Start all workers at once, and count how often Ray aborts."""
-    _print_json(start.measure_burst(lab, workers, repeat))
+    _print_json(start.measure_simultaneous_starts(lab, workers, repeat))
 
 
 @main.command("repair")
@@ -123,7 +123,9 @@ def status_command(lab: str, workers: int, repeat: int) -> None:
 @click.option("--quick", is_flag=True)
 def fanout_command(lab: str, workers: int, repeat: int, quick: bool) -> None:
     """Compare SSH clients by running `true` over many connections."""
-    _print_json(fanout.measure_fanout(lab, workers, repeat, fanout.QUICK_CASES if quick else fanout.CONNECTION_CASES))
+    _print_json(
+        fanout.measure_fanout(lab, workers, repeat, fanout.QUICK_CONNECTION_CASES if quick else fanout.CONNECTION_CASES)
+    )
 
 
 @main.command("fanout-client")
@@ -142,7 +144,7 @@ def fanout_client_command(lab: str, client: str, kind: str, count: int) -> None:
 @repeat_option
 def lab_command(lab: str, workers: tuple[int, ...], repeat: int) -> None:
     """Time `sage-lab up` and `sage-lab down`."""
-    _print_json(lab_commands.measure_lab(lab, list(workers), repeat))
+    _print_json(lab_commands.measure_lab_up_and_down(lab, list(workers), repeat))
 
 
 @main.command("machines")
@@ -150,7 +152,7 @@ def lab_command(lab: str, workers: tuple[int, ...], repeat: int) -> None:
 @click.option("--machines", type=click.IntRange(min=1), multiple=True, default=MACHINE_COUNTS, show_default=True)
 def machines_command(lab: str, machines: tuple[int, ...]) -> None:
     """Time the boot of increasing numbers of User Mode Linux machines."""
-    _print_json({"rows": measure_machines(lab, machines)})
+    _print_json({"rows": measure_machine_boots(lab, machines)})
 
 
 @main.command("power-on")
@@ -166,7 +168,7 @@ def power_on_command(lab: str, workers: int, repeat: int) -> None:
 @click.option("--repeat", type=click.IntRange(min=1), default=20, show_default=True)
 def commands_command(repeat: int) -> None:
     """Compare each command's start-up time with that of `import click`."""
-    _print_json({"rows": measure_command_starts(repeat)})
+    _print_json({"rows": measure_cli_startup(repeat)})
 
 
 @main.command("deployment")
@@ -226,7 +228,7 @@ def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -
     """Measure how worker faults affect running workloads, with and without a supervisor."""
     result = survival.measure_survival(lab, rounds, FaultKind(fault) if fault else None)
     if markdown:
-        click.echo(survival.as_markdown(result))
+        click.echo(survival.format_stall_table(result))
     else:
         _print_json(result)
 
@@ -237,7 +239,7 @@ def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -
 @click.option("--seed", type=click.IntRange(min=0), default=0, show_default=True, help="Of the first round.")
 def controller_command(rounds: int, kills: int, seed: int) -> None:
     """Inject faults into sage-cluster itself, and check that no data is lost. Uses simulated nodes and needs root."""
-    result = run_campaign(rounds, kills, seed)
+    result = run_fault_rounds(rounds, kills, seed)
     _print_json(result)
     sys.exit(any(round_result["problem"] for round_result in result["rounds"]))
 

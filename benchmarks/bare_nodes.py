@@ -14,7 +14,7 @@ from typing import Any
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.samples import alternating_order, format_ratio, measure
+from benchmarks.samples import format_ratio, measure, order_variants_for_round
 from benchmarks.start import MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.config.schema import Config, DeployConfig
@@ -52,13 +52,17 @@ def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
             MANUAL_VARIANT: partial(_set_up_manually, starter, files),
         }
         for round_index in range(repeat):
-            for variant in alternating_order(list(variants), round_index):
+            for variant in order_variants_for_round(list(variants), round_index):
                 for node in lab.nodes:
                     node.run(["rm", "-rf", ENVIRONMENTS_DIRECTORY], timeout=COMMAND_TIMEOUT_SECONDS)
                 wait_for_idle_cpu(lab.name)
                 samples.append(
                     measure(
-                        variant, round_index, starter.wrap_with_first_task(variants[variant]), lab.name, children=True
+                        variant,
+                        round_index,
+                        starter.make_start_and_run_task(variants[variant]),
+                        lab.name,
+                        include_children=True,
                     )
                 )
                 log(f"bare nodes, round {round_index + 1}, {variant}: {samples[-1].seconds:.1f} s {samples[-1].error}")
@@ -87,7 +91,7 @@ def _set_up_manually(starter: ClusterStarter, files: list[Path]) -> dict[str, An
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(install, [head, *workers]))
-        return {"nodes": [starter.ray_start(head), *pool.map(starter.ray_start, workers)]}
+        return {"nodes": [starter.run_ray_start(head), *pool.map(starter.run_ray_start, workers)]}
 
 
 def _run_openssh(config: Config, program: str, *arguments: str) -> None:

@@ -10,7 +10,7 @@ from resource import RUSAGE_CHILDREN, getrusage
 from statistics import median
 from typing import Any
 
-from benchmarks.samples import alternating_order
+from benchmarks.samples import order_variants_for_round
 
 BASELINE_COMMAND = "python -c 'import click'"
 MEASURED_COMMANDS = (
@@ -22,17 +22,18 @@ MEASURED_COMMANDS = (
 )
 
 
-def measure_command_starts(repeat: int) -> list[dict[str, Any]]:
-    """Run each command ``repeat`` times, and return its median CPU time and median ratio to `import click`.
+def measure_cli_startup(repeat: int) -> list[dict[str, Any]]:
+    """Run each command ``repeat`` times, and return its median CPU time.
 
-    The runs of the different commands are interleaved.
+    The time is given both in seconds and as a multiple of the time that Python takes to run `import click`. The runs of
+    the different commands are interleaved.
     """
     argv = {command: command.split() for command in MEASURED_COMMANDS} | {
         BASELINE_COMMAND: ["python", "-c", "import click"]
     }
     cpu_times: dict[str, list[float]] = {command: [] for command in argv}
     for round_index in range(repeat):
-        for command in alternating_order(list(argv), round_index):
+        for command in order_variants_for_round(list(argv), round_index):
             cpu_times[command].append(_measure_cpu_seconds(argv[command]))
     return [
         {"command": command, "cpu": median(times), "ratio": median(map(truediv, times, cpu_times[BASELINE_COMMAND]))}

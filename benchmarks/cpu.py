@@ -11,7 +11,7 @@ from pathlib import Path
 from sage_lab.machine import cgroups
 
 # Column indexes in the "cpu" line of /proc/stat, see proc_stat(5): user, nice, system, irq, softirq.
-BUSY_COLUMNS = (1, 2, 3, 6, 7)
+PROC_STAT_BUSY_COLUMNS = (1, 2, 3, 6, 7)
 MAX_BACKGROUND_CORES = 0.25
 """A sample is discarded if other programs used more than this many CPU cores on average.
 
@@ -26,20 +26,20 @@ IDLE_TIMEOUT_SECONDS = 90.0
 class CpuUsage:
     """Cumulative CPU seconds of the machine, a lab's nodes, and this process."""
 
-    machine: float
+    machine_seconds: float
     lab: float
-    this_process: float
+    process_seconds: float
     timestamp: float
 
     @classmethod
-    def now(cls, lab: str = "", *, children: bool = False) -> CpuUsage:
+    def now(cls, lab: str = "", *, include_children: bool = False) -> CpuUsage:
         """Read the current CPU counters. The lab's CPU time is 0 if no lab is named.
 
-        If ``children`` is true, finished child processes count towards this process. Leave it false for children
-        started by `Lab.run`. The lab's counter already includes those, and counting them twice would hide the load of
-        other programs.
+        If ``include_children`` is true, this process's CPU time includes its finished child processes. Do not use this
+        option for children started by `Lab.run`. They are already counted as part of the lab, and counting them twice
+        would underestimate the load of other programs.
         """
-        rusage_scopes = [resource.RUSAGE_SELF, *([resource.RUSAGE_CHILDREN] if children else [])]
+        rusage_scopes = [resource.RUSAGE_SELF, *([resource.RUSAGE_CHILDREN] if include_children else [])]
         usages = [resource.getrusage(scope) for scope in rusage_scopes]
         return cls(
             _read_machine_cpu_seconds(),
@@ -54,12 +54,12 @@ class CpuUsage:
         Kernel threads count as other programs. The kernel counts in ticks of 10 ms, so intervals under a second give
         mostly rounding noise.
         """
-        other_seconds = (
-            (self.machine - start_usage.machine)
+        background_cpu_seconds = (
+            (self.machine_seconds - start_usage.machine_seconds)
             - (self.lab - start_usage.lab)
-            - (self.this_process - start_usage.this_process)
+            - (self.process_seconds - start_usage.process_seconds)
         )
-        return max(0.0, other_seconds / max(self.timestamp - start_usage.timestamp, 0.01))
+        return max(0.0, background_cpu_seconds / max(self.timestamp - start_usage.timestamp, 0.01))
 
 
 def measure_background_load(lab: str = "") -> float:
@@ -82,7 +82,7 @@ def wait_for_idle_cpu(lab: str = "") -> float:
 
 def _read_machine_cpu_seconds() -> float:
     fields = Path("/proc/stat").read_text(encoding="ascii").splitlines()[0].split()
-    return sum(int(fields[column]) for column in BUSY_COLUMNS) / os.sysconf("SC_CLK_TCK")
+    return sum(int(fields[column]) for column in PROC_STAT_BUSY_COLUMNS) / os.sysconf("SC_CLK_TCK")
 
 
 def _read_lab_cpu_seconds(name: str) -> float:

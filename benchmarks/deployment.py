@@ -1,4 +1,7 @@
-"""Compares the manager's deployment with rsync in three cases: fresh, unchanged, and one file changed."""
+"""Compares how long sage-cluster and rsync take to deploy a project to the nodes.
+
+The three cases are a first deployment, a redeployment without changes, and a redeployment with one changed file.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ from typing import Any
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.samples import Sample, alternating_order, measure
+from benchmarks.samples import Sample, measure, order_variants_for_round
 from sage_cluster import ClusterManager, ConfigManager
 from sage_lab import Lab
 
@@ -57,7 +60,10 @@ print(re.search(r"VmHWM:\\s*(\\d+)", open("/proc/self/status").read())[1])
 
 
 def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") -> dict[str, Any]:
-    """Deploy ``repeat`` times per tool and case. Samples are labelled like "rsync fresh"."""
+    """Time the deployment of a project with sage-cluster and with rsync, ``repeat`` times.
+
+    Each sample is labelled with the tool and one of `DEPLOYMENT_CASES`, for example "rsync unchanged".
+    """
     requirements = REQUIREMENTS_BY_SIZE[size].split()
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory)
@@ -92,7 +98,7 @@ def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") 
     }
 
 
-def _run_round(lab: Lab, number: int, projects: list[Path], site: Path) -> list[Sample]:
+def _run_round(lab: Lab, number: int, projects: list[Path], site_packages: Path) -> list[Sample]:
     """Time every deployment case with each tool.
 
     Each tool's files are removed before the next tool runs, because a node's disk can hold only one copy of the largest
@@ -100,17 +106,17 @@ def _run_round(lab: Lab, number: int, projects: list[Path], site: Path) -> list[
     """
     samples = []
     wait_for_idle_cpu(lab.name)
-    for tool in alternating_order((RSYNC_VARIANT, MANAGER_VARIANT, TUNED_RSYNC_VARIANT), number):
+    for tool in order_variants_for_round((RSYNC_VARIANT, MANAGER_VARIANT, TUNED_RSYNC_VARIANT), number):
         _remove_deployed_files(lab)
         for case in DEPLOYMENT_CASES:
             project = projects[case == DEPLOYMENT_CASES[-1]]
-            shutil.copy2(project / "tree/bench_payload/__init__.py", site / "bench_payload")
+            shutil.copy2(project / "tree/bench_payload/__init__.py", site_packages / "bench_payload")
             run_deployment = (
                 partial(_deploy_with_manager, lab, project)
                 if tool == MANAGER_VARIANT
-                else partial(_deploy_with_rsync, lab, site, tool)
+                else partial(_deploy_with_rsync, lab, site_packages, tool)
             )
-            samples.append(measure(f"{tool} {case}", number, run_deployment, lab.name, children=True))
+            samples.append(measure(f"{tool} {case}", number, run_deployment, lab.name, include_children=True))
             log(f"deployment, round {number + 1}, {samples[-1].way}: {samples[-1].seconds:.2f} s")
     return samples
 
@@ -164,7 +170,7 @@ def _deploy_with_manager(lab: Lab, directory: Path) -> dict[str, Any]:
     return {"sent": bytes_sent, "steps": result.nodes[0].details.get("seconds", {})}
 
 
-def _deploy_with_rsync(lab: Lab, site: Path, tool: str) -> dict[str, Any]:
+def _deploy_with_rsync(lab: Lab, site_packages: Path, tool: str) -> dict[str, Any]:
     """Run one rsync per node in parallel, checking host keys as the manager does."""
     settings = ConfigManager(lab.config_path).load().ssh
     program = shutil.which("rsync")
@@ -182,7 +188,7 @@ def _deploy_with_rsync(lab: Lab, site: Path, tool: str) -> dict[str, Any]:
     ssh_command += ["-o", "StrictHostKeyChecking=yes", "-o", "BatchMode=yes"]
 
     def send(host: str) -> None:
-        argv = [program, *options, "--delete", "-e", shlex.join(ssh_command), f"{site}/"]
+        argv = [program, *options, "--delete", "-e", shlex.join(ssh_command), f"{site_packages}/"]
         argv.append(f"{settings.user}@{host}:bench-rsync/")
         result = subprocess.run(argv, capture_output=True, text=True, timeout=RSYNC_TIMEOUT_SECONDS, check=False)
         if result.returncode:

@@ -1,6 +1,7 @@
-"""Compares the keepalive setting in a newly generated configuration with Ray's default.
+"""Compares sage-cluster's recommended keepalive interval with Ray's default.
 
-The benchmark measures how long a power cut delays a task, and the task throughput when there are no faults.
+The recommended interval is the one written to new configuration files. The benchmark measures how long a power cut
+delays a task, and the task throughput when there are no faults.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log
-from benchmarks.samples import alternating_order
+from benchmarks.samples import order_variants_for_round
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS
 from sage_cluster.waiting import wait_until
@@ -27,7 +28,7 @@ KEEPALIVE_BY_VARIANT = {FAST_KEEPALIVE_VARIANT: FAST_KEEPALIVE_SECONDS, RAY_DEFA
 OUTAGE_DURATIONS = {"never returns": None, "returns after 10 s": 10.0}
 THROUGHPUT_METRIC = "tasks per second"
 DRIVER_TIMEOUT_SECONDS = 900.0
-RETRY_SECONDS = 25.0
+TASK_RETRY_WAIT_SECONDS = 25.0
 TASK_DELAY_SCRIPT = """
 import pathlib, sys, time, ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
@@ -70,7 +71,7 @@ def measure_failover(name: str, repeat: int) -> dict[str, Any]:
         lab.enter()
         workers = [node.name for node in lab.nodes if node.name != "head"]
         for round_index in range(repeat):
-            for variant in alternating_order(list(KEEPALIVE_BY_VARIANT), round_index):
+            for variant in order_variants_for_round(list(KEEPALIVE_BY_VARIANT), round_index):
                 with _running_cluster(lab, variant, workers[:1]):
                     values[THROUGHPUT_METRIC][variant].append(_run_driver(lab, THROUGHPUT_SCRIPT))
         for variant in KEEPALIVE_BY_VARIANT:
@@ -106,9 +107,9 @@ def _running_cluster(lab: Lab, variant: str, workers: list[str]) -> Iterator[Non
 
 
 def _measure_power_cuts(lab: Lab, workers: list[str]) -> list[tuple[str, float]]:
-    """Cut the power of each worker in turn while it runs a task, and return the resulting delays.
+    """Cut the power of each worker in turn while it runs a task, and return how long each task was delayed.
 
-    Each worker gets a separate job. The jobs overlap only while they are idle.
+    Each task belongs to a separate job. The jobs start one after another, so that they do not compete for the CPU.
     """
     outages = [outage for outage in OUTAGE_DURATIONS for _ in range(len(workers) // len(OUTAGE_DURATIONS))]
     with ThreadPoolExecutor(len(workers)) as pool:
@@ -131,7 +132,7 @@ def _cut_power_during_task(lab: Lab, pool: ThreadPoolExecutor, worker: str, seco
     if seconds:
         time.sleep(seconds)  # the outage
         lab.node(worker).power_on()
-        wait([job], RETRY_SECONDS)  # the next job's start would compete with this one's retry for the CPU
+        wait([job], TASK_RETRY_WAIT_SECONDS)  # the next job's start would compete with this one's retry for the CPU
     return job
 
 

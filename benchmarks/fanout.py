@@ -1,4 +1,4 @@
-"""Compares the managers' SSH client with asyncssh, parallel-ssh and Ansible, running `true` on many connections."""
+"""Compares sage-cluster's SSH client with asyncssh, parallel-ssh and Ansible by running `true` on many connections."""
 
 from __future__ import annotations
 
@@ -12,28 +12,32 @@ from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.fanout_ansible import run_ansible
 from benchmarks.lab import log, run_in_subprocess
-from benchmarks.samples import Sample, alternating_order, measure
+from benchmarks.samples import Sample, measure, order_variants_for_round
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 
 CLIENT_NAMES = ("ours", "asyncssh", "parallel-ssh")
 ANSIBLE_CLIENT = "ansible"
-PLAYBOOK_PROGRAM = Path(sys.prefix) / "bin" / "ansible-playbook"
+ANSIBLE_PLAYBOOK_EXECUTABLE = Path(sys.prefix) / "bin" / "ansible-playbook"
 CONNECTION_CASES = (("fresh", 50), ("fresh", 200), ("warm", 50))
-QUICK_CASES = (("fresh", 50), ("warm", 50))
+QUICK_CONNECTION_CASES = (("fresh", 50), ("warm", 50))
 CLIENT_TIMEOUT_SECONDS = 120.0
 
 
 def measure_fanout(name: str, workers: int, repeat: int, cases: tuple[tuple[str, int], ...]) -> dict[str, Any]:
-    """Run each client and case ``repeat`` times, in separate processes. Samples are labelled like "ours fresh 50"."""
+    """Benchmark each SSH client ``repeat`` times, using a new process for each run.
+
+    Each item of ``cases`` gives the kind and number of connections, such as ``("fresh", 50)``. A sample is labelled
+    with its client and case, for example "asyncssh fresh 50".
+    """
     samples: list[Sample] = []
-    clients = (*CLIENT_NAMES, *([ANSIBLE_CLIENT] if PLAYBOOK_PROGRAM.exists() else []))
+    clients = (*CLIENT_NAMES, *([ANSIBLE_CLIENT] if ANSIBLE_PLAYBOOK_EXECUTABLE.exists() else []))
     lab = Lab.up(Topology.of(workers=workers), name=name, report=log)
     try:
         for round_index in range(repeat):
             for kind, count in cases:
                 wait_for_idle_cpu(lab.name)
-                for client in alternating_order(clients, round_index):
+                for client in order_variants_for_round(clients, round_index):
                     samples.append(_measure_in_subprocess(lab, round_index, client, kind, count))
                     log(f"fan-out, round {round_index + 1}, {samples[-1].way}: {samples[-1].seconds:.3f} s")
     finally:
@@ -55,11 +59,11 @@ def run_client(lab_name: str, client: str, kind: str, count: int) -> dict[str, A
     settings = ConfigManager(lab.config_path).load().ssh
     hosts = list(islice(cycle(node.name for node in lab.nodes if node.role == "worker"), count))
     if client == ANSIBLE_CLIENT:
-        return run_ansible(PLAYBOOK_PROGRAM, settings, hosts, kind == "warm", CONCURRENCY)
+        return run_ansible(ANSIBLE_PLAYBOOK_EXECUTABLE, settings, hosts, kind == "warm", CONCURRENCY)
     timing, exit_codes = CLIENT_RUNNERS[client](settings, hosts, kind == "warm")
     if exit_codes != [0] * count:
         raise BenchmarkError(f"exit statuses {exit_codes}", where=client, fix="every connection must run its command")
-    return {"wall": timing.wall, "cpu": timing.cpu}
+    return {"wall": timing.wall_seconds, "cpu": timing.cpu_seconds}
 
 
 def _measure_in_subprocess(lab: Lab, round_index: int, client: str, kind: str, count: int) -> Sample:
@@ -71,7 +75,7 @@ def _measure_in_subprocess(lab: Lab, round_index: int, client: str, kind: str, c
         )
         return {}
 
-    process_sample = measure(f"{client} {kind} {count}", round_index, run, lab.name, children=True)
+    process_sample = measure(f"{client} {kind} {count}", round_index, run, lab.name, include_children=True)
     if process_sample.error:
         return process_sample
     # Use the client's own timing, which excludes process start-up and imports.

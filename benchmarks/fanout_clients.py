@@ -29,8 +29,8 @@ SshPool wraps every command in `timeout`, which costs an extra process. For fair
 class Timing:
     """The wall time and this process's CPU time of a timed block, in seconds."""
 
-    wall: float = 0.0
-    cpu: float = 0.0
+    wall_seconds: float = 0.0
+    cpu_seconds: float = 0.0
 
 
 @contextmanager
@@ -39,10 +39,10 @@ def measure_time() -> Iterator[Timing]:
     timing = Timing()
     wall_start, cpu_start = time.monotonic(), time.process_time()
     yield timing
-    timing.wall, timing.cpu = time.monotonic() - wall_start, time.process_time() - cpu_start
+    timing.wall_seconds, timing.cpu_seconds = time.monotonic() - wall_start, time.process_time() - cpu_start
 
 
-Client = Callable[[SshConfig, list[str], bool], tuple[Timing, list[int | None]]]
+ClientRunner = Callable[[SshConfig, list[str], bool], tuple[Timing, list[int | None]]]
 """A function that runs `true` on each host, and returns the timing and the exit statuses.
 
 If its last argument is true, the connections are opened before the timing starts.
@@ -54,7 +54,8 @@ def run_with_ssh_pool(
 ) -> tuple[Timing, list[int | None]]:
     """Run `true` on each host with sage-cluster's SshPool.
 
-    Hosts may repeat, and a pool keeps only one connection per host. Each connection therefore gets its own pool.
+    Each item of ``hosts`` gets its own pool. A shared pool would open only one connection to a host that is listed
+    several times.
     """
     connections = [(SshPool(lambda: settings), Target(host)) for host in hosts]
 
@@ -147,7 +148,7 @@ def run_with_parallel_ssh(
     return timing, [host.exit_code for host in output]
 
 
-CLIENT_RUNNERS: dict[str, Client] = {
+CLIENT_RUNNERS: dict[str, ClientRunner] = {
     "ours": run_with_ssh_pool,
     "asyncssh": run_with_asyncssh,
     "parallel-ssh": run_with_parallel_ssh,

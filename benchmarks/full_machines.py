@@ -15,7 +15,7 @@ MACHINE_COUNTS = (1, 3, 6, 12)
 IDLE_SECONDS = 5.0
 
 
-def measure_machines(name: str, sizes: Sequence[int]) -> list[dict[str, Any]]:
+def measure_machine_boots(name: str, sizes: Sequence[int]) -> list[dict[str, Any]]:
     """Boot a User Mode Linux lab of each size in turn, and return one row per size. Raises LabError.
 
     ``seconds`` is the time from power-on until all machines accept SSH logins. ``cpu`` is their CPU time in that

@@ -12,19 +12,22 @@ from typing import Any
 from benchmarks.cpu import measure_background_load, wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log
-from benchmarks.samples import Sample, alternating_order, measure
+from benchmarks.samples import Sample, measure, order_variants_for_round
 
 COMMAND_TIMEOUT_SECONDS = 120.0
 
 
-def measure_lab(name: str, sizes: list[int], repeat: int) -> dict[str, Any]:
-    """Bring a lab of each size up and down ``repeat`` times. Samples are labelled by node count, like "up 4"."""
+def measure_lab_up_and_down(name: str, sizes: list[int], repeat: int) -> dict[str, Any]:
+    """Time `sage-lab up` and `sage-lab down` for each worker count in ``sizes``, ``repeat`` times.
+
+    Each sample is labelled with the command and the total number of nodes, for example "up 4".
+    """
     samples: list[Sample] = []
     for round_index in range(repeat):
-        for size in alternating_order([str(size) for size in sizes], round_index):
+        for size in order_variants_for_round([str(size) for size in sizes], round_index):
             node_count = int(size) + 1
             lab = f"{name}-{size}"
-            cores_before = wait_for_idle_cpu()
+            initial_background_cores = wait_for_idle_cpu()
             start_lab = partial(_run_sage_lab, "up", "--workers", size, "--name", lab)
             stop_lab = partial(_run_sage_lab, "down", "--name", lab)
             new_samples = [
@@ -33,7 +36,7 @@ def measure_lab(name: str, sizes: list[int], repeat: int) -> dict[str, Any]:
             ]
             # Sample other programs' load before and after: the commands are too short, and cause too much kernel work,
             # to measure it while they run.
-            background_cores = max(cores_before, measure_background_load())
+            background_cores = max(initial_background_cores, measure_background_load())
             samples += [replace(sample, others_cores=background_cores) for sample in new_samples]
             for sample in samples[-2:]:
                 log(f"lab, round {round_index + 1}, {sample.way} nodes: {sample.seconds:.2f} s")

@@ -1,9 +1,10 @@
-"""Mutation testing: plants one bug at a time in a copy of the managers, and expects a unit test to fail.
+"""Mutation testing: adds one bug at a time to a copy of `sage_cluster`, and expects a unit test to fail.
 
     python -m benchmarks.mutants --minutes 20
 
-Cosmic Ray generates the mutants, and testmon selects the tests that cover each changed function. If a module has more
-mutants than its share of the time allows, a sample is tested. Survivors are written to results/mutants.diff.
+Cosmic Ray generates the mutants, and testmon selects the tests that cover each changed function. The time limit is
+divided among the modules. Each module's mutants are tested in random order until its time runs out. Mutants that no
+test detects are written to results/mutants.diff.
 """
 
 from __future__ import annotations
@@ -96,7 +97,10 @@ def main(minutes: float, seed: int, modules: tuple[str, ...]) -> None:
 
 
 def generate_mutants(module: Path, seed: int) -> list[MutationSpec]:
-    """Return mutations of the module's function bodies, shuffled with ``seed``. Each source position gets one."""
+    """Return mutations of the module's function bodies, at most one for each position in the source.
+
+    ``seed`` determines the random selection and order.
+    """
     functions = [node for node in ast.walk(ast.parse(module.read_text("utf-8"))) if isinstance(node, ast.FunctionDef)]
     lines = {line for node in functions for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)}
     mutations = [item.mutations[0] for item in _all_work_items([module], {})]

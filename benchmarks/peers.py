@@ -1,4 +1,4 @@
-"""Tables that compare the managers with `ray up` and rsync, and show scaling with the number of nodes."""
+"""Builds tables that compare sage-cluster with `ray up` and rsync, and that show how it scales with cluster size."""
 
 from __future__ import annotations
 
@@ -52,15 +52,20 @@ def build_scale_table(measurements: Measurements) -> Table:
     columns = ("operation", "workers", "wall s", "CPU-s", "memory MiB", "threads", "open files", "cores while watching")
     table = Table(*columns, title="scaling with simulated nodes", title_justify="left")
     for row in measurements.get("scale", {}).get("rows", []):
-        watch_cores = f"{row['watch_cores']:.2f}" if "watch_cores" in row else "-"
+        monitoring_cpu_cell = f"{row['watch_cores']:.2f}" if "watch_cores" in row else "-"
         metric_cells = [f"{row['seconds']:.2f}", f"{row['cpu']:.2f}", f"{row['memory'] / MIB:.0f}"]
         table.add_row(
-            row["operation"], str(row["workers"]), *metric_cells, str(row["threads"]), str(row["files"]), watch_cores
+            row["operation"],
+            str(row["workers"]),
+            *metric_cells,
+            str(row["threads"]),
+            str(row["files"]),
+            monitoring_cpu_cell,
         )
     return table
 
 
-def build_command_starts_table(measurements: Measurements) -> Table:
+def build_cli_startup_table(measurements: Measurements) -> Table:
     """Build a table of the commands' start-up times."""
     columns = ("command", "CPU seconds", "to `import click`")
     table = Table(*columns, title="command start-up time", title_justify="left")

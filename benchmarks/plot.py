@@ -18,7 +18,7 @@ from matplotlib.figure import Figure
 from benchmarks.deployment import MANAGER_VARIANT, RSYNC_VARIANT
 from benchmarks.fanout import CLIENT_NAMES
 from benchmarks.ray_up import RAY_UP_VARIANT
-from benchmarks.samples import Sample, time_ratios
+from benchmarks.samples import Sample, compute_time_ratios
 
 METRIC_PANELS = (
     ("cpu", "CPU seconds", 1.0),
@@ -46,7 +46,7 @@ def plot_scale(measurement: dict[str, Any], output: Path) -> None:
     _save_svg(figure, output)
 
 
-def plot_peers(measurements: dict[str, Any], output: Path) -> None:
+def plot_tool_comparison(measurements: dict[str, Any], output: Path) -> None:
     """Plot the wall time of other tools relative to sage-cluster, with one dot per round.
 
     No file is written if there is no data.
@@ -96,7 +96,9 @@ def _iter_comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[
 
 
 def _load_ratios(measurement: dict[str, Any], variant: str, baseline: str) -> list[float]:
-    return time_ratios([Sample.from_dict(sample) for sample in measurement.get("samples", ())], variant, baseline)
+    return compute_time_ratios(
+        [Sample.from_dict(sample) for sample in measurement.get("samples", ())], variant, baseline
+    )
 
 
 if __name__ == "__main__":
@@ -106,4 +108,4 @@ if __name__ == "__main__":
         merged_measurements |= json.loads(file.read_text(encoding="utf-8"))["measurements"]
     if "scale" in merged_measurements:
         plot_scale(merged_measurements["scale"], directory / "scale.svg")
-    plot_peers(merged_measurements, directory / "peers.svg")
+    plot_tool_comparison(merged_measurements, directory / "peers.svg")

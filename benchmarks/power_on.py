@@ -14,7 +14,7 @@ from typing import Any
 
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log
-from benchmarks.samples import alternating_order, measure
+from benchmarks.samples import measure, order_variants_for_round
 from sage_cli.data import find_data_path
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
 from sage_cluster.deployment.own_package import fetch_dependency_wheels
@@ -51,9 +51,9 @@ def measure_power_on(name: str, workers: int, repeat: int) -> dict[str, Any]:
             _install_application(lab, manager)
             samples = []
             for round_index in range(repeat):
-                for variant in alternating_order((UNATTENDED_VARIANT, MANUAL_VARIANT), round_index):
+                for variant in order_variants_for_round((UNATTENDED_VARIANT, MANUAL_VARIANT), round_index):
                     with lab.entered():
-                        _start_variant(lab, manager, variant)
+                        _start_cluster(lab, manager, variant)
                         for node in lab.nodes:
                             node.power_off()
                         samples.append(
@@ -84,8 +84,11 @@ def _install_application(lab: Lab, manager: ClusterManager) -> None:
     _run_on_node(lab, "head", ["sh", "-c", ENABLE_LINGER_COMMAND], user="root")
 
 
-def _start_variant(lab: Lab, manager: ClusterManager, variant: str) -> None:
-    """Start the cluster. For the unattended variant, also configure the Serve application and install a supervisor."""
+def _start_cluster(lab: Lab, manager: ClusterManager, variant: str) -> None:
+    """Start the cluster, prepared for either automatic or manual recovery according to ``variant``.
+
+    For automatic recovery, also add the Serve application to the configuration and install a supervisor on the head.
+    """
     manager.config.set("recovery.enabled", variant == UNATTENDED_VARIANT)
     manager.config.set("work.serve", SERVE_CONFIG if variant == UNATTENDED_VARIANT else None)
     if variant == UNATTENDED_VARIANT:

@@ -40,12 +40,12 @@ def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_TIMEOUT_SECONDS
         time.sleep(POLL_SECONDS)
 
 
-def last_registration_time(rows: list[dict[str, Any]]) -> float:
+def get_last_registration_time(rows: list[dict[str, Any]]) -> float:
     """Return the Unix time at which the last node joined Ray. Lab nodes share this machine's clock."""
     return float(max(row["start_time_ms"] for row in rows)) / 1000
 
 
-def require_clean(lab: Lab, config: Config) -> None:
+def check_no_ray_leftovers(lab: Lab, config: Config) -> None:
     """Raise BenchmarkError if any node still has a Ray process or a session directory."""
     session_prefix = f"{config.head.temp_dir}/session_"
     for node in lab.nodes:

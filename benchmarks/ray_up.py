@@ -1,4 +1,4 @@
-"""Compares the manager with `ray up` and `ray down` (Ray's on-premise launcher) on the same nodes."""
+"""Compares sage-cluster with `ray up` and `ray down` (Ray's on-premise launcher) on the same nodes."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ import yaml
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.ray_cluster import await_alive, require_clean
-from benchmarks.samples import Sample, alternating_order, measure
+from benchmarks.ray_cluster import await_alive, check_no_ray_leftovers
+from benchmarks.samples import Sample, measure, order_variants_for_round
 from benchmarks.start import MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ConfigManager
 from sage_lab import Lab
@@ -35,18 +35,20 @@ def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
     error = ""
     with temporary_lab(name, workers) as lab, tempfile.TemporaryDirectory() as directory:
         starter = ClusterStarter(lab)
-        launcher = Launcher(lab, Path(directory))
+        launcher = RayClusterLauncher(lab, Path(directory))
         variants: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
-            MANAGER_VARIANT: (starter.wrap_with_first_task(starter.variants[MANAGER_VARIANT]), starter.stop),
-            RAY_UP_VARIANT: (starter.wrap_with_first_task(launcher.start_cluster), launcher.stop_cluster),
+            MANAGER_VARIANT: (starter.make_start_and_run_task(starter.variants[MANAGER_VARIANT]), starter.stop),
+            RAY_UP_VARIANT: (starter.make_start_and_run_task(launcher.start_cluster), launcher.stop_cluster),
         }
         try:
             starter.warm_up()
             for round_index in range(repeat):
-                for variant in alternating_order(list(variants), round_index):
+                for variant in order_variants_for_round(list(variants), round_index):
                     wait_for_idle_cpu(lab.name)
                     for operation, work in zip(("start", "stop"), variants[variant], strict=True):
-                        samples.append(measure(f"{variant} {operation}", round_index, work, lab.name, children=True))
+                        samples.append(
+                            measure(f"{variant} {operation}", round_index, work, lab.name, include_children=True)
+                        )
                         outcome = samples[-1].error or f"{samples[-1].seconds:.2f} s"
                         log(f"ray up, {workers} workers, round {round_index + 1}, {samples[-1].way}: {outcome}")
                     starter.stop()  # remove leftovers, which the sample has already recorded
@@ -55,7 +57,7 @@ def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
     return {"workers": workers, "samples": [sample.to_dict() for sample in samples], "error": error}
 
 
-class Launcher:
+class RayClusterLauncher:
     """Runs `ray up` and `ray down` on a lab's nodes, with the same `ray start` options that sage-cluster uses."""
 
     def __init__(self, lab: Lab, directory: Path) -> None:
@@ -79,7 +81,7 @@ class Launcher:
         """Run `ray down`, and report anything that it left on a node."""
         self._run_ray("down", "--yes")
         try:
-            require_clean(self._lab, self._config)
+            check_no_ray_leftovers(self._lab, self._config)
         except BenchmarkError as leftovers_error:
             return {"left": str(leftovers_error)[:500]}
         return {}

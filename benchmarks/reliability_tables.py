@@ -15,17 +15,17 @@ MAX_REPAIR_TO_START_RATIO = 1.2
 
 
 @dataclass(frozen=True)
-class Budget:
+class TimeBudget:
     """Time limits for detection and repair, in seconds after injection. None means no limit."""
 
     detection_seconds: float | None = None
     repair_seconds: float | None = None
 
 
-PROCESS_DEATH_BUDGET = Budget(detection_seconds=0.2)
-RAYLET_DEATH_BUDGET = Budget(detection_seconds=0.2, repair_seconds=30.0)
-UNRESPONSIVE_NODE_BUDGET = Budget(detection_seconds=5.0)
-NO_BUDGET = Budget()
+PROCESS_DEATH_BUDGET = TimeBudget(detection_seconds=0.2)
+RAYLET_DEATH_BUDGET = TimeBudget(detection_seconds=0.2, repair_seconds=30.0)
+UNRESPONSIVE_NODE_BUDGET = TimeBudget(detection_seconds=5.0)
+NO_BUDGET = TimeBudget()
 TIME_BUDGET_BY_FAULT = {
     "raylet killed": RAYLET_DEATH_BUDGET,
     "raylet terminated": RAYLET_DEATH_BUDGET,
@@ -46,7 +46,7 @@ TIME_BUDGET_BY_FAULT = {
 }
 
 
-def get_budget(kind: str) -> Budget:
+def get_time_budget(kind: str) -> TimeBudget:
     """Return the detection and repair time limits for a kind of fault. Unknown kinds have no limits."""
     return TIME_BUDGET_BY_FAULT.get(kind, NO_BUDGET)
 
@@ -71,7 +71,7 @@ def format_markdown(results: dict[str, Any]) -> str:
     ]
     lines += ["", "| fault | times | noticed | budget | Ray noticed | repaired |", "|---|---|---|---|---|---|"]
     for kind, detection_times in sorted(results["noticed"].items()):
-        budget = get_budget(kind).detection_seconds
+        budget = get_time_budget(kind).detection_seconds
         cells = [
             kind,
             str(detection_times["count"] + detection_times["missing"]),
@@ -108,14 +108,14 @@ def print_results(results: dict[str, Any], console: Console) -> None:
         console,
         "noticed, seconds after the fault hit",
         results["noticed"],
-        lambda kind: get_budget(kind).detection_seconds,
+        lambda kind: get_time_budget(kind).detection_seconds,
     )
     _print_table(console, "Ray itself called it DEAD, seconds after the fault hit", results["ray_noticed"], None)
     _print_table(
         console,
         "repaired, seconds after the fault hit",
         results["repaired"],
-        lambda kind: get_budget(kind).repair_seconds,
+        lambda kind: get_time_budget(kind).repair_seconds,
     )
     _print_table(console, "other measurements, seconds", results["measures"], None)
     if results["repair_per_plain_start"]["count"]:
@@ -124,11 +124,12 @@ def print_results(results: dict[str, Any], console: Console) -> None:
 
 
 def _print_table(
-    console: Console, title: str, rows: dict[str, dict[str, Any]], budget: Callable[[str], float | None] | None
+    console: Console, title: str, rows: dict[str, dict[str, Any]], get_limit: Callable[[str], float | None] | None
 ) -> None:
     """Print a table of timing statistics.
 
-    ``budget`` returns the limit for a row. A row meets its limit if the median is within it and no value is missing.
+    If given, ``get_limit`` is called with a row's name and returns its time limit. A row passes if its median is within
+    that limit and none of its measurements is missing.
     """
     if not rows:
         return
@@ -141,14 +142,14 @@ def _print_table(
         "median",
         "p95",
         "max",
-        *(("budget", "median within budget") if budget else ()),
+        *(("budget", "median within budget") if get_limit else ()),
     ):
         table.add_column(heading)
     for name, row in sorted(rows.items()):
         cells = [str(row["count"]), str(row["missing"])]
         cells += ["-" if row[key] is None else f"{row[key]:.2f}" for key in ("min", "median", "p95", "max")]
-        if budget:
-            limit = budget(name)
+        if get_limit:
+            limit = get_limit(name)
             is_within_budget = (
                 row["median"] is not None and not row["missing"] and limit is not None and row["median"] <= limit
             )

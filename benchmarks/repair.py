@@ -12,7 +12,7 @@ from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
 from benchmarks.ray_cluster import await_alive
-from benchmarks.samples import alternating_order, measure
+from benchmarks.samples import measure, order_variants_for_round
 from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import worker_nodes
@@ -37,7 +37,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
 
         try:
             for round_index in range(repeat):
-                for variant in alternating_order((MANAGER_VARIANT, BASELINE_VARIANT), round_index):
+                for variant in order_variants_for_round((MANAGER_VARIANT, BASELINE_VARIANT), round_index):
                     manager.workers.stop_workers(names=[worker.name], wait=TIMEOUT_SECONDS)
                     if not (result := manager.start_cluster(wait=TIMEOUT_SECONDS)).success:
                         raise BenchmarkError(result.message, where=variant, fix="see the logs of that node")
@@ -49,7 +49,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                     with ThreadPoolExecutor(max_workers=1) as executor:  # ALIVE comes before `ray start` returns
                         start_action = partial(
                             executor.submit,
-                            partial(starter.ray_start, worker) if variant == BASELINE_VARIANT else kill_raylet,
+                            partial(starter.run_ray_start, worker) if variant == BASELINE_VARIANT else kill_raylet,
                         )
                         samples.append(
                             measure(

@@ -32,10 +32,10 @@ BENCHMARK_NAMES = (
 )
 START_WORKER_COUNTS, QUICK_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
 SEQUENTIAL_START_WORKER_COUNTS = (1,)
-BURST_ROUNDS = 10
+SIMULTANEOUS_START_ROUNDS = 10
 LARGE_WORKER_COUNT = 10
 COMPARISON_WORKER_COUNT = 3
-LARGE_DEPLOYMENTS = ("100MB", "1GB")
+LARGE_DEPLOYMENT_SIZES = ("100MB", "1GB")
 QUICK_SCALE_WORKER_COUNTS = (10, 100)
 LAB_SIZES, QUICK_LAB_SIZES = (3, 10), (3,)
 LAB_NAME_PREFIX = "bench"
@@ -82,15 +82,15 @@ def _plan_benchmarks(
             [lab],
             ["start", "--lab", lab, "--workers", str(size), *repeat_option, *sequential_start_option],
         )
-    burst_options = [
+    simultaneous_start_options = [
         "--workers",
         str(QUICK_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT),
         "--repeat",
-        str(repeat if is_quick_run else BURST_ROUNDS),
+        str(repeat if is_quick_run else SIMULTANEOUS_START_ROUNDS),
     ]
     arguments_by_kind = {
         "pinned": ["start", "--workers", "1", "--pinned", *repeat_option],
-        "burst": ["burst", *burst_options],
+        "burst": ["burst", *simultaneous_start_options],
         "repair": ["repair", *repeat_option],
         "stall": ["survival", "--fault", "raylet killed", "--rounds", str(repeat)],
     }
@@ -124,7 +124,7 @@ def _plan_benchmarks(
         if kind in kinds:
             size, lab = QUICK_WORKER_COUNTS[0] if is_quick_run else COMPARISON_WORKER_COUNT, f"{LAB_NAME_PREFIX}-{kind}"
             yield kind, [lab], [kind, "--lab", lab, "--workers", str(size), *repeat_option]
-    for payload in LARGE_DEPLOYMENTS if "deployment" in kinds and not is_quick_run else ():
+    for payload in LARGE_DEPLOYMENT_SIZES if "deployment" in kinds and not is_quick_run else ():
         lab = f"{LAB_NAME_PREFIX}-deployment"
         yield (
             f"deployment {payload}",

@@ -35,13 +35,13 @@ class Sample:
     error: str = ""
 
     @property
-    def disturbed(self) -> bool:
+    def has_background_load(self) -> bool:
         """Whether other programs used enough CPU to make the timing unreliable."""
         return self.others_cores > MAX_BACKGROUND_CORES
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the sample as a JSON-serializable dictionary, including the ``disturbed`` property."""
-        return {**asdict(self), "disturbed": self.disturbed}
+        """Return the sample as a JSON-serializable dictionary. The key ``disturbed`` holds `has_background_load`."""
+        return {**asdict(self), "disturbed": self.has_background_load}
 
     @classmethod
     def from_dict(cls, content: dict[str, Any]) -> Sample:
@@ -50,23 +50,32 @@ class Sample:
 
 
 def measure(
-    variant: str, round_index: int, work: Callable[[], dict[str, Any]], lab: str = "", *, children: bool = False
+    variant: str,
+    round_index: int,
+    function: Callable[[], dict[str, Any]],
+    lab: str = "",
+    *,
+    include_children: bool = False,
 ) -> Sample:
-    """Time one call of ``work`` and return a Sample.
+    """Call ``function`` once, and return its timing as a Sample.
 
-    The return value is stored in ``details``. A BenchmarkError, SageError or LabError is caught and stored in
-    ``error``. If ``children`` is true, the CPU time of local child processes counts towards this process.
+    The function's result is stored in `Sample.details`. If it raises BenchmarkError, SageError or LabError, the message
+    is stored in `Sample.error`. ``include_children`` is passed to `CpuUsage.now`.
     """
     load = os.getloadavg()[0]
     details: dict[str, Any] = {}
     error = ""
-    usage_before, cpu_before, started_at = CpuUsage.now(lab, children=children), time.process_time(), time.monotonic()
+    usage_before, cpu_before, started_at = (
+        CpuUsage.now(lab, include_children=include_children),
+        time.process_time(),
+        time.monotonic(),
+    )
     try:
-        details = work()
+        details = function()
     except (BenchmarkError, SageError, LabError) as problem:
         error = str(problem)
     seconds, client_cpu = time.monotonic() - started_at, time.process_time() - cpu_before
-    usage_after = CpuUsage.now(lab, children=children)
+    usage_after = CpuUsage.now(lab, include_children=include_children)
     return Sample(
         variant,
         round_index,
@@ -80,42 +89,49 @@ def measure(
     )
 
 
-def successful_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
-    """Return a variant's successful samples in their original order, even those taken under background load."""
+def select_successful_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
+    """Return the samples labelled ``variant`` that have no error, in their original order.
+
+    Samples that were taken while other programs were using the CPU are included.
+    """
     return [sample for sample in samples if sample.way == variant and not sample.error]
 
 
-def valid_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
-    """Return a variant's successful samples, except those taken under background load."""
-    return [sample for sample in successful_samples(samples, variant) if not sample.disturbed]
+def select_valid_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
+    """Return the samples labelled ``variant`` that have no error and were taken on an otherwise idle machine."""
+    return [sample for sample in select_successful_samples(samples, variant) if not sample.has_background_load]
 
 
-def median_seconds(samples: Sequence[Sample], variant: str) -> float | None:
-    """Return a variant's median wall time in seconds, or None if it has no valid sample."""
-    values = [sample.seconds for sample in valid_samples(samples, variant)]
+def compute_median_seconds(samples: Sequence[Sample], variant: str) -> float | None:
+    """Return the median wall time of the valid samples labelled ``variant``, or None if there are none."""
+    values = [sample.seconds for sample in select_valid_samples(samples, variant)]
     return median(values) if values else None
 
 
-def time_ratios(samples: Sequence[Sample], variant: str, baseline: str) -> list[float]:
-    """Return the ratio of the variant's wall time to the baseline's for each round in which both are valid."""
-    baseline_seconds = {sample.round: sample.seconds for sample in valid_samples(samples, baseline)}
+def compute_time_ratios(samples: Sequence[Sample], variant: str, baseline: str) -> list[float]:
+    """Return the wall time of ``variant`` divided by that of ``baseline``, for each benchmark round.
+
+    A round is skipped unless both have a valid sample.
+    """
+    baseline_seconds = {sample.round: sample.seconds for sample in select_valid_samples(samples, baseline)}
     return [
         variant_sample.seconds / baseline_seconds[variant_sample.round]
-        for variant_sample in valid_samples(samples, variant)
+        for variant_sample in select_valid_samples(samples, variant)
         if variant_sample.round in baseline_seconds
     ]
 
 
 def format_seconds(samples: Sequence[Sample], variant: str) -> str:
-    """Format a variant's median time, its individual times and its number of failures.
+    """Format the median and individual times of the samples labelled ``variant``.
 
-    Times measured under background load are marked with an asterisk and left out of the median.
+    An example is ``1.20 (1.10, 1.30, 2.50*), 1 failed``. An asterisk marks a time that was measured under background
+    load. Such times are left out of the median.
     """
-    median_time = median_seconds(samples, variant)
+    median_time = compute_median_seconds(samples, variant)
     failure_count = sum(1 for sample in samples if sample.way == variant and sample.error)
     values = ", ".join(
-        f"{successful_sample.seconds:.2f}{'*' if successful_sample.disturbed else ''}"
-        for successful_sample in successful_samples(samples, variant)
+        f"{successful_sample.seconds:.2f}{'*' if successful_sample.has_background_load else ''}"
+        for successful_sample in select_successful_samples(samples, variant)
     )
     text = "-" if median_time is None else f"{median_time:.2f}"
     text = f"{text} ({values})" if values else text
@@ -123,22 +139,22 @@ def format_seconds(samples: Sequence[Sample], variant: str) -> str:
 
 
 def format_ratio(samples: Sequence[Sample], variant: str, baseline: str) -> str:
-    """Format the median ratio of a variant's time to the baseline's time.
+    """Format how long ``variant`` took relative to ``baseline``, as in ``1.20 x (1.10 to 1.30, n=6)``.
 
-    The range and sample size are included, so that readers can judge a small sample.
+    The median ratio comes first. The range and the number of rounds show how reliable it is.
     """
-    values = time_ratios(samples, variant, baseline)
+    values = compute_time_ratios(samples, variant, baseline)
     if not values:
         return "-"
     return f"{median(values):.2f} x ({min(values):.2f} to {max(values):.2f}, n={len(values)})"
 
 
-def count_undisturbed_rounds(samples: Sequence[Sample]) -> int:
+def count_rounds_without_background_load(samples: Sequence[Sample]) -> int:
     """Count the rounds that were unaffected by background load, even if they had failures."""
     rounds = {sample.round for sample in samples}
-    return len(rounds - {sample.round for sample in samples if sample.disturbed})
+    return len(rounds - {sample.round for sample in samples if sample.has_background_load})
 
 
-def alternating_order(variants: Sequence[str], round_index: int) -> list[str]:
+def order_variants_for_round(variants: Sequence[str], round_index: int) -> list[str]:
     """Order the variants for a round. Every second round is reversed, so that no variant always runs first."""
     return list(variants) if round_index % 2 == 0 else list(reversed(variants))

@@ -18,7 +18,7 @@ LINEAR_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
 Wall time is excluded because other programs affect it. ``cpu_next`` (the CPU time of a repeated status call) is
 excluded because it is only 0.02 s for ten nodes, which is less than the noise between runs.
 """
-LINEARITY_EXEMPTION = ("supervise", "cpu")
+ALLOWED_SUPERLINEAR_METRIC = ("supervise", "cpu")
 """The operation and metric that are exempt from the check for linear growth.
 
 During start-up, the supervisor already watches some nodes while it logs in to the rest.
@@ -30,17 +30,17 @@ CLIENT_TIMEOUT_SECONDS = 900.0
 
 
 def measure_scale(sizes: list[int]) -> dict[str, Any]:
-    """Measure each operation once per cluster size, using a separate process for each measurement.
+    """Measure start, status and supervision for each worker count in ``sizes``, each in a separate process.
 
-    In the result, ``rows`` holds the operation, worker count and metrics of each measurement. ``faster`` lists the
-    metrics that grew faster than linearly, and ``error`` lists the measurements that failed.
+    Returns a dictionary. Its "rows" entry has the operation, worker count and metrics of each measurement. Its "faster"
+    entry lists the metrics that grew faster than the number of nodes, and "error" describes any failed measurements.
     """
     rows: list[dict[str, Any]] = []
     errors = []
     for workers in sizes:
         with simulated_nodes(workers) as config:
             for operation in OPERATIONS:
-                usage_before = CpuUsage.now(children=True)
+                usage_before = CpuUsage.now(include_children=True)
                 try:
                     metrics = run_in_subprocess(
                         str(config.path), operation, seconds=CLIENT_TIMEOUT_SECONDS, module=CLIENT_MODULE
@@ -49,7 +49,7 @@ def measure_scale(sizes: list[int]) -> dict[str, Any]:
                     errors.append(f"{operation}, {workers} workers: {error}")
                     continue
                 rows.append({"operation": operation, "workers": workers, **metrics})
-                rows[-1]["load"] = CpuUsage.now(children=True).background_cores_since(usage_before)
+                rows[-1]["load"] = CpuUsage.now(include_children=True).background_cores_since(usage_before)
                 log(f"scale, {operation}, {workers} workers: {rows[-1]['seconds']:.2f} s, {rows[-1]['cpu']:.2f} CPU-s")
     return {"sizes": sizes, "rows": rows, "faster": find_superlinear_growth(rows), "error": "\n".join(errors)}
 
@@ -62,7 +62,7 @@ def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
         for smaller_run, larger_run in pairwise(operation_rows):
             node_ratio = larger_run["workers"] / smaller_run["workers"]
             for metric in LINEAR_METRICS:
-                if (operation, metric) == LINEARITY_EXEMPTION:
+                if (operation, metric) == ALLOWED_SUPERLINEAR_METRIC:
                     continue
                 if metric in smaller_run and larger_run[metric] > smaller_run[metric] * node_ratio * GROWTH_TOLERANCE:
                     violations.append(

@@ -28,7 +28,7 @@ STEADY_STATE_SECONDS = 10.0
 STATE_TIMEOUT_SECONDS = 300.0
 
 
-class PeakSampler(threading.Thread):
+class PeakUsageSampler(threading.Thread):
     """A thread that records this process's peak numbers of threads and open files until `stop` is called.
 
     ``cpu`` is the CPU time that the sampling itself has used.
@@ -56,13 +56,13 @@ class PeakSampler(threading.Thread):
 
 
 @contextmanager
-def record_metrics(metrics: dict[str, Any]) -> Iterator[PeakSampler]:
+def record_metrics(metrics: dict[str, Any]) -> Iterator[PeakUsageSampler]:
     """Measure the resource usage of a ``with`` block, and store it in ``metrics``.
 
     ``seconds`` is the wall time and ``cpu`` is the CPU time. ``memory`` (in bytes), ``threads`` and ``files`` are peak
     values.
     """
-    peak_sampler = PeakSampler()
+    peak_sampler = PeakUsageSampler()
     peak_sampler.start()
     started_at, cpu_start = time.monotonic(), time.process_time()
     try:
@@ -93,9 +93,10 @@ def _measure_start(config: ConfigManager) -> dict[str, Any]:
 
 
 def _measure_status(config: ConfigManager) -> dict[str, Any]:
-    """Time the first and the fourth of four status calls.
+    """Query the cluster's status four times, and time the first and last queries.
 
-    The first call has to open the connections. By the fourth call, the probe processes on the nodes are being reused.
+    The first query has to open the SSH connections. The last one reuses them, along with the helper processes that
+    earlier queries started on the nodes.
     """
     metrics: dict[str, Any] = {}
     manager = ClusterManager(config)
@@ -128,7 +129,7 @@ class _NodeStateTracker:
             self._states = {name: state["state"] for name, state in states.items()}
             self._state_changed.notify_all()
 
-    def await_all(self, names: list[str], state: str, *, negate: bool = False) -> None:
+    def wait_for_state(self, names: list[str], state: str, *, negate: bool = False) -> None:
         """Wait until all named nodes are in ``state``. If ``negate`` is true, wait until none of them is.
 
         Raises BenchmarkError on timeout.
@@ -149,7 +150,7 @@ class _NodeStateTracker:
                     fix="-",
                 )
 
-    def count_not_in(self, state: str) -> int:
+    def count_nodes_not_in_state(self, state: str) -> int:
         """Return the number of nodes that are not in ``state``."""
         with self._state_changed:
             return sum(1 for node_state in self._states.values() if node_state != state)
@@ -167,21 +168,21 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     with record_metrics(metrics) as peak_sampler:
         started_at, cpu_start = time.monotonic(), time.process_time()
         thread.start()
-        states.await_all(names, "running")
+        states.wait_for_state(names, "running")
         startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": time.process_time() - cpu_start}
         cpu_start, steady_start_time = time.process_time() - peak_sampler.cpu, time.monotonic()
         time.sleep(STEADY_STATE_SECONDS)  # the measurement interval
         metrics["watch_cores"] = (time.process_time() - peak_sampler.cpu - cpu_start) / (
             time.monotonic() - steady_start_time
         )
-        metrics["false_alarms"] = states.count_not_in("running")
+        metrics["false_alarms"] = states.count_nodes_not_in_state("running")
         nodes, target = operator_context.nodes, workers[-1]
         nodes.probe(target)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
         nodes.kill_raylet(target)
-        states.await_all(names[-1:], "running", negate=True)
+        states.wait_for_state(names[-1:], "running", negate=True)
         metrics["noticed"] = time.monotonic() - killed_at
-        states.await_all(names[-1:], "running")
+        states.wait_for_state(names[-1:], "running")
         metrics["repaired"] = time.monotonic() - killed_at
     metrics |= startup_metrics
     supervisor.stop()

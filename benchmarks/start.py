@@ -1,4 +1,7 @@
-"""Compares three ways to start a cluster: the manager, bare `ray start` commands, and SAGE's sequential start."""
+"""Compares three ways to start a Ray cluster.
+
+They are sage-cluster, plain `ray start` commands in parallel, and one node at a time as the SAGE framework does it.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,8 @@ from typing import Any
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.ray_cluster import await_alive, last_registration_time, require_clean
-from benchmarks.samples import Sample, alternating_order, count_undisturbed_rounds, measure
+from benchmarks.ray_cluster import await_alive, check_no_ray_leftovers, get_last_registration_time
+from benchmarks.samples import Sample, count_rounds_without_background_load, measure, order_variants_for_round
 from sage_cli.data import find_data_path
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
@@ -31,10 +34,9 @@ DRIVER_TIMEOUT_SECONDS = 180.0
 
 
 class ClusterStarter:
-    """Starts a cluster in the current lab by one of several methods.
+    """Starts a cluster in the current lab in one of several ways.
 
-    ``variants`` maps each method's name to a function that starts the cluster and returns details for the timing
-    sample.
+    ``variants`` maps names to start functions. Each function returns a dictionary to store in `Sample.details`.
     """
 
     def __init__(self, lab: Lab, *, pin_cores: bool = False) -> None:
@@ -60,14 +62,16 @@ class ClusterStarter:
         """
         wait_for_idle_cpu(self._lab.name)
         started_at = time.time()
-        sample = measure(variant, round_index, self.wrap_with_first_task(self.variants[variant]), self._lab.name)
+        sample = measure(variant, round_index, self.make_start_and_run_task(self.variants[variant]), self._lab.name)
         if not sample.error:
             # Seconds until the last node joined, from Ray's own record, which is comparable across variants.
-            sample.details["last_registered"] = last_registration_time(await_alive(self._lab, self.config)) - started_at
+            sample.details["last_registered"] = (
+                get_last_registration_time(await_alive(self._lab, self.config)) - started_at
+            )
         self.stop()
         return sample
 
-    def wrap_with_first_task(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
+    def make_start_and_run_task(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
         """Return a function that calls ``start`` and then runs a task on every node, from a driver on the head."""
         source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
@@ -106,7 +110,7 @@ class ClusterStarter:
         manager.close()
         if not result.success:
             raise BenchmarkError(result.message, where=self._lab.name, fix="take the lab down and measure again")
-        require_clean(self._lab, self.config)
+        check_no_ray_leftovers(self._lab, self.config)
         return {}
 
     def _start_with_manager(self) -> dict[str, Any]:
@@ -142,20 +146,20 @@ class ClusterStarter:
         The cluster manager's concurrency limit applies here too, because raylets abort when too many compete for the
         CPU.
         """
-        times = {self._head.name: self.ray_start(self._head)}
+        times = {self._head.name: self.run_ray_start(self._head)}
         with ThreadPoolExecutor(max_workers=self.config.cluster.start_concurrency) as executor:
-            durations = list(executor.map(self.ray_start, self._workers))
+            durations = list(executor.map(self.run_ray_start, self._workers))
         return {"nodes": {**times, **dict(zip((worker.name for worker in self._workers), durations, strict=True))}}
 
     def _start_sequentially(self) -> dict[str, Any]:
-        times = {self._head.name: self.ray_start(self._head)}
+        times = {self._head.name: self.run_ray_start(self._head)}
         for worker in self._workers:
-            times[worker.name] = self.ray_start(worker)
+            times[worker.name] = self.run_ray_start(worker)
             time.sleep(SAGE_START_DELAY)  # SAGE's fixed delay, which is part of the measurement
         await_alive(self._lab, self.config)
         return {"nodes": times, "asleep": SAGE_START_DELAY * len(self._workers)}
 
-    def ray_start(self, node: RayNode) -> float:
+    def run_ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as the user "sage", without SSH. Return the elapsed seconds."""
         started_at = time.monotonic()
         environ = f"{TEMP_DIR_VARIABLE}={node.spec['temp_dir']}"
@@ -198,8 +202,11 @@ def _pin_nodes_to_cores(lab: Lab) -> dict[str, list[str]]:
     return {node.name: ["taskset", "-c", str(core)] for node, core in zip(lab.nodes, cores, strict=False)}
 
 
-def measure_burst(name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Start all workers in parallel, ``repeat`` times. A retry or failure means that Ray aborted."""
+def measure_simultaneous_starts(name: str, workers: int, repeat: int) -> dict[str, Any]:
+    """Start all workers at once, ``repeat`` times, to find out how often Ray aborts under that load.
+
+    An abort appears in the results as a retried or failed start.
+    """
     with temporary_lab(name, workers) as lab:
         ConfigManager(lab.config_path).set("cluster.start_concurrency", workers)
         starter, samples = ClusterStarter(lab), []
@@ -230,9 +237,9 @@ def measure_start(
             starter.warm_up()
             round_index = 0
             while round_index < repeat or (
-                count_undisturbed_rounds(samples) < repeat and round_index < MAX_ROUNDS_FACTOR * repeat
+                count_rounds_without_background_load(samples) < repeat and round_index < MAX_ROUNDS_FACTOR * repeat
             ):
-                for variant in alternating_order(variants, round_index):
+                for variant in order_variants_for_round(variants, round_index):
                     samples.append(starter.run(variant, round_index))
                     log(f"start, {workers} workers, round {round_index + 1}, {variant}: {samples[-1].seconds:.2f} s")
                 round_index += 1

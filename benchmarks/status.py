@@ -39,7 +39,7 @@ def measure_status(name: str, workers: int, repeat: int) -> dict[str, Any]:
             wait_for_idle_cpu(lab.name)
             usage_before = CpuUsage.now(lab.name)
             round_samples = [*_time_status_calls(lab, round_index), *_time_baseline_commands(lab, round_index)]
-            # One call is too short to measure other programs' load, so the whole round is valid or disturbed.
+            # One call is too short to measure other programs' load, so it is measured over the whole round.
             background_cores = CpuUsage.now(lab.name).background_cores_since(usage_before)
             samples += [replace(sample, others_cores=background_cores) for sample in round_samples]
             log(f"status, {workers} workers, round {round_index + 1}: {samples[-1].seconds:.3f} s for the last command")

@@ -38,10 +38,11 @@ SUPERVISED_VARIANT, UNSUPERVISED_VARIANT = "supervised", "unsupervised"
 
 
 def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = None) -> dict[str, Any]:
-    """Inject faults into the last of three workers, ``rounds`` times each with and without a supervisor.
+    """Measure how workloads are affected by faults on one of three workers.
 
-    If ``selected_fault`` is given, inject only that fault. Return the median results for each fault, variant and
-    workload, and any workload guarantees that were violated.
+    Each fault is injected ``rounds`` times with a supervisor, and as often without one. If ``selected_fault`` is given,
+    only that fault is used. Returns the median results for each combination, and any workload guarantees that were
+    violated.
     """
     samples_by_case: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
     violations: dict[tuple[str, str], list[str]] = defaultdict(list)
@@ -80,10 +81,11 @@ def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = 
     }
 
 
-def as_markdown(result: dict[str, Any]) -> str:
-    """Format the longest stalls as a Markdown table, with a row per fault and a column per workload.
+def format_stall_table(result: dict[str, Any]) -> str:
+    """Return a Markdown table of how long each fault (row) stalled each workload (column).
 
-    Each cell shows the seconds with and without a supervisor. Each value is the median, with the maximum in brackets.
+    A cell such as ``1.0 (2.0) / 3.0 (4.0)`` gives the longest stall in seconds, first with a supervisor and then
+    without. The numbers are the median and, in parentheses, the maximum over all rounds.
     """
     rows = {(row["fault"], row["way"], row["work"]): row for row in result["rows"]}
     workloads = list(dict.fromkeys(workload_name for _, _, workload_name in rows))

@@ -12,7 +12,7 @@ from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT
 from benchmarks.survival import SUPERVISED_VARIANT, UNSUPERVISED_VARIANT
 
 MIB = 1 << 20
-SIMULATED_WORKERS = 1000
+SIMULATED_WORKER_COUNT = 1000
 RATIO_TARGETS = (
     (
         "start 2",
@@ -47,7 +47,7 @@ def build_targets_table(measurements: dict[str, Any]) -> Table:
             label, f"{stalls[SUPERVISED_VARIANT]:.1f} s / {stalls[UNSUPERVISED_VARIANT]:.1f} s", "never worse with it"
         )
     for row in measurements.get("scale", {}).get("rows", ()):
-        if (row["operation"], row["workers"]) == ("supervise", SIMULATED_WORKERS):
+        if (row["operation"], row["workers"]) == ("supervise", SIMULATED_WORKER_COUNT):
             summary = f"{row['watch_cores']:.2f} cores, {row['noticed']:.2f} s to detect, {row['memory'] / MIB:.0f} MiB"
             table.add_row("supervisor of 1,000 simulated nodes", summary, "0.2 cores, 0.3 s, 180 MiB")
     return table

@@ -1,4 +1,7 @@
-"""Runs rounds of controller faults, each with its own seed: `python -m benchmarks controller`."""
+"""Runs several rounds of fault injection against sage-cluster's own processes and files.
+
+Each round has its own random seed. Run this benchmark with `python -m benchmarks controller`.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ RECOVERY_SETTINGS = {
 CONFIG_COMMENT = "# what its operator says of this cluster\n"
 
 
-def run_campaign(rounds: int, kill_count: int, seed: int) -> dict[str, Any]:
+def run_fault_rounds(rounds: int, kill_count: int, seed: int) -> dict[str, Any]:
     """Run several rounds of fault injection. Each round kills every operation ``kill_count`` times.
 
     Return the ``seed``, ``seconds`` and ``problem`` of each round. ``problem`` is empty if no data was lost. Raises
@@ -64,10 +67,10 @@ def _run_round(nodes: ConfigManager, directory: Path, rng: Random, kill_count: i
         for fault in rng.sample(FAULT_INJECTORS, len(FAULT_INJECTORS)):
             controller.run_checked("start")
             fault(controller, rng)
-            controller.await_states("running")
+            controller.wait_for_node_states("running")
             controller.check_no_data_lost(fault.__name__)
         controller.run_checked("stop")
-        controller.await_states("stopped")
+        controller.wait_for_node_states("stopped")
         return f"supervisor {supervisor_pids} is left" if (supervisor_pids := controller.find_supervisor_pids()) else ""
     except BenchmarkError as error:
         return str(error)

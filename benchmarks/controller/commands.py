@@ -23,7 +23,7 @@ from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.process import SupervisorProcess
 
 COMMAND_TIMEOUT_SECONDS = 60.0
-MAX_FILES = 16
+MAX_FILES_IN_CONFIG_DIRECTORY = 16
 """The maximum number of files expected in the configuration directory.
 
 This allows for state files, locks, and the temporary files that one killed command leaves behind.
@@ -34,8 +34,8 @@ UNREADABLE_SUFFIX = ".unreadable"
 class Controller:
     """Runs `sage-cluster` commands with one configuration file.
 
-    Command output is written to ``output``, which must be outside the disk that the full-disk test fills. ``spare`` is
-    an extra node that can be added as a worker.
+    Command output is written to the file ``output``. It must be on a different disk from the configuration, because one
+    test fills the configuration's disk. ``spare`` is an extra node that can be added as a worker.
     """
 
     def __init__(self, config: Path, output: Path, spare: str) -> None:
@@ -76,32 +76,39 @@ class Controller:
         return process.exitcode == 0, output
 
     def run_checked(self, *argv: str) -> str:
-        """Run a command that must succeed, waiting for any repair in progress. Returns its output."""
+        """Run a sage-cluster command and return its output. Raises BenchmarkError if the command fails.
+
+        If the supervisor is repairing a node, the command first waits for the repair to finish.
+        """
         success, output = self.run("--wait", f"{COMMAND_TIMEOUT_SECONDS / 2:g}", *argv)
         if not success:
             raise _make_error(f"'{' '.join(argv)}' failed", output)
         return output
 
-    def states(self) -> dict[str, str]:
+    def query_node_states(self) -> dict[str, str]:
         """Return the state of each node, keyed by node name."""
         _, output = self.run("--json", "status")
         status = json.loads(output[output.index("{") :])
         return {node["name"]: node["state"] for node in (status["head"], *status["workers"])}
 
-    def await_states(self, *states: str, seconds: float = 30.0) -> None:
+    def wait_for_node_states(self, *states: str, seconds: float = 30.0) -> None:
         """Wait until all nodes are in one of these states."""
-        self.wait_for(lambda: set(self.states().values()) <= set(states), f"all nodes {' or '.join(states)}", seconds)
+        self.wait_for(
+            lambda: set(self.query_node_states().values()) <= set(states), f"all nodes {' or '.join(states)}", seconds
+        )
 
     def wait_for(self, condition: Callable[[], bool], description: str, seconds: float = 30.0) -> None:
         """Wait until the condition is true. Raises BenchmarkError after ``seconds``."""
         deadline = time.monotonic() + seconds
         while not condition():
             if time.monotonic() >= deadline:
-                last_events = "\n".join(map(str, self.events()[-20:]))
-                raise _make_error(f"not seen within {seconds:g} s: {description}", f"{self.states()}\n{last_events}")
+                last_events = "\n".join(map(str, self.read_events()[-20:]))
+                raise _make_error(
+                    f"not seen within {seconds:g} s: {description}", f"{self.query_node_states()}\n{last_events}"
+                )
             time.sleep(0.05)
 
-    def events(self) -> list[JournalEvent]:
+    def read_events(self) -> list[JournalEvent]:
         """Return the most recent events in the cluster's journal."""
         return Operations(self.config.path).journal.last(1000)
 
@@ -117,15 +124,15 @@ class Controller:
         files = [file.name for file in self.config.path.parent.iterdir()]
         if any(name.endswith(UNREADABLE_SUFFIX) for name in files):
             losses.append(f"a state file that had to be put aside: {files}")
-        if len(files) > MAX_FILES:
+        if len(files) > MAX_FILES_IN_CONFIG_DIRECTORY:
             losses.append(f"cleanup of temporary files, {files}")
         if losses:
             raise _make_error(f"lost after {last_fault}: {', '.join(losses)}", text)
 
-    def reset_baseline(self) -> None:
-        """Reset the data loss check after state files were corrupted on purpose.
+    def reset_data_loss_check(self) -> None:
+        """Make `check_no_data_lost` ignore the damage done so far. Call this after corrupting files on purpose.
 
-        The current journal becomes the new baseline, and files that were renamed as unreadable are deleted.
+        Later checks compare the event journal with its current content. All ``*.unreadable`` files are deleted.
         """
         self._journal = self.paths.journal.read_bytes()
         for file in self.config.path.parent.iterdir():

@@ -29,7 +29,10 @@ STATE_FILES = ("operation_lock", "supervisor_lock", "supervisor_states", "wanted
 
 
 def kill_operations(controller: Controller, rng: Random, kill_count: int) -> None:
-    """Kill each sage-cluster operation ``kill_count`` times, at random times and in random order."""
+    """Run sage-cluster commands such as `start` and `stop`, and kill each one after a random delay.
+
+    Each command is run ``kill_count`` times. The order is random.
+    """
     operations = {
         "start": ["start"],
         "stop": ["stop"],
@@ -42,13 +45,13 @@ def kill_operations(controller: Controller, rng: Random, kill_count: int) -> Non
     durations = {}
     for name, argv in operations.items():
         started_at = time.monotonic()
-        controller.run_checked(*argv, *_extra_arguments(name, rng))
+        controller.run_checked(*argv, *_make_random_arguments(name, rng))
         durations[name] = time.monotonic() - started_at
         controller.run_checked("start")
     kill_order = [name for name in operations for _ in range(kill_count)]
     rng.shuffle(kill_order)
     for name in kill_order:
-        process = controller.start_command(*operations[name], *_extra_arguments(name, rng))
+        process = controller.start_command(*operations[name], *_make_random_arguments(name, rng))
         kill_delay = rng.uniform(0.0, durations[name])
         process.join(kill_delay)
         process.kill()
@@ -56,7 +59,7 @@ def kill_operations(controller: Controller, rng: Random, kill_count: int) -> Non
         controller.check_no_data_lost(f"'{name}' was killed after {kill_delay:.3f} s")
     controller.run("scale", "remove", controller.spare)  # may fail: the spare may be half added or absent
     controller.run_checked("start")
-    controller.await_states("running")
+    controller.wait_for_node_states("running")
     controller.check_no_data_lost("the next start")
 
 
@@ -88,13 +91,14 @@ def asleep(controller: Controller, rng: Random) -> None:
     process.join(30)
     if process.exitcode != 0:
         raise BenchmarkError(f"status {process.exitcode}", where="an operation that slept", fix="see the journal")
-    controller.wait_for(lambda: any(event["event"] == "paused" for event in controller.events()), "the pause")
+    controller.wait_for(lambda: any(event["event"] == "paused" for event in controller.read_events()), "the pause")
 
 
 def clock_jump(controller: Controller, rng: Random) -> None:
-    """Simulate a clock jump of up to a day.
+    """Simulate a clock jump of up to a day, and check that sage-cluster still recognises its running supervisor.
 
-    The clock is not changed. Only the boot time in /proc/stat is faked, because processes are identified by it.
+    A real jump shifts the boot time in /proc/stat, and with it the start times that identify processes. This function
+    fakes only the boot time, and leaves the system clock unchanged.
     """
     lines = Path("/proc/stat").read_text().splitlines()
     seconds = rng.randint(-DAY_SECONDS, DAY_SECONDS)
@@ -107,7 +111,7 @@ def clock_jump(controller: Controller, rng: Random) -> None:
         controller.run_checked("start")
         if [original_pid] != controller.find_supervisor_pids():
             raise BenchmarkError("another supervisor started", where=f"clock set by {seconds} s", fix="see its lock")
-        controller.await_states("running")
+        controller.wait_for_node_states("running")
         controller.run_checked("stop")
         controller.run_checked("start")
     finally:
@@ -126,12 +130,12 @@ def full_disk(controller: Controller, rng: Random) -> None:
     try:
         worker = rng.choice(controller.config.load().workers)
         _fail_worker(controller, worker.host)
-        controller.await_states("running")
+        controller.wait_for_node_states("running")
         success, output = controller.run("config", "set", "monitor.refresh_interval", "77")
         if success or os.strerror(errno.ENOSPC) not in output:
             raise BenchmarkError(f"'config set' printed: {output}", where="a full disk", fix="report ENOSPC")
         controller.run_checked("stop")
-        controller.await_states("stopped")
+        controller.wait_for_node_states("stopped")
         controller.run("start")
     finally:
         filler_path.unlink()
@@ -155,10 +159,10 @@ def torn_state(controller: Controller, rng: Random) -> None:
         controller.paths.supervisor_lock.unlink(missing_ok=True)
     controller.run("status")
     controller.run_checked("stop")
-    controller.await_states("stopped")
+    controller.wait_for_node_states("stopped")
     controller.wait_for(lambda: not controller.find_supervisor_pids(), "the end of the supervisor")
     controller.run_checked("start")
-    controller.reset_baseline()
+    controller.reset_data_loss_check()
 
 
 def edited(controller: Controller, rng: Random) -> None:
@@ -208,5 +212,5 @@ def _join_and_check(process: ForkProcess) -> None:
         raise BenchmarkError(f"status {process.exitcode}", where="the campaign itself", fix="see its output")
 
 
-def _extra_arguments(name: str, rng: Random) -> list[str]:
+def _make_random_arguments(name: str, rng: Random) -> list[str]:
     return [str(rng.randint(1, 99))] if name == "config set" else []

@@ -1,1 +1,1 @@
-"""Simulated nodes: SSH servers in a single process that answer the managers' requests."""
+"""Simulated nodes, implemented as SSH servers that run in one process and reply to sage-cluster's commands."""

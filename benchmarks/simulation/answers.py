@@ -11,7 +11,7 @@ Spec = dict[str, Any]
 
 
 class SimulatedCluster:
-    """Tracks which simulated nodes run a raylet, and answers the managers' commands for them."""
+    """Tracks which simulated nodes run a raylet, and generates each node's replies to sage-cluster's commands."""
 
     def __init__(self) -> None:
         self._session = ""
@@ -32,7 +32,7 @@ class SimulatedCluster:
             "ray_view": lambda _address, _spec: {"nodes": self._build_node_table(), "blocked": {}},
             "dashboard": lambda _address, _spec: self._describe_dashboard(),
             "drain": self._drain,
-            "exchange": self._exchange,
+            "exchange": self._handle_state_exchange,
             "await_raylet_end": lambda address, _spec: {"ended": address not in self._raylets},
         }
         if command not in commands:
@@ -60,8 +60,12 @@ class SimulatedCluster:
         callbacks.add(on_end)
         return lambda: callbacks.discard(on_end)
 
-    def _exchange(self, _: str, spec: Spec) -> Spec:
-        """Grant every lease and report no changes, since there is only one controller."""
+    def _handle_state_exchange(self, _: str, spec: Spec) -> Spec:
+        """Reply to a request to synchronise the cluster's shared state.
+
+        Only one sage-cluster instance uses the simulated nodes, so the reply never reports a competing lease or a
+        change made by someone else.
+        """
         echoed_fields: Spec = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
         return {**echoed_fields, "leases": {}, "outcome": "kept", "missed_stop": False}
 
@@ -88,8 +92,8 @@ class SimulatedCluster:
     def _stop(self, address: str, _: Spec) -> Spec:
         raylet = self._raylets.pop(address, None)
         stopped_pids = [1] if raylet else []
-        empty_lists: Spec = {"forced": [], "remaining": [], "sessions_removed": [], "logs_waiting": []}
-        return {"was_running": bool(raylet), "stopped": stopped_pids, **empty_lists}
+        empty_fields: Spec = {"forced": [], "remaining": [], "sessions_removed": [], "logs_waiting": []}
+        return {"was_running": bool(raylet), "stopped": stopped_pids, **empty_fields}
 
     def _drain(self, _: str, spec: Spec) -> Spec:
         """Simulate draining a node. Its raylet is removed immediately, because it has no work to finish."""

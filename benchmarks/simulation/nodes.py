@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 import yaml
 
 from benchmarks.errors import BenchmarkError
-from benchmarks.simulation.server import SSH_USER, loopback_addresses
+from benchmarks.simulation.server import SSH_USER, make_loopback_addresses
 from sage_cluster import ConfigManager
 
 SHUTDOWN_TIMEOUT_SECONDS = 30.0
@@ -50,7 +50,7 @@ def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
 
 
 def _write_config(directory: Path, workers: int, port: int) -> Path:
-    head, *worker_addresses = loopback_addresses(workers + 1)
+    head, *worker_addresses = make_loopback_addresses(workers + 1)
     content = {
         "head": {"host": head, "ssh_port": port},
         "ssh": {

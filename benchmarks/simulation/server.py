@@ -22,7 +22,7 @@ SHELL_ARGUMENT_PATTERN = re.compile(r"""(?:[^\s'"]|'[^']*'|"[^"]*")+""")
 """Matches one argument in a command line that was quoted by `shlex.join`."""
 
 
-def loopback_addresses(count: int) -> list[str]:
+def make_loopback_addresses(count: int) -> list[str]:
     """Return ``count`` loopback addresses, starting at 127.77.0.1."""
     return [f"127.77.{number // 250}.{number % 250 + 1}" for number in range(count)]
 
@@ -59,10 +59,10 @@ async def serve(directory: Path, count: int) -> None:
     )
     listeners = [
         await asyncssh.listen(address, port, options=options, backlog=MAX_CONCURRENT_LOGINS)
-        for address in loopback_addresses(count)
+        for address in make_loopback_addresses(count)
     ]
     public_host_key = host_key.export_public_key().decode().strip()
-    lines = [f"[{address}]:{port} {public_host_key}\n" for address in loopback_addresses(count)]
+    lines = [f"[{address}]:{port} {public_host_key}\n" for address in make_loopback_addresses(count)]
     (directory / "known_hosts").write_text("".join(lines), encoding="utf-8")
     print(port, flush=True)
     await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)
@@ -72,7 +72,7 @@ async def serve(directory: Path, count: int) -> None:
 
 def _find_free_port() -> int:
     """Pick one port for all nodes. Binding each to port 0 would give them different ports."""
-    with socket.create_server((loopback_addresses(1)[0], 0)) as probe:
+    with socket.create_server((make_loopback_addresses(1)[0], 0)) as probe:
         return int(probe.getsockname()[1])
 
 
