@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 
 import click
 
-from sage_cli.completion import completion_command
+from sage_cli.completion import make_completion_command
 
 DISTRIBUTION = "sage-cluster-lab"
 VERSION = "0.3.0"
@@ -25,12 +25,12 @@ Handler = Callable[..., Any]
 
 
 def is_flag_set(option: str) -> bool:
-    """Return whether a flag defined with `global_flag` was passed to the current command."""
+    """Return whether a flag defined with `make_global_flag` was passed to the current command."""
     context = click.get_current_context(silent=True)
     return bool(context and context.meta.get(f"sage_cli{option}"))
 
 
-def global_flag(option: str, *aliases: str, help: str, hidden: bool = False) -> Callable[[Handler], Handler]:
+def make_global_flag(option: str, *aliases: str, help: str, hidden: bool = False) -> Callable[[Handler], Handler]:
     """Define a flag that may come before or after a subcommand. Use `is_flag_set` to read its value."""
 
     def store_flag(context: click.Context, _: click.Parameter, is_set: bool) -> None:
@@ -49,7 +49,7 @@ def wants_json() -> bool:
 
 def json_option(*, hidden: bool = False) -> Callable[[Handler], Handler]:
     """Return a decorator that adds the `--json` flag to a command. Use `wants_json` to read its value."""
-    return global_flag("--json", hidden=hidden, help="Print JSON.")
+    return make_global_flag("--json", hidden=hidden, help="Print JSON.")
 
 
 def print_json(value: object) -> None:
@@ -60,9 +60,9 @@ def print_json(value: object) -> None:
 
 
 class Group(click.Group):
-    """A command group whose help lists the first sentence of each command in full.
+    """A click group that does not truncate the one-sentence summaries of its commands in `--help`.
 
-    ``sections`` groups that list by task: it maps each heading to the names of its commands, in order.
+    To list the commands under headings, pass ``sections``, which maps each heading to an ordered list of command names.
     """
 
     group_class: type[click.Group] | type[type] | None = type
@@ -78,7 +78,7 @@ class Group(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         commands = [(name, self.get_command(ctx, name)) for name in self.list_commands(ctx)]
-        summaries = {name: _first_sentence(command) for name, command in commands if command and not command.hidden}
+        summaries = {name: _get_first_sentence(command) for name, command in commands if command and not command.hidden}
         width = max(map(len, summaries), default=0)
         for heading, names in self._group_by_heading(list(summaries)).items():
             if rows := [(name.ljust(width), summaries[name]) for name in names if name in summaries]:
@@ -90,7 +90,7 @@ class Group(click.Group):
             return {"Commands": names}
         grouped_names = {name for section in self.sections.values() for name in section}
         sections = {**self.sections, DEFAULT_SECTION_HEADING: [name for name in names if name not in grouped_names]}
-        return {f"{task} Commands": section for task, section in sections.items()}
+        return {f"{heading} Commands": section for heading, section in sections.items()}
 
 
 class CommandLine(Group):
@@ -112,7 +112,7 @@ class CommandLine(Group):
         }
         super().__init__(*args, **settings)
         click.version_option(VERSION, prog_name=self.name)(self)
-        self.add_command(completion_command(self.name or ""))
+        self.add_command(make_completion_command(self.name or ""))
 
     def invoke(self, ctx: click.Context) -> Any:  # noqa: ANN401 - click's own
         try:
@@ -132,7 +132,7 @@ class CommandLine(Group):
             ctx.exit(1)
 
 
-def _first_sentence(command: click.Command) -> str:
+def _get_first_sentence(command: click.Command) -> str:
     text = " ".join(inspect.cleandoc(command.help or "").partition("\n\n")[0].split())
     return text.partition(". ")[0].removesuffix(".")
 

@@ -16,7 +16,7 @@ Examples:
 """
 
 
-def completion_command(program: str) -> click.Command:
+def make_completion_command(program: str) -> click.Command:
     """Create the `completion` subcommand. ``program`` is the command name to show in the help examples."""
     shell = click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"]))
     return click.Command(

@@ -55,10 +55,13 @@ def list_data_files(directory: str, suffix: str) -> dict[str, Path]:
 
 
 def find_data_path(directory: str, name: str | Path, suffix: str = "") -> Path:
-    """Find a file by name or path, with or without ``suffix``. If ``suffix`` is empty, find a directory instead.
+    """Return the absolute path of the data file ``name``, which may be given with or without ``suffix``.
 
-    Searches the project's ``directory``, the working directory, the bundled ``directory`` and the bundled root, in that
-    order. Raises DataNotFoundError, which lists the available names.
+    If ``suffix`` is empty, look for a directory instead of a file.
+
+    The search starts in the subdirectory ``directory`` of the user's project, followed by the working directory. It
+    continues in the data bundled with this package, first in ``directory`` and then at the top level. If nothing is
+    found, raises DataNotFoundError with a list of the available names.
     """
     for base_directory in (project_root() / directory, Path(), bundled_path(directory), bundled_path()):
         for path in (base_directory / name, base_directory / f"{name}{suffix}"):

@@ -63,8 +63,9 @@ def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, 
 def accept_deprecated_arguments(translate: ArgumentConverter, *, optional: str = "") -> Callable[[Class], Class]:
     """Return a class decorator that makes the constructor accept deprecated arguments.
 
-    ``translate`` converts them to the current arguments. ``optional`` names a required argument that callers may omit,
-    because a deprecated argument can supply its value.
+    ``translate(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in place. If
+    a deprecated argument can stand in for a required parameter, pass that parameter's name as ``optional``. The
+    signature then allows callers to omit it.
     """
 
     def decorate(cls: Class) -> Class:

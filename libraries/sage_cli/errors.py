@@ -2,7 +2,10 @@
 
 
 class ExplainedError(Exception):
-    """An error with its message (``what``), its host, file or key (``where``), and a suggested ``fix``."""
+    """An error that says what went wrong, where it happened, and how to fix it.
+
+    ``what`` is the message, ``where`` names a host, file or configuration key, and ``fix`` is the suggested remedy.
+    """
 
     def __init__(self, what: str, *, where: str = "", fix: str = "") -> None:
         self.what = what

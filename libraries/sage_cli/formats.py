@@ -1,4 +1,7 @@
-"""The format version that is stored in saved files. Files written by the first two releases have no version."""
+"""Defines and checks the format version number that is stored in saved files.
+
+Files written by the first two releases of sage-cluster-lab have no version number.
+"""
 
 from __future__ import annotations
 

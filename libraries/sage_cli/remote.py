@@ -1,4 +1,4 @@
-"""Command lines that are run on another machine."""
+"""Helpers for passing a user's command line on to another machine over SSH."""
 
 from __future__ import annotations
 

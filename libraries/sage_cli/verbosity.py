@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import click
 
-from sage_cli.command import Handler, global_flag, is_flag_set
+from sage_cli.command import Handler, is_flag_set, make_global_flag
 
 LOG_FORMAT = "%(asctime)s  %(name)s  %(message)s"
 
@@ -18,7 +18,7 @@ def wants_quiet() -> bool:
 
 def quiet_option() -> Callable[[Handler], Handler]:
     """Return a decorator that adds the `--quiet` flag to a command. Use `wants_quiet` to read its value."""
-    return global_flag("--quiet", "-q", help="Print only failures.")
+    return make_global_flag("--quiet", "-q", help="Print only failures.")
 
 
 def log_options(package: str, more: str) -> Callable[[Handler], Handler]:

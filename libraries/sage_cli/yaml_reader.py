@@ -60,17 +60,18 @@ class YamlReader:
         try:
             return _read_text(path)
         except YamlError as error:
-            raise self._with_location(str(path), error) from error
+            raise self._make_error_with_location(str(path), error) from error
 
     def parse(self, source_name: str, text: str) -> tuple[Node | None, Any]:
-        """Parse YAML text, and return its root node and its data. Both are None for an empty document.
+        """Parse YAML text, and return a (root node, Python value) pair. Both are None for an empty document.
 
-        Merge keys (``<<``) are resolved in the nodes. Raises ExplainedError if the text is invalid.
+        Merge keys (``<<``) are already expanded in the returned node tree. Raises ExplainedError if the text is
+        invalid.
         """
         try:
             return self._parse(text)
         except YamlError as error:
-            raise self._with_location(source_name, error) from error
+            raise self._make_error_with_location(source_name, error) from error
 
     def compose(self, text: str) -> Node | None:
         """Return the root node of YAML text without resolving merge keys. Validate the text with `parse` first."""
@@ -99,7 +100,7 @@ class YamlReader:
             line = text.count("\n", 0, int(error.position)) + 1
             raise YamlError(f"has a character that YAML forbids: {error.reason}", line) from error
 
-    def _with_location(self, source_name: str, error: YamlError) -> ExplainedError:
+    def _make_error_with_location(self, source_name: str, error: YamlError) -> ExplainedError:
         location = self.location.format(source_name, error.line) if error.line else source_name
         return self.error(error.what, where=location, fix=error.fix)
 
@@ -157,10 +158,10 @@ class _Loader(yaml.SafeLoader):
 
 
 def _validate_node(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
-    """Check that a YAML node contains only plain data, and return its node count and depth.
+    """Check that a YAML tree contains only plain data, and return its number of nodes and its depth.
 
-    Aliases count as if they were expanded. ``sizes`` caches the results, so that deeply nested aliases are cheap to
-    measure. It holds None for nodes that are still being visited, which reveals cycles.
+    Aliases count as if they were expanded. ``sizes`` caches the result for each node, so that a node with many aliases
+    is measured only once. To detect cycles, a node's entry is None while its children are being checked.
     """
     if size := sizes.get(node):
         return size
