@@ -17,7 +17,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_lab import Lab, LabError
 from sage_results.report.frame import render
-from sage_test.live.forward import CONNECT_SECONDS, PortForwarder
+from sage_test.live.forward import CONNECT_TIMEOUT_SECONDS, PortForwarder
 from sage_test.live.snapshot import Watcher
 from SageLibrary.observers.dashboard import connect_to_dashboard
 
@@ -47,7 +47,7 @@ class WatchServer(ThreadingHTTPServer):
     def url(self) -> str:
         return f"http://127.0.0.1:{self.server_address[1]}/"
 
-    def is_own_host(self, host: str) -> bool:
+    def is_valid_host_header(self, host: str) -> bool:
         """Return whether a request's Host header names this server.
 
         Any other host name means that a page of another website sent the request.
@@ -59,7 +59,7 @@ class _Handler(BaseHTTPRequestHandler):
     server: WatchServer
 
     def do_GET(self) -> None:
-        if not self.server.is_own_host(self.headers.get("Host", "")):
+        if not self.server.is_valid_host_header(self.headers.get("Host", "")):
             self.send_error(HTTPStatus.FORBIDDEN, "use the address 127.0.0.1")
         elif self.path == "/":
             self._send_body("text/html; charset=utf-8", self.server.page)
@@ -111,7 +111,7 @@ def serve(lab: Lab, port: int) -> None:
 def _create_dashboard_proxy(lab: Lab) -> PortForwarder:
     def connect() -> socket.socket:
         try:
-            connection = connect_to_dashboard(lab, ConfigManager(lab.config_path), CONNECT_SECONDS)
+            connection = connect_to_dashboard(lab, ConfigManager(lab.config_path), CONNECT_TIMEOUT_SECONDS)
         except (ConfigError, LabError) as error:
             raise ConnectionRefusedError(str(error)) from error
         connection.settimeout(None)

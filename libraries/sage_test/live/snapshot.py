@@ -21,7 +21,7 @@ from sage_results.recording.events import PROGRESS_FILE_NAME, read_events
 from sage_results.recording.figures import measure
 from sage_results.recording.recording import collect
 
-EVENT_TEXTS = {
+EVENT_MESSAGES = {
     "observed": "is {state}",
     "decided": "to be repaired by {action}",
     "repairing": "repair begins: {action}",
@@ -30,7 +30,7 @@ EVENT_TEXTS = {
     "interrupted": "{operation} was interrupted",
 }
 """Message templates for the events in the cluster's journal. An event without a template is shown by its name."""
-FAULT_TEXTS = {
+FAULT_MESSAGES = {
     "inject": "is injected",
     "effective": "is in effect",
     "heal": "is being healed",
@@ -65,10 +65,11 @@ class Watcher:
         self._thread.join()
 
     def snapshot(self) -> dict[str, Any]:
-        """Return the live page's data. After the lab is taken down, return the last known values.
+        """Return the data for the live status page. After the lab is taken down, return the last known values.
 
-        The keys are ``lab``, ``nodes`` (see NodeHealth), ``problem``, ``supervisor`` (by node), ``faults``, ``run`` and
-        ``events``.
+        The keys are ``lab``, ``nodes``, ``problem``, ``supervisor``, ``faults``, ``run`` and ``events``. ``nodes``
+        holds the health of each node (see NodeHealth), and ``supervisor`` holds the state that the supervisor reports
+        for each.
         """
         directory = self._lab.directory
         if self._last_snapshot and not directory.exists():
@@ -125,7 +126,7 @@ class Watcher:
             {
                 "time": entry.details["time"],
                 "node": ", ".join(entry.details["targets"]),
-                "text": f"{entry.details['kind']} {FAULT_TEXTS.get(entry.name, entry.name)}",
+                "text": f"{entry.details['kind']} {FAULT_MESSAGES.get(entry.name, entry.name)}",
             }
             for entry in read_events(self._lab.directory / fault_events.EVENT_LOG_FILE_NAME).events[-MAX_EVENTS:]
         ]
@@ -160,7 +161,7 @@ def _is_running(pid: int, start_time: float) -> bool:
 def _format_event(event: JournalEvent) -> str:
     """Format an event from the cluster's journal as a readable message."""
     details = {key: event.get(key, "") for key in ("operation", "action", "state", "reason", "error")}
-    text = EVENT_TEXTS.get(event["event"], f"{event['event']} {{operation}} {{action}} {{state}}").format(**details)
+    text = EVENT_MESSAGES.get(event["event"], f"{event['event']} {{operation}} {{action}} {{state}}").format(**details)
     reason = details["error"] or details["reason"]
     return " ".join(text.split()) + (f": {reason}" if reason else "")
 

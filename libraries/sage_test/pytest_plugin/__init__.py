@@ -46,16 +46,16 @@ def lab_topology() -> Topology:
 @pytest.fixture(scope="session")
 def lab(request: pytest.FixtureRequest, lab_topology: Topology, lab_name: str | None) -> Iterator[Lab]:
     """Provide the lab that is already running, or build one for this session. Faults are healed after each test."""
-    from sage_test.pytest_plugin.session import lab_for_session
+    from sage_test.pytest_plugin.session import open_session_lab
 
-    with lab_for_session(lab_topology, lab_name, has_failed=lambda: bool(request.session.testsfailed)) as session_lab:
+    with open_session_lab(lab_topology, lab_name, has_failed=lambda: bool(request.session.testsfailed)) as session_lab:
         request.config.stash[_LAB_STASH_KEY] = session_lab
         yield session_lab
 
 
 @pytest.fixture
 def lab_network(lab: Lab) -> Iterator[None]:
-    """Run the test itself in the lab's network, where the nodes' names resolve."""
+    """Run the whole test inside the lab's network, so that it can reach the nodes by host name."""
     with lab.entered():
         yield
 
@@ -66,9 +66,9 @@ def config_manager(lab: Lab) -> Iterator[ConfigManager]:
 
     After the test, any workers that it added are stopped, and the configuration file is restored.
     """
-    from sage_test.pytest_plugin.managers import restored_configuration
+    from sage_test.pytest_plugin.managers import preserve_configuration
 
-    with restored_configuration(lab) as manager:
+    with preserve_configuration(lab) as manager:
         yield manager
 
 

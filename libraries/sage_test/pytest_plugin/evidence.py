@@ -13,8 +13,8 @@ from SageLibrary.observers.evidence import collect, copy_configuration_and_log, 
 def save_evidence(lab: Lab, results_directory: Path, test: str, start_time: float) -> str:
     """Save the logs and state of all nodes in a subdirectory of ``results_directory``.
 
-    ``start_time`` is the monotonic time from which to collect. Returns a message that says where the files are, or why
-    they could not be written.
+    ``start_time`` is the value of `time.monotonic` when the test started. Returns a message that says where the files
+    are, or why they could not be written.
     """
     directory = results_directory / get_evidence_path(test)
     shutil.rmtree(directory, ignore_errors=True)

@@ -1,4 +1,4 @@
-"""The class of the object that the ``faults`` fixture returns."""
+"""Fault injection for pytest tests, provided through the ``faults`` fixture."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ REPAIR_WAIT_SECONDS = 120.0
 def open_cluster_manager(lab: Lab, config: ConfigManager) -> Iterator[ClusterManager]:
     """Yield a ClusterManager whose public methods run inside the lab's network.
 
-    The same applies to its managers for the head, the workers, deployment and supervision.
+    The methods of its ``head``, ``workers``, ``deployment`` and ``supervision`` attributes also run there.
     """
     cluster = ClusterManager(config)
     for manager in (cluster, cluster.head, cluster.workers, cluster.deployment, cluster.supervision):
@@ -34,7 +34,7 @@ def open_cluster_manager(lab: Lab, config: ConfigManager) -> Iterator[ClusterMan
 
 
 @contextmanager
-def restored_configuration(lab: Lab) -> Iterator[ConfigManager]:
+def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
     """Yield the lab's configuration. On exit, stop any added workers and restore the file."""
     config = ConfigManager(lab.config_path)
     original_content, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()

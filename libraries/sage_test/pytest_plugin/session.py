@@ -12,7 +12,7 @@ from SageLibrary import keep_lab, lab_choice
 
 
 @contextmanager
-def lab_for_session(topology: Topology, name: str | None, has_failed: Callable[[], bool]) -> Iterator[Lab]:
+def open_session_lab(topology: Topology, name: str | None, has_failed: Callable[[], bool]) -> Iterator[Lab]:
     """Yield the lab for a pytest session. The lab is chosen in the same way as for Robot suites.
 
     On exit, the cluster is stopped, and the lab is removed if this session built it. The environment variable KEEP_LAB

@@ -51,7 +51,7 @@ PROMISE_DESCRIPTIONS = {
     SAME_OUTPUT: "A job's driver prints the same lines as without faults.",
     FINISH_WITHIN_PHRASE: "A job takes at most this long, including the fault: 'finish within 60 s'.",
 }
-MOMENT_DESCRIPTIONS = {
+FAULT_TRIGGER_DESCRIPTIONS = {
     "worker-1 is starting": "When the operation reports this phase of a node; also stopping, draining and others.",
     LOG_TRIGGER_PREFIX: "When Ray logs this text on any node: \"log says 'HandleDrainNode'\".",
 }
@@ -86,8 +86,8 @@ NODE_DESCRIPTIONS = {
     "worker-1": "The first worker; the others are worker-2 and so on.",
     "new-worker": "The spare: up and reachable, but not in the cluster.",
 }
-_CLUSTER_DEFAULTS = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
-_MACHINE_DEFAULTS = {("cpu hog", "processes"): "this machine's CPU count"}
+_CLUSTER_DEPENDENT_DEFAULTS = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
+_MACHINE_DEPENDENT_DEFAULTS = {("cpu hog", "processes"): "this machine's CPU count"}
 """Descriptions of option defaults that depend on the machine, keyed by fault and option.
 
 The reference shows these instead of the real values, so that the page is the same on every machine.
@@ -143,7 +143,7 @@ def list_value_entries() -> list[ReferenceEntry]:
     ]
     entries += [
         ReferenceEntry("moment", term, explanation, chinese_names.moments.get(term, ""))
-        for term, explanation in MOMENT_DESCRIPTIONS.items()
+        for term, explanation in FAULT_TRIGGER_DESCRIPTIONS.items()
     ]
     for name, members, translations in (
         ("state", NODE_STATE_DESCRIPTIONS, chinese_names.states),
@@ -169,6 +169,8 @@ def list_value_entries() -> list[ReferenceEntry]:
 def _describe_option(kind: Kind, option: Option) -> str:
     """Return a sentence that describes a fault's option and the default value that suites use for it."""
     default = (
-        _CLUSTER_DEFAULTS.get(option.of_cluster) or _MACHINE_DEFAULTS.get((kind.name, option.name)) or option.default
+        _CLUSTER_DEPENDENT_DEFAULTS.get(option.of_cluster)
+        or _MACHINE_DEPENDENT_DEFAULTS.get((kind.name, option.name))
+        or option.default
     )
     return f" Option {option.name}: {option.meaning} (default: {default})."

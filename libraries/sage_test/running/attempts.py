@@ -59,11 +59,11 @@ class Attempt:
 
 
 @contextmanager
-def replacing_earlier_results(directory: Path) -> Iterator[Callable[[], None]]:
-    """Move the result files of an earlier run to a backup directory, and delete the backup on exit.
+def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
+    """Return a context manager that sets old result files aside, so that they are not mistaken for new ones.
 
-    This prevents the old files from being mistaken for new results. The context manager yields a function that restores
-    them. Call that function if no tests were run.
+    The files are moved to a backup directory on entry, and deleted on exit. The ``with`` statement receives a function
+    that restores them. Call that function if no tests were run.
     """
     backup = directory / BACKUP_DIRECTORY_NAME
     _remove_path(backup)
@@ -172,7 +172,10 @@ def _read_attempts(outputs: Sequence[Path], directory: Path) -> dict[str, list[A
 
 
 class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type hints
-    """Rewrites the message of each rerun test to list the outcome of every attempt, in place of rebot's HTML."""
+    """Sets the message of each test that was rerun to a plain-text list of its attempts and their outcomes.
+
+    This replaces the HTML message that Robot generates when it merges results.
+    """
 
     def __init__(self, attempts: dict[str, list[Attempt]]) -> None:
         self._attempts = attempts

@@ -30,17 +30,17 @@ IMPORT_ERROR_PREFIX = "Error in file"
 class DefectVerdict(StrEnum):
     """The result of running tests against code with a deliberately added defect.
 
-    If the tests of a run have different verdicts, the run gets the verdict that is listed first here.
+    The members are in order of precedence. For example, a whole run counts as CAUGHT if any of its tests does.
     """
 
     CAUGHT = "caught"
     SETUP_FAILED = "setup failed"
     TEARDOWN_FAILED = "teardown failed"
-    BLAMED_ON_THE_LAB = "blamed on the lab"
+    REPORTED_AS_LAB_ERROR = "blamed on the lab"
     SURVIVED = "survived"
     NOT_RUN = "not run"
     TIMED_OUT = "timed out"
-    CONTROL_FAILED = "control failed"
+    CONTROL_RUN_FAILED = "control failed"
 
 
 def judge_run(output: Path) -> tuple[DefectVerdict, str]:
@@ -63,7 +63,7 @@ def _judge_test(test: TestCase) -> DefectVerdict:
     if outcome is Outcome.SKIPPED:
         return DefectVerdict.NOT_RUN
     if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:
-        return DefectVerdict.BLAMED_ON_THE_LAB
+        return DefectVerdict.REPORTED_AS_LAB_ERROR
     return _judge_failure(test) if outcome is Outcome.FAILED else DefectVerdict.SURVIVED
 
 

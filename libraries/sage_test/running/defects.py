@@ -145,11 +145,13 @@ def run(defect: Defect, lab: str, results_directory: Path, *, whole_suite: bool 
 
 
 def run_all_defects(defects: dict[int, Defect], parallel_runs: int, directory: Path) -> list[DefectResult]:
-    """Run the test of each defect. If the test misses its defect, run the test's whole suite as well.
+    """Apply each defect separately, and run the test that should detect it. Return the results.
 
-    A failure counts only if the same tests pass without the defect. This control run is made once for each test or
-    suite. Each result is printed as soon as it is known. All results are written to trials.json in ``directory``, even
-    after an interrupt.
+    If the test does not detect the defect, its whole suite is run as well. Tests that fail are run once without any
+    defect, to confirm that the defect caused the failure.
+
+    Each result is printed as soon as it is known. All results are written to trials.json in ``directory``, even after
+    an interrupt.
     """
     trials: dict[int, DefectResult] = {}
     control_runs: dict[str, DefectResult] = {}
@@ -166,7 +168,9 @@ def run_all_defects(defects: dict[int, Defect], parallel_runs: int, directory: P
                     no_op_defect, lab, Path(f"{results_directory}-control"), whole_suite=whole_suite
                 )
             if control_runs[selection].verdict is not DefectVerdict.SURVIVED:
-                trial = replace(trial, verdict=DefectVerdict.CONTROL_FAILED, message=control_runs[selection].message)
+                trial = replace(
+                    trial, verdict=DefectVerdict.CONTROL_RUN_FAILED, message=control_runs[selection].message
+                )
         trials[number] = trial
         click.echo(f"{number:4}  {trial.verdict:17}  {trial.seconds:6.1f} s  {trial.defect}")
 

@@ -18,7 +18,7 @@ from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_service
 from SageLibrary.application.sources import find_directory, resolve_requirements
 
 DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
-KNOWN_PACKAGES = {
+PACKAGE_BY_IMPORT_NAME = {
     **{name: name for name in ("fastapi", "httpx", "joblib", "lightgbm", "matplotlib", "networkx", "numpy")},
     **{name: name for name in ("optuna", "pandas", "polars", "pyarrow", "scipy", "tqdm", "xgboost")},
     "PIL": "pillow",
@@ -33,7 +33,10 @@ RAY_EXTRAS = ("data", "rllib", "serve", "train", "tune")
 
 @dataclass(frozen=True)
 class Application:
-    """A Ray job or service to test, described by the arguments for the keyword `Submit Job` or `Serve Application`."""
+    """A Ray job or Ray Serve application to test.
+
+    Its fields supply the arguments of the Robot keyword `Submit Job` or `Serve Application`.
+    """
 
     name: str
     is_service: bool
@@ -44,10 +47,10 @@ class Application:
 def discover(
     argv: Sequence[str], working_dir: str, requirements: Sequence[str], *, is_service: bool | None
 ) -> Application:
-    """Describe the application that a command runs, inferring the settings that the user did not give.
+    """Return an Application for the command line ``argv``, inferring any settings that the user left out.
 
-    ``is_service`` is None unless a command-line option shows whether the application is a service or a job. Raises
-    ValueError if the application is invalid or cannot be found.
+    ``is_service`` is true for a Ray Serve application, false for a job, or None to detect the type. Raises ValueError
+    if the application is invalid or cannot be found.
     """
     argv = list(argv[2:] if list(argv[:2]) == ["serve", "run"] and argv[2:] else argv)
     if len(argv) == 1 and is_service_name(argv[0]):
@@ -85,7 +88,7 @@ def discover(
         ".".join(name.split(".")[:2]) for script in _collect_scripts(root, entry_points) for name in script.imports
     }
     extras = ",".join(extra_name for extra_name in RAY_EXTRAS if f"ray.{extra_name}" in imports)
-    packages = sorted({KNOWN_PACKAGES.get(name.partition(".")[0], "") for name in imports} - {""})
+    packages = sorted({PACKAGE_BY_IMPORT_NAME.get(name.partition(".")[0], "") for name in imports} - {""})
     dependencies = [
         *(requirements or _find_dependency_file(root, entry_points) or packages),
         *([f"ray[{extras}]"] if extras else []),
@@ -103,9 +106,9 @@ def _find_script_index(argv: Sequence[str]) -> int | None:
 def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     """Choose the working directory for a script.
 
-    The current directory is used if it contains the script and its input files. The next choice is the nearest
-    directory above the script that has a dependency file. The last choice is the directory from which the script
-    imports its modules.
+    Use the current directory if it contains the script and its input files. Otherwise, use the script's nearest parent
+    directory that has a dependency file, such as requirements.txt. If there is none, use the directory from which the
+    script imports its modules.
     """
     cwd = Path.cwd().resolve()
     folders = [folder for folder in script.parents if folder.is_relative_to(cwd)]

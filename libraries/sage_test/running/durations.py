@@ -21,8 +21,8 @@ from sage_results.recording.run import RECORDINGS_FILE_NAME
 from sage_results.recording.verdict import Outcome
 
 BUNDLED_DURATIONS_FILE = Path(__file__).with_name("measured-seconds.json")
-SECONDS_BY_TAG = {"quick": 5.0, "slow": 600.0}
-DEFAULT_SECONDS = 40.0
+ESTIMATED_SECONDS_BY_TAG = {"quick": 5.0, "slow": 600.0}
+DEFAULT_TEST_SECONDS = 40.0
 Durations = dict[tuple[str, str], float]
 """Test durations in seconds. Each key consists of the suite's short name and the test's name."""
 
@@ -31,8 +31,8 @@ Durations = dict[tuple[str, str], float]
 class DurationEstimate:
     """The estimated duration of a test in seconds.
 
-    ``known`` is true if the test has been timed on this machine. ``measured`` is false if the estimate is only a guess
-    based on the test's tags.
+    ``measured`` is true if the estimate comes from a real run on any machine, and false if it is guessed from the
+    test's tags. ``known`` is true only if that run took place on this machine.
     """
 
     seconds: float
@@ -51,15 +51,15 @@ def read_recorded_durations(files: Iterable[Path]) -> Durations:
     Runs in which the test passed are preferred. Malformed files are skipped.
     """
     passed_durations: Durations = {}
-    other_durations: Durations = {}
+    fallback_durations: Durations = {}
     for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
         try:
             for test in json.loads(path.read_text(encoding="utf-8"))["results"]:
-                durations = passed_durations if test["outcome"] == Outcome.PASSED.value else other_durations
+                durations = passed_durations if test["outcome"] == Outcome.PASSED.value else fallback_durations
                 durations[test["suite"].rpartition(".")[2], test["name"]] = float(test["seconds"])
         except (ValueError, KeyError, TypeError, AttributeError):
             continue
-    return other_durations | passed_durations
+    return fallback_durations | passed_durations
 
 
 def estimate_duration(durations: Durations, test: TestCase) -> DurationEstimate:
@@ -69,7 +69,10 @@ def estimate_duration(durations: Durations, test: TestCase) -> DurationEstimate:
     if key in (defaults := read_bundled_durations()):
         return DurationEstimate(defaults[key], known=False)
     return DurationEstimate(
-        next((SECONDS_BY_TAG[tag] for tag in SECONDS_BY_TAG if tag in test.tags), DEFAULT_SECONDS),
+        next(
+            (ESTIMATED_SECONDS_BY_TAG[tag] for tag in ESTIMATED_SECONDS_BY_TAG if tag in test.tags),
+            DEFAULT_TEST_SECONDS,
+        ),
         known=False,
         measured=False,
     )

@@ -29,7 +29,7 @@ CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
 
 @dataclass(frozen=True)
 class Variant:
-    """A variant of the conditions under which a failed test is rerun.
+    """A setup in which to rerun a failed test, such as one with an older Ray release.
 
     ``root`` is the directory that contains the suites, and ``environ`` holds additional environment variables.
     """
@@ -53,10 +53,10 @@ class RunCounts:
 def investigate(
     test: FinishedTest, last_passing_run: PassingRun, repetitions: int, root: Path, results_directory: Path
 ) -> dict[str, RunCounts]:
-    """Rerun a failed test under several conditions, and print and return how often it fails under each.
+    """Rerun a failed test in several setups to find out which change broke it. Print and return the failure counts.
 
-    The test first runs unchanged, and then with the suites, code or Ray release of the last passing run. ``root`` is
-    the project's directory.
+    The test first runs unchanged. Then the suites, the `sage_cluster` code and Ray are reverted, one at a time, to
+    their versions in ``last_passing_run``. ``root`` is the project's directory.
     """
     counts_by_variant = {}
     with TemporaryDirectory(prefix="sage-green-") as directory:

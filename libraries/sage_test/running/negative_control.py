@@ -1,4 +1,4 @@
-"""Find tests that still pass when cluster operations do nothing. Such tests cannot detect a broken manager."""
+"""Find ineffective tests: those that still pass when cluster operations such as start and stop do nothing."""
 
 from __future__ import annotations
 

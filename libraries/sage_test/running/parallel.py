@@ -25,7 +25,7 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
 
     Returns robot's exit status. Unless KEEP_LAB is set, the labs are removed afterwards, even if the run fails.
     """
-    keeps_labs = keep_lab.read_mode()
+    keep_lab_mode = keep_lab.read_mode()
     prefix = default_name()[:29]  # a lab's name has at most 32 characters
     argv = [
         *("--no-pabotlib", "--processes", str(processes)),
@@ -39,7 +39,7 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
         return status
     finally:
         PABOT_CACHE_FILE.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change
-        if not keeps_labs:
+        if not keep_lab_mode:
             for number in range(processes):
                 sweep(f"{prefix}-{number}")
 

@@ -36,10 +36,10 @@ FAULT_NAMES = {ROLLING_RESTART, *(kind.value for kind in FaultKind)}
 
 @dataclass(frozen=True)
 class PlannedTest:
-    """A test that a dry run found, with the nodes and faults that the test uses.
+    """A test found by a dry run, with the nodes and faults that it uses.
 
-    ``problem`` says why the test cannot run, and is empty if it can. ``met`` lists the (fault, workload) pairs that
-    occur together in one step.
+    ``problem`` says why the test cannot run, or is empty. ``met`` has a (fault, workload) pair for each fault that the
+    test injects into a running workload in a single step.
     """
 
     suite: str
@@ -79,7 +79,10 @@ def find_typos(paths: Sequence[str | Path]) -> list[str]:
 
 
 class _ArgumentCollector:
-    """A listener that collects the arguments of each test's Robot keywords, and the faults named in their tags."""
+    """A Robot listener that records the arguments that each test passes to Robot keywords.
+
+    It also records any faults that are declared in the tags of the called keywords.
+    """
 
     ROBOT_LISTENER_API_VERSION = 3
 

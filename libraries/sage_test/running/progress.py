@@ -99,7 +99,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
     test and step, and the state of each node. Redirected output has no live display and no colours.
     """
 
-    has_estimate = True
+    shows_time_estimate = True
 
     def __init__(self) -> None:
         super().__init__()
@@ -118,9 +118,9 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             results = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
             import_seconds = time.time() - result.start_time.timestamp() if result.start_time else 0.0
             self._tracker = ProgressTracker(
-                data.all_tests, Path(results) if self.has_estimate else None, import_seconds
+                data.all_tests, Path(results) if self.shows_time_estimate else None, import_seconds
             )
-            if self.has_estimate:
+            if self.shows_time_estimate:
                 self._print(Text(self._tracker.estimate_message, style="dim"))
             if self._rich_console.is_terminal and not self._rich_console.is_dumb_terminal:
                 self._live = Live(
@@ -163,7 +163,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             )
 
     def start_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
-        """Show a keyword and its arguments in the live status display, unless another keyword called it."""
+        """Show a top-level keyword and its arguments in the live status display. Nested keywords are not shown."""
         del result
         self._keyword_depth += 1
         if self._keyword_depth == 1:

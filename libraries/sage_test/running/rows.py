@@ -19,8 +19,8 @@ REPETITION_SEPARATOR = " #"
 class RowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     """Creates separate tests from selected rows of templated tests.
 
-    Each name has the form ``test: prefix``. For each name, a copy of the test is inserted after the original. The copy
-    contains only the rows that start with the prefix.
+    Each constructor argument selects some rows. For example, "Processes: raylet killed" copies the test "Processes",
+    keeping only the rows that start with "raylet killed". The copy is inserted after the original test.
     """
 
     def __init__(self, *names: str) -> None:

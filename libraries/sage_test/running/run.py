@@ -12,7 +12,7 @@ import click
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.report.summary import FinishedTest, read_robot_output
-from sage_test.running.attempts import OUTPUT_FILE_NAME, replacing_earlier_results
+from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
 from sage_test.running.parallel import run_parallel
 from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_STATUS, run_robot
 from SageLibrary.keep_lab import PAUSE_VARIABLE
@@ -24,7 +24,7 @@ def run(directory: Path, options: Sequence[str], suites: Sequence[str], processe
     The results of an earlier run in the directory are removed.
     """
     options = [*CONSOLE_OPTIONS, *_make_name_option(suites), *options]
-    with replacing_earlier_results(directory) as restore_results:
+    with set_aside_old_results(directory) as restore_results:
         if processes > 1:
             status = run_parallel(directory, options, suites, processes)
         else:
@@ -37,10 +37,10 @@ def run(directory: Path, options: Sequence[str], suites: Sequence[str], processe
 
 
 def _make_name_option(suites: Sequence[str]) -> list[str]:
-    """Return the robot option that sets a fixed name for the top-level suite when several suites are run.
+    """Return a ``--name`` option that gives the top-level suite the same name in every shard of a run.
 
-    By default, Robot derives the name from the selected suites. The shards of a run would then have different names and
-    could not be merged. A name in ROBOT_OPTIONS is not overridden, since it is already the same for all shards.
+    Without it, Robot would derive the name from the suites in each shard, and results with different names cannot be
+    merged. Returns an empty list if there is only one suite, or if ROBOT_OPTIONS already sets a name.
     """
     names = [TestSuite.name_from_source(Path(suite).absolute()) for suite in suites]
     name_option = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
@@ -72,6 +72,6 @@ def read_finished_tests(directory: Path) -> list[FinishedTest]:
     return [FinishedTest.of(test) for test in read_robot_output(find_output_file(directory)).suite.all_tests]
 
 
-def robot_options(**options: Sequence[str]) -> list[str]:
+def make_robot_options(**options: Sequence[str]) -> list[str]:
     """Convert options to robot's command-line form: ``--name value`` for each value."""
     return [argument for option, values in options.items() for value in values for argument in (f"--{option}", value)]

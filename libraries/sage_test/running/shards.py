@@ -12,7 +12,7 @@ from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.report.merged import write_parallel_runs
-from sage_test.running.attempts import OUTPUT_FILE_NAME, merge, replacing_earlier_results
+from sage_test.running.attempts import OUTPUT_FILE_NAME, merge, set_aside_old_results
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
 
@@ -23,8 +23,8 @@ FILTER_ARGUMENT_NAMES = {"include": "include_tags", "exclude": "exclude_tags", "
 class Shard(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     """A Robot pre-run modifier that removes all tests except those of one shard.
 
-    It must be applied after the modifiers that generate tests. Durations from local runs are ignored, because every
-    machine must compute the same shards.
+    Apply it after any modifiers that generate tests. Shards are balanced using the test durations bundled with the
+    package. Local timings are not used, because every machine must split the tests in the same way.
     """
 
     def __init__(self, number: str, shard_count: str, *filters: str) -> None:
@@ -75,7 +75,7 @@ def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
     outputs = [find_output_file(path) for path in shard_directories]
     if directory.resolve() in {path.resolve() for path in shard_directories}:  # its results would be deleted
         raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
-    with replacing_earlier_results(directory):
+    with set_aside_old_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
         merge(outputs, directory)
     write_parallel_runs(directory / OUTPUT_FILE_NAME, shard_directories)

@@ -17,7 +17,7 @@ from sage_results.recording.verdict import Outcome
 from sage_results.report.summary import FinishedTest
 from sage_test.running.robot_process import INTERRUPTED_STATUS
 from sage_test.running.rows import REPETITION_SEPARATOR, make_modifier_options
-from sage_test.running.run import read_finished_tests, robot_options, run
+from sage_test.running.run import make_robot_options, read_finished_tests, run
 
 RAY_ENVIRONMENT_VARIABLE = "RAY_ENVIRONMENT"
 """The name of the Robot variable through which `Bring The Lab Up` sets an environment variable for Ray."""
@@ -25,33 +25,36 @@ RAY_RELEASE_VARIABLE = "SAGE_LAB_RAY"
 """The environment variable that selects the nodes' Ray release."""
 
 
-def run_on_ray(release: str, outputdir: Path, suites: Sequence[str], options: Sequence[str] = ()) -> Path:
+def run_with_ray_release(release: str, outputdir: Path, suites: Sequence[str], options: Sequence[str] = ()) -> Path:
     """Run suites on nodes with this Ray release, and return the run's output directory."""
     os.environ[RAY_RELEASE_VARIABLE] = release
     return _run_suites(outputdir / release, options, suites)
 
 
-def run_with_managers(name: str, outputdir: Path, suites: Sequence[str]) -> Path:
-    """Run suites with the named cluster manager, and return the run's output directory.
+def run_with_cluster_manager(name: str, outputdir: Path, suites: Sequence[str]) -> Path:
+    """Run suites against the cluster manager implementation ``name``, and return the run's output directory.
 
-    Ray's default ports and directories are used, because every cluster manager supports them.
+    Ray's default ports and directories are used, because every implementation supports them.
     """
-    variables = robot_options(variable=[f"MANAGERS:{name}", "CONFIGURATION:documented"])
+    variables = make_robot_options(variable=[f"MANAGERS:{name}", "CONFIGURATION:documented"])
     return _run_suites(outputdir / Path(name).name.removesuffix(".yaml"), variables, suites)
 
 
-def run_with_setting(setting: str, test: str, suite: str, times: int, outputdir: Path) -> list[FinishedTest]:
+def run_with_env_variable(setting: str, test: str, suite: str, times: int, outputdir: Path) -> list[FinishedTest]:
     """Run a test repeatedly with an environment variable set for Ray on all nodes, and return the results.
 
     ``setting`` has the form ``NAME=value``.
     """
-    options = [*make_repeat_options(test, times), *robot_options(variable=[f"{RAY_ENVIRONMENT_VARIABLE}:{setting}"])]
+    options = [
+        *make_repeat_options(test, times),
+        *make_robot_options(variable=[f"{RAY_ENVIRONMENT_VARIABLE}:{setting}"]),
+    ]
     return read_finished_tests(_run_suites(outputdir / setting, options, [suite]))
 
 
 def make_repeat_options(test: str, times: int) -> list[str]:
     """Return the robot options that run one test or table row the given number of times."""
-    return [*make_modifier_options([test], times), *robot_options(test=[test, f"{test}{REPETITION_SEPARATOR}*"])]
+    return [*make_modifier_options([test], times), *make_robot_options(test=[test, f"{test}{REPETITION_SEPARATOR}*"])]
 
 
 def _run_suites(directory: Path, options: Sequence[str], suites: Sequence[str]) -> Path:
@@ -71,10 +74,12 @@ def find_first_failing_release(
     options = make_repeat_options(test, runs_per_release)
 
     def fails_on_release(release: str) -> bool:
-        results = read_finished_tests(run_on_ray(release, outputdir, [suite], options))
-        if undecided_runs := [result for result in results if result.outcome not in {Outcome.PASSED, Outcome.FAILED}]:
+        results = read_finished_tests(run_with_ray_release(release, outputdir, [suite], options))
+        if inconclusive_runs := [
+            result for result in results if result.outcome not in {Outcome.PASSED, Outcome.FAILED}
+        ]:
             raise click.ClickException(
-                f"on Ray {release} the test was {undecided_runs[0].outcome.value}: {undecided_runs[0].reason}"
+                f"on Ray {release} the test was {inconclusive_runs[0].outcome.value}: {inconclusive_runs[0].reason}"
             )
         failure_count = sum(result.outcome is Outcome.FAILED for result in results)
         click.echo(f"Ray {release}: {failure_count} of {len(results)} failed")

@@ -22,7 +22,7 @@ class TrialProgress(Progress):
     If the output is not a terminal, the current step is also printed at regular intervals.
     """
 
-    has_estimate = False  # earlier runs had the same test names, but other applications
+    shows_time_estimate = False  # earlier runs had the same test names, but other applications
 
     def __init__(self) -> None:
         super().__init__()

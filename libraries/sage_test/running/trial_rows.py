@@ -13,13 +13,13 @@ from SageLibrary.arguments.cell import escape_cell
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.target import DEPENDENCY, EACH_COMPONENT, Target
 
-SERVICE_PROMISES = ("answer at least 95 %", "stall at most 5 s")
+DEFAULT_SERVICE_GUARANTEES = ("answer at least 95 %", "stall at most 5 s")
 DEFAULT_DEPENDENCY_FAULTS = ("dependency killed", "power cut", "frozen", "isolated")
 DEFAULT_FAULT_DURATION = "5 s"
 
 
 @dataclass(frozen=True)
-class TrialRow:
+class FaultTestRow:
     """One row of the test table that `sage-test try` generates. Each row tests one fault."""
 
     name: str
@@ -29,13 +29,14 @@ class TrialRow:
     upgrade: str = ""
 
     def cells(
-        self, requested_promises: Sequence[str], checks: Mapping[str, str], availability_promises: Sequence[str]
+        self, requested_guarantees: Sequence[str], checks: Mapping[str, str], availability_guarantees: Sequence[str]
     ) -> list[str]:
         """Return the cells of this row for a Robot test table.
 
-        The availability requirements are left out if the fault targets a server that the application depends on.
+        If the fault targets a dependency such as a database, the application is not expected to stay available, so
+        ``availability_guarantees`` is ignored.
         """
-        promises = [*(() if Target(self.target).dependencies else availability_promises), *requested_promises]
+        promises = [*(() if Target(self.target).dependencies else availability_guarantees), *requested_guarantees]
         return [
             *map(escape_cell, (self.fault, self.target, self.duration, *promises)),
             *format_named_arguments({**checks, "upgrade": self.upgrade}),
@@ -46,17 +47,17 @@ def format_named_arguments(arguments: Mapping[str, str]) -> list[str]:
     return [f"{name}={escape_cell(value)}" for name, value in arguments.items() if value]
 
 
-def make_rows(
+def make_fault_rows(
     faults: Sequence[str], dependencies: Sequence[str], *, target: str = "", duration: str = "", upgrade: str = ""
-) -> list[TrialRow]:
+) -> list[FaultTestRow]:
     """Return the test table rows for the given faults, or the default rows if no faults are given.
 
     Raises ValueError if a fault or the target is invalid.
     """
     suite = running.TestSuite.from_file_system(bundled_path("resources/try.robot"))
-    default_rows = {test.body[0].args[0]: TrialRow(test.name, *test.body[0].args) for test in suite.tests}
+    default_rows = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
     dependency_targets = [f"{DEPENDENCY} {name.lower()}" for name in dependencies]
-    rows: list[TrialRow] = []
+    rows: list[FaultTestRow] = []
     for fault in dict.fromkeys(map(Faults.parse, faults)):
         targets = [Target.parse(target)] if target else dependency_targets if fault in DEPENDENCY_FAULTS else [""]
         if not targets or any(
@@ -75,13 +76,13 @@ def make_rows(
             *default_rows.values(),
             *(_make_row(fault, server) for server in dependency_targets for fault in DEFAULT_DEPENDENCY_FAULTS),
         ]
-        rows += [TrialRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgrade)] * bool(upgrade)
+        rows += [FaultTestRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgrade)] * bool(upgrade)
     return [replace(row, duration=duration or row.duration) for row in rows]
 
 
-def _make_row(fault: str, target: str) -> TrialRow:
+def _make_row(fault: str, target: str) -> FaultTestRow:
     name = f"{fault} on {target}" if target else fault
-    return TrialRow(
+    return FaultTestRow(
         name.title(),
         fault,
         target or fixed_target(fault) or EACH_COMPONENT,

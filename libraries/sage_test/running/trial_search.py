@@ -21,7 +21,7 @@ REPRODUCER_FILE_NAME = "found.robot"
 
 
 @dataclass(frozen=True)
-class TrialSearch:
+class RandomFaultSearch:
     """A random search for a fault that an application does not survive.
 
     The results are written to ``directory``. If ``save_path`` is set, the suite that reproduces a failure is also
@@ -51,7 +51,7 @@ class TrialSearch:
         for name in (SEARCH_RESULT_FILE_NAME, REPRODUCER_FILE_NAME):
             (self.directory / name).unlink(missing_ok=True)
 
-    def save_finding(self, render_suite: Callable[[Mapping[str, Sequence[str]]], str]) -> None:
+    def save_reproducer(self, render_suite: Callable[[Mapping[str, Sequence[str]]], str]) -> None:
         """Write a suite that reproduces the failure that the search found. Do nothing if no failure was found."""
         record_file = self.directory / SEARCH_RESULT_FILE_NAME
         if not record_file.exists() or not (cells := json.loads(record_file.read_text(encoding="utf-8"))["found"]):

@@ -9,26 +9,26 @@ from sage_results.recording.findings import APPLICATION_METADATA_KEY
 from SageLibrary.application.advice import KEEPALIVE_VARIABLE
 from SageLibrary.arguments.cell import escape_cell
 
-FAST_KEEPALIVE = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
+FAST_KEEPALIVE_MS = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
 OBJECT_STORE_BYTES = 400_000_000
 """The object store size in bytes. The lab's default is only large enough for the built-in workloads."""
 CELL_SEPARATOR = "    "
 
 
 def make_cluster_settings(
-    resources: Mapping[str, object], keepalive: str, *, has_default_size: bool
+    resources: Mapping[str, object], keepalive: str, *, uses_default_node_size: bool
 ) -> dict[str, object]:
     """Return the cluster settings for `sage-test try`, keyed by dotted names such as ``head.num_cpus``.
 
     The entries of ``resources`` are included unless their value is None.
     """
     settings: dict[str, object] = {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": 2}
-    if keepalive == FAST_KEEPALIVE:
+    if keepalive == FAST_KEEPALIVE_MS:
         settings["cluster.keepalive"] = schema.FAST_KEEPALIVE_SECONDS
     for role in ("head", "worker"):
-        if keepalive != FAST_KEEPALIVE:
+        if keepalive != FAST_KEEPALIVE_MS:
             settings[f"{role}.env.{KEEPALIVE_VARIABLE}"] = escape_cell(keepalive)
-        if has_default_size:
+        if uses_default_node_size:
             settings[f"{role}.object_store_memory"] = OBJECT_STORE_BYTES
     return settings | {key: value for key, value in resources.items() if value is not None}
 

@@ -36,12 +36,12 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
     """
     from sage_results.report.comparison import format_comparison_table
     from sage_test.running.run import read_finished_tests
-    from sage_test.running.side_by_side import run_on_ray, run_with_managers
+    from sage_test.running.side_by_side import run_with_cluster_manager, run_with_ray_release
 
     if releases and managers:
         raise click.UsageError("--ray and --managers are mutually exclusive")
-    directories = [run_on_ray(release, outputdir, runs) for release in releases]
-    directories += [run_with_managers(name, outputdir, runs) for name in managers]
+    directories = [run_with_ray_release(release, outputdir, runs) for release in releases]
+    directories += [run_with_cluster_manager(name, outputdir, runs) for name in managers]
     directories = directories or [Path(run) for run in runs]
     names = [directory.name for directory in directories]
     if len({*names}) < len(names):
@@ -89,14 +89,14 @@ def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> No
       sage-test vary --env RAY_gcs_rpc_server_reconnect_timeout_s=5,60 --test "A Flapping*" robot/recovery.robot
     """
     from sage_results.report.comparison import format_pass_rate
-    from sage_test.running.side_by_side import run_with_setting
+    from sage_test.running.side_by_side import run_with_env_variable
 
     name, separator, values = setting.partition("=")
     if not (name and separator):
         raise click.UsageError(f"--env is {setting}, expected a name and values, such as RAY_x=5,60")
     settings = [f"{name}={value}" for value in values.split(",")]
     pass_rates = [
-        format_pass_rate(run_with_setting(assignment, test, suite, times, outputdir)) for assignment in settings
+        format_pass_rate(run_with_env_variable(assignment, test, suite, times, outputdir)) for assignment in settings
     ]
     click.echo(
         "\n".join(f"{assignment}: {pass_rate}" for assignment, pass_rate in zip(settings, pass_rates, strict=True))
@@ -109,8 +109,8 @@ def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> No
 def investigate(directory: Path, times: int) -> None:
     """Find what caused a failure: a change in the suites, the managers or Ray.
 
-    Each test that failed in DIRECTORY (default: results) is rerun unchanged, and then with the suites, the managers and
-    the Ray release of its suite's last green run in that directory.
+    Each test that failed in DIRECTORY (default: results) is first rerun unchanged. Then the suites, the managers and
+    Ray are reverted, one at a time, to their versions in the last passing run of that suite in DIRECTORY.
 
     \b
     Examples:
@@ -146,9 +146,9 @@ def defects(
     """Plant defects in a copy of the managers: each must make its test fail.
 
     A defect is caught only when one of the test's own checks fails, and the test passes without the defect; a failed
-    setup, Given step or teardown does not count. One that survives its test is tried on the whole suite. Each runs on
-    its own lab. The exit status is 1 when one was not caught. The verdicts are in trials.json, and each one's log
-    in the directory of its number.
+    setup, Given step or teardown does not count. If the test misses the defect, its whole suite is run. Each defect
+    gets its own lab. The exit status is 1 if any defect was not caught. The verdicts are saved in trials.json, and each
+    log in a directory named after the defect's number.
 
     \b
     Examples:

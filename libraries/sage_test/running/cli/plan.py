@@ -85,8 +85,8 @@ def _plan_tests(suites: tuple[str, ...], durations: Durations, **robot_options: 
 
     from sage_test.running.plan import find_typos, plan
 
-    if mistakes := find_typos(suites):
-        raise click.ClickException("\n".join(["the suites have encoding errors or look-alike characters:", *mistakes]))
+    if typos := find_typos(suites):
+        raise click.ClickException("\n".join(["the suites have encoding errors or look-alike characters:", *typos]))
     try:
         return plan(suites, durations, **robot_options)
     except DataError as error:
@@ -94,9 +94,9 @@ def _plan_tests(suites: tuple[str, ...], durations: Durations, **robot_options: 
 
 
 def _check_histories(history_files: list[Path]) -> int:
-    """Check recorded workload histories against the guarantees that their tests required, and print the results.
+    """Check workload history files for violated guarantees, print the results, and return an exit status.
 
-    Returns the exit status for the overall verdict.
+    Each file records what a workload did during a test, and which guarantees the test required.
     """
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, Outcome
     from SageLibrary.work.history import read

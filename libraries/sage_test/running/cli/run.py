@@ -72,13 +72,13 @@ def run(
     from sage_test.running.attempts import rerun_failed
     from sage_test.running.robot_process import USAGE_ERROR_STATUS
     from sage_test.running.rows import REPETITION_SEPARATOR, make_modifier_options
-    from sage_test.running.run import exit_if_no_results, robot_options, run
+    from sage_test.running.run import exit_if_no_results, make_robot_options, run
     from sage_test.running.shards import make_shard_options
     from SageLibrary.keep_lab import PAUSE_VARIABLE
 
     repeat_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
     filters = {"include": include, "exclude": exclude, "test": (*tests, *repeat_patterns)}
-    options = [*(["--exitonfailure"] if exitonfailure else []), *robot_options(variable=variables)]
+    options = [*(["--exitonfailure"] if exitonfailure else []), *make_robot_options(variable=variables)]
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
             raise click.UsageError("--pause-on-fail needs a terminal and a single process")
@@ -86,7 +86,7 @@ def run(
     if processes > 1 and importlib.util.find_spec("pabot") is None:
         raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
     modifiers = [*make_modifier_options(tests, repeat), *make_shard_options(shard, filters)]
-    status = run(outputdir, [*options, *modifiers, *robot_options(**filters)], suites, processes)
+    status = run(outputdir, [*options, *modifiers, *make_robot_options(**filters)], suites, processes)
     if rerun and status < USAGE_ERROR_STATUS:
         # The failed tests are selected by name, so tag filters are left out: they could only drop some of them.
         exit_if_no_results(rerun_failed(outputdir, options, suites, rerun), outputdir)
@@ -105,11 +105,11 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     """
     from sage_results.report.summary import read_robot_output
     from sage_test.running.attempts import rerun_failed
-    from sage_test.running.run import exit_if_no_results, find_output_file, robot_options
+    from sage_test.running.run import exit_if_no_results, find_output_file, make_robot_options
 
     root_suite = read_robot_output(find_output_file(directory)).suite
     suites = [str(suite.source) for suite in ([root_suite] if root_suite.source else root_suite.suites)]
-    exit_if_no_results(rerun_failed(directory, robot_options(variable=variables), suites, times), directory)
+    exit_if_no_results(rerun_failed(directory, make_robot_options(variable=variables), suites, times), directory)
     _print_verdict(directory)
 
 
@@ -158,10 +158,10 @@ def explore(
 ) -> None:
     """Search for a fault that your application does not survive.
 
-    APPLICATION and its options are those of `sage-test try`. Faults, targets and moments are sampled, so a pass does
-    not rule out a bug. A failure is shrunk, replayed, and saved as a suite.
+    APPLICATION and its options are those of `sage-test try`. Faults, targets and timing are random, so a pass does not
+    rule out a bug. A failure is reduced to a minimal case, replayed, and saved as a suite.
 
-    Without APPLICATION, the standard workloads are searched, and the seed of an interrupted search resumes it.
+    Without APPLICATION, the standard workloads are tested, and you can resume an interrupted search with its seed.
 
     \b
     Examples:
@@ -170,11 +170,11 @@ def explore(
     """
     context = click.get_current_context()
     if trial["job"]:
-        from sage_test.running.trial_search import TrialSearch
+        from sage_test.running.trial_search import RandomFaultSearch
 
         if (save_path := trial.pop("save")) and save_path.exists():
             raise click.UsageError(f"{save_path} exists already; name a new file for --save")
-        search = TrialSearch(minutes, seed, outputdir, save_path)
+        search = RandomFaultSearch(minutes, seed, outputdir, save_path)
         context.invoke(try_job, **trial, target="", lasting="", save=None, outputdir=outputdir, search=search)
         return
     for option in context.command.params:
@@ -185,9 +185,9 @@ def explore(
 
 
 def _run_built_in_suite(name: str, directory: Path, *variables: str) -> None:
-    from sage_test.running.run import robot_options, run
+    from sage_test.running.run import make_robot_options, run
 
-    run(directory, robot_options(variable=variables), [str(BUILT_IN_SUITE_DIRECTORY / f"{name}.robot")])
+    run(directory, make_robot_options(variable=variables), [str(BUILT_IN_SUITE_DIRECTORY / f"{name}.robot")])
 
 
 def _print_verdict(directory: Path) -> None:

@@ -17,7 +17,7 @@ from sage_test.running.cli.options import outputdir_option
 
 if TYPE_CHECKING:
     from sage_test.running.discovery import Application
-    from sage_test.running.trial_search import TrialSearch
+    from sage_test.running.trial_search import RandomFaultSearch
 
 CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
 SUITE_FILE_NAME = "try.robot"
@@ -35,7 +35,7 @@ def _reject_repeated_option(_: click.Context, option: click.Parameter, values: t
     return "".join(values)
 
 
-single_use_option = partial(click.option, multiple=True, callback=_reject_repeated_option)
+non_repeatable_option = partial(click.option, multiple=True, callback=_reject_repeated_option)
 """Like ``click.option``, but giving the option twice is an error. Click would silently drop the first value."""
 
 
@@ -53,38 +53,38 @@ single_use_option = partial(click.option, multiple=True, callback=_reject_repeat
 @click.option("--expect", default="", metavar="TEXT", help="Text that the output, or each response, must contain.")
 @click.option("--status", type=int, help="Expected exit status or HTTP status.  [default: 0, or 200]")
 @click.option("--results", multiple=True, metavar="PATTERN", help="Job: files to compare with the run without faults.")
-@single_use_option("--ask", metavar="REQUEST", help="Service: the request to send.  [default: GET /]")
-@single_use_option("--body", metavar="TEXT", help="Service: the body of the request.")
-@single_use_option("--body-file", metavar="FILE", help="Service: a file with the body of the request.")
+@non_repeatable_option("--ask", metavar="REQUEST", help="Service: the request to send.  [default: GET /]")
+@non_repeatable_option("--body", metavar="TEXT", help="Service: the body of the request.")
+@non_repeatable_option("--body-file", metavar="FILE", help="Service: a file with the body of the request.")
 @click.option(
     "--header", multiple=True, metavar="'NAME: VALUE'", help="Service: a header; {{env.NAME}} inserts a secret."
 )
-@single_use_option(
+@non_repeatable_option(
     "--data", metavar="CSV", help="Service: values for the {{column}} placeholders, one row per request."
 )
-@single_use_option("--requests", metavar="CSV", help="Service: several weighted requests.")
-@single_use_option(
+@non_repeatable_option("--requests", metavar="CSV", help="Service: several weighted requests.")
+@non_repeatable_option(
     "--read-back", metavar="REQUEST", help="Service: the request that returns a write's {{unique}} value."
 )
-@single_use_option(
+@non_repeatable_option(
     "--upgrade", metavar="APPLICATION", help="Service: a version to deploy under traffic, and during each --fault."
 )
-@single_use_option("--expect-upgraded", metavar="TEXT", help="Service: the value of --expect for that version.")
+@non_repeatable_option("--expect-upgraded", metavar="TEXT", help="Service: the value of --expect for that version.")
 @click.option("--field", metavar="PATH", help="Service: the JSON field that --expect is compared with.")
 @click.option("--rate", type=float, help="Service: requests per second.  [default: 10]")
 @click.option(
     "--fault", "faults", multiple=True, metavar="NAME", help="Fault to inject instead of the default set (repeatable)."
 )
-@single_use_option("--target", metavar="TARGET", help="Target of each --fault, such as 'dependency redis'.")
-@single_use_option("--lasting", metavar="TIME", help="Duration of each fault.")
+@non_repeatable_option("--target", metavar="TARGET", help="Target of each --fault, such as 'dependency redis'.")
+@non_repeatable_option("--lasting", metavar="TIME", help="Duration of each fault.")
 @click.option(
     "--dependency",
     multiple=True,
     metavar="SERVER",
     help="Start a server, such as redis or 'postgresql init=schema.sql'.",
 )
-@single_use_option("--check", metavar="COMMAND", help="Shell command that must succeed after each recovery.")
-@single_use_option("--check-during", metavar="COMMAND", help="Shell command that must succeed during each fault.")
+@non_repeatable_option("--check", metavar="COMMAND", help="Shell command that must succeed after each recovery.")
+@non_repeatable_option("--check-during", metavar="COMMAND", help="Shell command that must succeed during each fault.")
 @click.option(
     "--should",
     multiple=True,
@@ -116,7 +116,7 @@ def try_job(
     outputdir: Path,
     header: tuple[str, ...] = (),
     dependency: tuple[str, ...] = (),
-    search: TrialSearch | None = None,
+    search: RandomFaultSearch | None = None,
     **options: str | float | None,
 ) -> None:
     """Run your Ray application without faults, then under each fault.
@@ -134,31 +134,31 @@ def try_job(
     from sage_cli.sizes import parse_size
     from sage_test.running.discovery import discover
     from sage_test.running.run import run
-    from sage_test.running.trial_rows import SERVICE_PROMISES, make_rows
-    from sage_test.running.trial_suite import FAST_KEEPALIVE, make_cluster_settings, render_trial_suite
+    from sage_test.running.trial_rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
+    from sage_test.running.trial_suite import FAST_KEEPALIVE_MS, make_cluster_settings, render_trial_suite
     from SageLibrary.application.advice import KEEPALIVE_VARIABLE
 
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
     arguments = {name: "" if value is None else str(value) for name, value in options.items()}
     arguments["headers"] = "; ".join(header)
-    implies_service = True if any(map(arguments.get, SERVICE_OPTIONS)) else False if results else None
+    options_imply_service = True if any(map(arguments.get, SERVICE_OPTIONS)) else False if results else None
     try:
         servers = [shlex.split(server) for server in dependency if server.strip()]
-        rows = make_rows(
+        rows = make_fault_rows(
             faults,
             [cells[0] for cells in servers],
             target=arguments.pop("target"),
             duration=arguments.pop("lasting"),
             upgrade=arguments["upgrade"],
         )
-        app = discover(job, working_dir, requirements, is_service=implies_service)
+        app = discover(job, working_dir, requirements, is_service=options_imply_service)
         arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
         arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
         resources |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
         all_requirements = _collect_requirements(app, arguments)
-        promises = _choose_promises(app, arguments, should)
+        promises = _choose_guarantees(app, arguments, should)
         _choose_ray_release(all_requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
@@ -168,10 +168,10 @@ def try_job(
     ]:
         option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
         raise click.UsageError(f"--{option} does not apply to a {kind}")
-    keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_VARIABLE, FAST_KEEPALIVE)
+    keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_VARIABLE, FAST_KEEPALIVE_MS)
     uses_default_lab = _uses_default_lab()
     workers = workers or (3 if uses_default_lab and not app.is_service else 2)
-    settings = make_cluster_settings(resources, keepalive, has_default_size=uses_default_lab)
+    settings = make_cluster_settings(resources, keepalive, uses_default_node_size=uses_default_lab)
     checks, upgrade = {name: arguments.pop(name) for name in ("check", "check_during")}, arguments.pop("upgrade")
     render_suite = partial(
         render_trial_suite,
@@ -182,8 +182,8 @@ def try_job(
         settings=settings,
         dependencies=servers,
     )
-    availability_promises = SERVICE_PROMISES if app.is_service and not should else ()
-    text = render_suite({row.name: row.cells(promises, checks, availability_promises) for row in rows})
+    availability_guarantees = DEFAULT_SERVICE_GUARANTEES if app.is_service and not should else ()
+    text = render_suite({row.name: row.cells(promises, checks, availability_guarantees) for row in rows})
     _validate_suite(text)
     if search:
         text = render_suite(search.tests(faults, promises, {**checks, "upgrade": upgrade}), template=search.keyword)
@@ -196,7 +196,7 @@ def try_job(
     )
     run(outputdir, CONSOLE_OPTIONS, [str(save or outputdir / SUITE_FILE_NAME)])
     if search:
-        search.save_finding(render_suite)
+        search.save_reproducer(render_suite)
     _report(app.name, outputdir)
 
 
@@ -241,13 +241,13 @@ def _collect_requirements(app: Application, arguments: Mapping[str, str]) -> tup
     return application.sources.requirements
 
 
-def _choose_promises(
-    app: Application, arguments: Mapping[str, str], requested_promises: tuple[str, ...]
+def _choose_guarantees(
+    app: Application, arguments: Mapping[str, str], requested_guarantees: tuple[str, ...]
 ) -> tuple[str, ...]:
-    """Return the guarantees (promises) to check for the application, starting with those that the user requested.
+    """Return the guarantees to check for the application: those that the user requested, then any defaults.
 
-    If a service receives write requests and the user requested no guarantee about writes, add the guarantees about
-    writes that can be verified. Raises ValueError if the service or its requests are invalid.
+    Defaults are added only for a service that receives write requests. It gets every write guarantee that can be
+    verified, unless the user has already chosen one. Raises ValueError if the service or its requests are invalid.
     """
     from SageLibrary.application.request_mix import RequestMix
     from SageLibrary.application.service import Service
@@ -255,7 +255,7 @@ def _choose_promises(
     from SageLibrary.work.writes import LOSE_NO_WRITE, WRITE_PROMISES
 
     if not app.is_service:
-        return requested_promises
+        return requested_guarantees
     service = Service.of(
         app.name,
         working_dir=app.working_dir,
@@ -264,9 +264,13 @@ def _choose_promises(
     )
     request_mix = RequestMix(arguments, service.sources.path)
     request_mix.load_secrets()  # before a lab is built
-    if not request_mix.writes or any(normalise_name(promise) in WRITE_PROMISES for promise in requested_promises):
-        return requested_promises
-    return (*requested_promises, LOSE_NO_WRITE) if request_mix.hides_duplicates else requested_promises + WRITE_PROMISES
+    if not request_mix.writes or any(normalise_name(promise) in WRITE_PROMISES for promise in requested_guarantees):
+        return requested_guarantees
+    return (
+        (*requested_guarantees, LOSE_NO_WRITE)
+        if request_mix.hides_duplicates
+        else requested_guarantees + WRITE_PROMISES
+    )
 
 
 def _choose_ray_release(requirements: tuple[str, ...]) -> None:
