@@ -1,7 +1,7 @@
-"""Draw the packages of libraries/ by layer, with their imports, as docs/packages.svg.
+"""Print an SVG diagram of the packages in libraries/ and the imports between them.
 
-The layers come from the contracts in pyproject.toml, and the arrows from the source. An arrow is omitted if other
-arrows already imply it.
+Packages are arranged in the layers that pyproject.toml defines for import-linter. Each arrow is an import in the source
+code. An arrow from A to C is omitted if there are arrows from A to B and from B to C.
 
 usage: python scripts/draw_packages.py >docs/packages.svg
 """
@@ -27,7 +27,7 @@ marker path { fill: #2f6db3; stroke: none; }
   text { fill: #e6eaf0; } rect { fill: #1d242e; stroke: #66758a; }
   path { stroke: #6aa5e8; } marker path { fill: #6aa5e8; }
 }"""
-Arrow = tuple[str, str]
+ImportEdge = tuple[str, str]
 
 
 def read_layers() -> dict[str, list[list[str]]]:
@@ -40,7 +40,7 @@ def read_layers() -> dict[str, list[list[str]]]:
     }
 
 
-def find_import_edges(root_package: str, packages: list[str]) -> list[Arrow]:
+def find_import_edges(root_package: str, packages: list[str]) -> list[ImportEdge]:
     """Return the imports between packages as (importer, imported) pairs, omitting those implied transitively."""
     graph = grimp.build_graph(root_package, cache_dir=None)
     for package in packages:

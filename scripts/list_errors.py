@@ -1,7 +1,7 @@
-"""Print every error message of the product as a page in Markdown, from the places in the source that raise it.
+"""Extract all error messages from the source code, and print them as a Markdown page.
 
-The remedy of a message is its ``fix`` in the source, or else its entry in docs/fixes.yaml. That file also has the
-causes that a message does not explain itself.
+Each message is shown with a suggested fix, taken from the error's ``fix`` argument or from docs/fixes.yaml. That file
+also explains the cause of each error whose message is not self-explanatory.
 usage: python scripts/list_errors.py >docs/errors.md
 """
 
@@ -66,7 +66,7 @@ class Message(NamedTuple):
 
 
 def messages(package: str) -> Iterator[Message]:
-    """Yield the package's error messages, except those that only forward another message."""
+    """Yield the error messages in a package's source code. Skip errors that just repeat another error's message."""
     for path in sorted((REPOSITORY_ROOT / "libraries" / package).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
         constants = _find_string_constants(tree)
@@ -76,7 +76,7 @@ def messages(package: str) -> Iterator[Message]:
                 continue
             message, *advice = _unpack_advice(call.args[0], tree)
             text = _render_expression(message, constants)
-            if _has_text(text):  # otherwise it only forwards another error's message
+            if _has_literal_text(text):  # otherwise it only forwards another error's message
                 fix = next(
                     (
                         _render_expression(argument, constants)
@@ -85,7 +85,9 @@ def messages(package: str) -> Iterator[Message]:
                     "",
                 )
                 location = f"{path.relative_to(REPOSITORY_ROOT)}:{call.lineno}"
-                yield Message(package, error_name, " ".join(text.split()), fix if _has_text(fix) else "", location)
+                yield Message(
+                    package, error_name, " ".join(text.split()), fix if _has_literal_text(fix) else "", location
+                )
 
 
 def causes(package: str) -> dict[str, str]:
@@ -125,10 +127,10 @@ def page(advice: dict[str, dict[str, str]]) -> str:
     return "\n".join(parts)
 
 
-def _format_fixes(entries: list[Message], class_fix: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
-    """Yield the Markdown for the messages of one error class.
+def _format_fixes(entries: list[Message], default_fix: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
+    """Yield Markdown that lists the messages of one error class and how to fix them.
 
-    Messages that use the default fix (``class_fix``) form a list. Messages with a specific fix follow in a table.
+    Messages without a fix of their own are listed under ``default_fix``. The others follow in a table.
     """
     fixes = sorted({(entry.text, entry.fix or advice["fix"].get(entry.text, "")) for entry in entries})
     items = [f"- {_format_cell(text)}{_format_cause(text, advice)}" for text, fix in fixes if not fix]
@@ -136,12 +138,12 @@ def _format_fixes(entries: list[Message], class_fix: str, advice: dict[str, dict
         f"| {_format_cell(text)} | {_format_cell(fix)}{_format_cause(text, advice)} |" for text, fix in fixes if fix
     ]
     if items:
-        yield "\n".join([f"**What to do:** {class_fix}\n", *items, ""])
+        yield "\n".join([f"**What to do:** {default_fix}\n", *items, ""])
     if rows:
         yield "\n".join(["| message | what to do |", "|---|---|", *rows, ""])
 
 
-def _has_text(text: str) -> bool:
+def _has_literal_text(text: str) -> bool:
     return bool(text.replace(PLACEHOLDER, "").strip(" :;,.()'\n"))
 
 
@@ -155,9 +157,9 @@ def _format_cell(text: str) -> str:
 
 
 def _unpack_advice(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
-    """Return the arguments of a `append_advice` call, with variables replaced by their assigned values.
+    """Return the arguments of an `append_advice` call, with variables replaced by their assigned values.
 
-    If ``node`` is not such a call, return ``[node]``.
+    If the AST node is not such a call, return ``[node]``.
     """
     if not isinstance(node, ast.Call) or ast.unparse(node.func) != "append_advice":
         return [node]

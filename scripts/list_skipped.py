@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
 
-UNSUPPORTED_PHRASES = ("this lab cannot", "this lab's machines", "is not possible here", "this kernel has no")
+LAB_LIMITATION_PHRASES = ("this lab cannot", "this lab's machines", "is not possible here", "this kernel has no")
 """Phrases that identify tests that were skipped because the lab lacks a capability."""
 
 
@@ -29,7 +29,7 @@ def main(files: list[Path]) -> None:
         for reason, count in counts.most_common():
             hint = (
                 " ('sage-lab faults matrix' names a lab that can)"
-                if any(phrase in reason for phrase in UNSUPPORTED_PHRASES)
+                if any(phrase in reason for phrase in LAB_LIMITATION_PHRASES)
                 else ""
             )
             sys.stdout.write(f"skipped {count:3} {test_layer}: {reason}{hint}\n")

@@ -82,13 +82,13 @@ def _find_possible_strings(value: ast.expr, module: ast.Module) -> list[str]:
         case ast.Tuple():
             sources = value.elts
         case ast.Name():
-            sources = list(_assigned_values(value.id, module))
+            sources = list(_find_assigned_values(value.id, module))
     if not sources:
         raise ValueError(f"cannot derive journal events or keys from '{ast.unparse(value)}'; use literals")
     return [text for source in sources for text in _find_possible_strings(source, module)]
 
 
-def _assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:
+def _find_assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:
     for node in ast.walk(module):
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name:
             yield node.value
@@ -112,9 +112,9 @@ def events(sources: Iterable[str]) -> dict[str, set[str]]:
 
 
 def _build_rows(descriptions: dict[str, str], expected_names: Iterable[str]) -> list[tuple[list[str], str]]:
-    """Convert descriptions into (names, description) table rows.
+    """Convert a mapping such as ``{"a, b": "text"}`` into table rows such as ``(["a", "b"], "text")``.
 
-    Raises ValueError if the described names differ from ``expected_names``.
+    Raises ValueError unless the keys list exactly the names in ``expected_names``.
     """
     rows = [(names.split(", "), text) for names, text in descriptions.items()]
     if mismatched_names := {name for names, _ in rows for name in names} ^ set(expected_names):

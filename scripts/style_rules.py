@@ -54,7 +54,7 @@ QUOTED_TEXT_PATTERN = re.compile(
 COMMAND_SEPARATOR_PATTERN = re.compile(r";(?!;)(?<!;;)|\n")
 BLOCK_DELIMITER = re.compile(r"(do|done|then|elif|else|fi|esac)\b|[})]")
 CONTINUATION_PATTERN = re.compile(r"(&|\||[{(]|;;|(^|\s)(do|then|else|in))$")
-FAILURE_HANDLER = re.compile(r"\|\|\s*(true|:|break|continue|exit( \d+)?)$")
+FAILURE_HANDLER_PATTERN = re.compile(r"\|\|\s*(true|:|break|continue|exit( \d+)?)$")
 SET_ERREXIT_PATTERN = re.compile(r"set -[a-z]*e")
 ERREXIT_EXEMPT_PATTERN = re.compile(r"^!|&&")
 
@@ -69,10 +69,10 @@ class StepsOutOfOrderRule(Rule):
     added_in_version = "9.0.0"
 
 
-class CommandInsteadOfAWordRule(Rule):
-    """Use a keyword instead of an equivalent shell command.
+class CommandInsteadOfKeywordRule(Rule):
+    """Tests should use a Robot keyword instead of an equivalent shell command.
 
-    The effect of a shell command is not verified, undone after the test, or shown in the report.
+    A keyword's effect is verified, shown in the report, and undone after the test. A shell command's effect is not.
     """
 
     name = "command-instead-of-a-word"
@@ -103,7 +103,10 @@ class FaultWithoutTeardownRule(Rule):
 
 
 class IgnoredFailureRule(Rule):
-    """A shell reports only the status of its last command, so `Run On Node` passes with `a; b` when `a` fails."""
+    """A script passed to `Run On Node` must not ignore a failed command.
+
+    For example, `a; b` succeeds even if `a` fails, because a shell reports only the status of its last command.
+    """
 
     name = "ignored-command-failure"
     rule_id = "LAB05"
@@ -185,7 +188,7 @@ class SuiteStyleChecker(VisitorChecker):
     """
 
     steps_out_of_order: StepsOutOfOrderRule
-    command_instead_of_a_word: CommandInsteadOfAWordRule
+    command_instead_of_a_word: CommandInsteadOfKeywordRule
     table_without_column_names: TableWithoutColumnNamesRule
     fault_without_teardown: FaultWithoutTeardownRule
 
@@ -251,7 +254,7 @@ class SuiteStyleChecker(VisitorChecker):
     def _check_teardown(self, node: TestCase, steps: list[KeywordCall | Setup]) -> None:
         for step in steps:
             name = step.keyword if isinstance(step, KeywordCall) else step.name
-            if _split_step(name)[2] in _keywords_needing_teardown():
+            if _split_step(name)[2] in _find_keywords_needing_teardown():
                 self.fault_without_teardown.report(test=node.name, word=name, node=node.header)
                 return
 
@@ -270,13 +273,13 @@ def _find_unchecked_commands(script: str) -> Iterator[str]:
             is_checked
             or BLOCK_DELIMITER.match(next_command)
             or CONTINUATION_PATTERN.search(command)
-            or FAILURE_HANDLER.search(command)
+            or FAILURE_HANDLER_PATTERN.search(command)
         ):
             yield " ".join(original_text.split())
 
 
 @cache
-def _keywords_needing_teardown() -> set[str]:
+def _find_keywords_needing_teardown() -> set[str]:
     """Return the normalised names of the keywords that are tagged as needing a teardown."""
     keywords = [keyword for library in KEYWORD_LIBRARIES for keyword in LibraryDocumentation(str(library)).keywords]
     return {_normalise(keyword.name) for keyword in keywords if LEFT_BROKEN_TAG in keyword.tags}

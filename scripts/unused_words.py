@@ -19,7 +19,7 @@ from sage_test.reference.values import list_value_entries
 from SageLibrary.arguments.vocabulary import normalise_name
 
 REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
-OPEN_ENDED_KINDS = {"argument", "time", "node"}
+FREE_FORM_VALUE_KINDS = {"argument", "time", "node"}
 """The kinds of value that have no fixed set of members. They are exempt from the check."""
 TRAILING_ARGUMENT_PATTERN = re.compile(
     r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*|(?<=^dependency) .*"
@@ -71,7 +71,7 @@ def unused(*suites: Path) -> set[str]:
     unused_terms = {
         entry.word
         for entry in list_value_entries()
-        if entry.kind not in OPEN_ENDED_KINDS and normalise_name(entry.word) not in usage.values
+        if entry.kind not in FREE_FORM_VALUE_KINDS and normalise_name(entry.word) not in usage.values
     }
     return unused_terms | {entry.name for entry in load_keywords() if entry.name not in usage.keywords}
 
