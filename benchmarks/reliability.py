@@ -27,7 +27,7 @@ from benchmarks.reliability_figures import drop_overlapping_faults, summarise_ru
 from benchmarks.reliability_tables import format_markdown, print_results
 from sage_lab import sweep
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
-from sage_results.recording.verdict import Outcome, outcome_of
+from sage_results.recording.verdict import Outcome, determine_test_outcome
 
 REPOSITORY_ROOT = Path(__file__).parents[1]
 RESULTS_DIRECTORY = REPOSITORY_ROOT / "results"
@@ -115,7 +115,7 @@ def read_run(number: int, directory: Path) -> dict[str, Any]:
         return {**run, "error": f"it left no result: {str(error).splitlines()[0]}"}
     for test in result.suite.all_tests:
         run["tests"][test.full_name] = {
-            "outcome": outcome_of(test.status, test.message).value,
+            "outcome": determine_test_outcome(test.status, test.message).value,
             "message": test.message,
             "seconds": round(test.elapsed_time.total_seconds(), 3),
         }

@@ -59,7 +59,7 @@ def summarise_runs(runs: Sequence[dict[str, Any]]) -> dict[str, Any]:
             name: summarise_values(value for run in runs for value in run["measures"].get(name, []))
             for name in dict.fromkeys(name for run in runs for name in run["measures"])
         },
-        "repair_per_plain_start": repair_ratios(runs),
+        "repair_per_plain_start": summarise_repair_ratios(runs),
         "each_run": list(runs),
     }
 
@@ -80,7 +80,7 @@ def drop_overlapping_faults(faults: Sequence[dict[str, Any]]) -> list[dict[str, 
     ]
 
 
-def repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
+def summarise_repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
     """Summarise how long raylet repairs took relative to a plain `ray start` in the same run.
 
     Each repair is timed from the detection of the dead raylet.

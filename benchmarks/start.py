@@ -24,7 +24,7 @@ from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.protocol import NodeSpec
 from sage_cluster.on_node.ray_arguments import OTHER_AGENT_PORT_OPTIONS
 from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE
-from sage_cluster.on_node.start import ray_start_command
+from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Lab
 
 MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT = "manager", "floor", "today"
@@ -186,7 +186,7 @@ class ClusterStarter:
     def _build_start_command(self, node: RayNode) -> list[str]:
         environment = RayEnvironment(node.spec["ray_command"], node.spec["pythons"][0], (), {})
         spec: NodeSpec = {**node.spec, "head_host": self._lab.node("head").cluster_address}  # as the manager does
-        return ray_start_command(spec, environment, self._lab.node(node.name).cluster_address)
+        return build_ray_start_argv(spec, environment, self._lab.node(node.name).cluster_address)
 
 
 def _pin_nodes_to_cores(lab: Lab) -> dict[str, list[str]]:

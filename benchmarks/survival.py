@@ -17,7 +17,7 @@ from sage_lab.faults import FaultKind, inject
 from sage_results.recording.recording import Fault
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.work import history
-from SageLibrary.work.judge import Judgement, evaluate_history
+from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
 from SageLibrary.work.running import RunningWorkloads
 
 MIXED_WORKLOAD = Workload.parse("tasks, actors, named actor, placement groups")
@@ -113,7 +113,7 @@ def _start_cluster(manager: ClusterManager, variant: str) -> None:
         raise BenchmarkError(result.message, where=variant, fix="see the logs of that node")
 
 
-def _run_with_fault(lab: Lab, manager: ClusterManager, kind: FaultKind, duration: float) -> Judgement:
+def _run_with_fault(lab: Lab, manager: ClusterManager, kind: FaultKind, duration: float) -> WorkloadEvaluation:
     config = manager.config.load()
     address = f"{lab.node('head').cluster_address}:{config.head.head_port}"
     workload = RunningWorkloads(lab, MIXED_WORKLOAD.programs, lab.node("head").python, address, {})

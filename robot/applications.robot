@@ -101,7 +101,7 @@ Tuning Without Restarts Fails And A Fix Is Suggested
     Then Run Keyword And Expect Error    *a trial of Ray Tune was not run again: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s
 
-Training Without Restarts Fails On A Storage Error
+Training Fails On A Storage Error If Restarts Are Disabled
     Given Submit The Training Job    --max-failures 0
     Then Run Keyword And Expect Error    *storage was full or away*
     ...    Job Should Survive    shared directory full    the head    4 s    when=log says 'finished epoch 4'

@@ -58,7 +58,7 @@ Workers That Share A Host And Directory Are Refused
 
 Dry Run Lists Every Step
     Command Should Exit With    0    restart --dry-run    , then start Ray
-    Json Output Should Have    restart --dry-run    nodes.2.details.already_running    false
+    Json Output Should Contain Value    restart --dry-run    nodes.2.details.already_running    false
     Command Should Exit With    0    scale add new-worker --dry-run    start Ray, then put it into the configuration
     Command Should Exit With    0    scale remove worker-1 --dry-run    drain it, then end    , then take it out of the
 
@@ -81,7 +81,7 @@ Failing Commands Explain The Error
     1    deploy    deploy.project
     1    deploy --rollback    worker-1
 
-A Token That Others Can Read Is Refused
+Token File With Insecure Permissions Is Refused
     [Documentation]    The token lets anyone run code on the nodes, so a group-readable file is refused. A private,
     ...    hand-written token with a newline is accepted; the dry run then fails because Ray was started without it.
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
@@ -112,7 +112,7 @@ Invalid Arguments Cause A Usage Error
 
 JSON Output Has The Expected Values
     [Tags]    smoke
-    [Template]    Json Output Should Have
+    [Template]    Json Output Should Contain Value
     # COMMAND    KEY    VALUE
     status    head_running    true
     status    active_workers    [worker-1, worker-2]
@@ -192,7 +192,7 @@ Interrupted Operation Reports Its Progress
     And Node Should Be    worker-2    stopped    within=1 minute
 
 Status Reports A Missing Worker
-    [Setup]    Only The Second Worker Runs
+    [Setup]    Start Only The Head And The Second Worker
     [Template]    Command Should Exit With
     # STATUS    COMMAND    EXPECTED OUTPUT
     1    status    worker-1    stopped    worker-2    running
@@ -231,7 +231,7 @@ No Worker Is Removed While The Head Is Unreachable
     Then Command Should Exit With    1    scale remove no-such-node    does not resolve
     [Teardown]    Clean Up After The Test
 
-Head Stays Eligible For Repair After A Failed Restart
+Head Can Still Be Repaired After A Failed Restart
     [Documentation]    First the head restarts without a dashboard or a usable log directory, and does not wait for the
     ...    workers, which keep running. Then two restarts fail. The head and the workers must still be marked as wanted,
     ...    so that a supervisor would try again; the check after every operation verifies that.
@@ -390,7 +390,7 @@ Stop The Web Server And Clean Up
     Run On Node    head    kill "$(cat /tmp/server.pid)"
     Clean Up After The Test
 
-Only The Second Worker Runs
+Start Only The Head And The Second Worker
     [Documentation]    The head runs as well.
     Start The Head
     The Operation Should Succeed

@@ -205,14 +205,14 @@ Configuration File Is Found In The Usual Locations
 
 Wrong Options Are Refused
     [Documentation]    Invalid options are refused before any node is touched.
-    [Template]    Manager Method Should Reject Option
+    [Template]    Python Api Call Should Reject Option
     # CALL    OPTION    EXPECTED ERROR
     stop_cluster    force: "no"    force    True or False
     restart_cluster    dry_run: "no"    dry_run    True or False
     start_cluster    wait: -1    wait    seconds
 
-Empty Worker List Selects No Worker
-    [Template]    Manager Method Should Select No Worker
+Operation On An Empty Worker List Does Nothing
+    [Template]    Python Api Call Should Affect No Workers
     # CALL    OPTION
     start_workers    names: []
     stop_workers    names: []

@@ -39,7 +39,7 @@ Changed Host Key Is Refused
     ${revoked}=    Create Known Hosts With Revoked Keys
     Connecting Should Fail    changed host key    worker-1    known_hosts=${revoked}
 
-Host Key Of Another Type Is Refused
+Host Key Of An Unexpected Type Is Refused
     [Documentation]    The known hosts have only an ECDSA key for the server, which offers only an Ed25519 key.
     VAR    ${file}=    ${OUTPUT DIR}/other_key_type
     Given Run On Node    worker-1    rm -f /run/new-key* && ssh-keygen -q -t ed25519 -N '' -f /run/new-key
@@ -104,7 +104,7 @@ Unknown Host Key Is Refused By Default
     And Should Be True    os.path.getsize($output_dir + "/nobody_known") == 0
     [Teardown]    Restore The Configuration
 
-A Key That Others Can Read Is Refused
+SSH Key With Insecure Permissions Is Refused
     [Documentation]    Like `ssh`, the client refuses the key for its file mode before offering it to the node.
     Given Create Ssh Key    ${WRONG KEY}
     And Evaluate    os.chmod($wrong_key, 0o640)
@@ -210,7 +210,7 @@ SSH Command Uses The Configured User, Key And Timeout
     Then Operation Should End    within=20 s
     [Teardown]    Remove The Ssh Key Symlink And Clean Up
 
-Key Setup And Logins Use The Node's SSH Port
+Custom SSH Port Is Used For Key Setup And Login
     [Documentation]    Without a terminal, the commands that would copy the key are printed. Remote commands use that
     ...    port too, and so does `sage-cluster ssh`. A host key that was accepted there is not trusted at another port.
     Given Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid

@@ -27,7 +27,7 @@ Default Configuration Runs A Task
     And Add Ray To The User's Path On    head    worker-1
     And Create A Default Configuration For The Lab
     When Command Should Exit With    0    --config "${FILE}" start    start cluster: done
-    Then Second Start Should Change Nothing And Explain Authentication
+    Then Starting Again Should Only Print Login Instructions
     And Standalone Script Should Run A Task On    head    worker-1
     And Command Should Exit With    0    --config "${FILE}" logs worker-1 --lines 1000    (raylet)
     And A Killed Raylet Should Be Replaced On    worker-1
@@ -75,7 +75,7 @@ Get Driver Environment
     IF    int($version.split('.')[1]) < 52    RETURN    ${EMPTY}
     RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
 
-Second Start Should Change Nothing And Explain Authentication
+Starting Again Should Only Print Login Instructions
     [Documentation]    The start prints the variables that a driver needs, or warns that this Ray has no tokens.
     ${before}=    Get Raylet Pids    head    worker-1
     ${variables}=    Get Driver Environment

@@ -39,9 +39,9 @@ A Second Deployment Sends Nothing
     When Deploy The Greeting Project    Hello
     And Deploy The Project
     Then The Operation Should Succeed
-    And Deployment Should Have Sent
+    And Files Sent By The Deployment Should Be
     And Plan The Deployment
-    And Deployment Should Have Sent
+    And Files Sent By The Deployment Should Be
     And Run On Node    worker-2    cd ~/.sage && grep 'name: worker-2' config.yaml && ! grep key_path config.yaml
     ...    user=sage
     When Run On Node    worker-1    cd ${GREETING} && chmod u+w words.py && echo 'GREETING = 0' > words.py    user=sage
@@ -77,11 +77,11 @@ Only Changed Files Are Sent
     ...    site/greeting/words.py
     ...    site/greeting-1.0.dist-info/RECORD
     And Plan The Deployment
-    And Deployment Should Have Sent    @{sent}
+    And Files Sent By The Deployment Should Be    @{sent}
     And Every Node Should Print The Greeting    Hello
     And Deploy The Project
     Then The Operation Should Succeed
-    And Deployment Should Have Sent    @{sent}
+    And Files Sent By The Deployment Should Be    @{sent}
     And Every Node Should Print The Greeting    Goodbye
 
 A Newer Wheel Is Detected
@@ -111,7 +111,7 @@ Secrets And Excluded Files Are Not Sent
     And Evaluate    os.symlink(".env", $project + "/src/greeting/settings")
     When Deploy The Project
     Then The Operation Should Succeed
-    And Deployment Should Have Sent    site/greeting-1.0.dist-info/RECORD    site/greeting/wanted.log
+    And Files Sent By The Deployment Should Be    site/greeting-1.0.dist-info/RECORD    site/greeting/wanted.log
     When Evaluate    os.rename($project + "/src/greeting/wanted.log", $project + "/src/greeting/wanted-too.log")
     Then Command Should Exit With    0    deploy    not in the package: src/greeting/notes.txt (contains a private key)
     And Run On Node    worker-1    test -e ${GREETING}/wanted-too.log
@@ -238,7 +238,7 @@ Full Disk On One Node Does Not Block The Others
     And The Operation Should Fail    worker-1    too full
     And Deployed Release Should Be    worker-1    ${before}
     And Deployed Command Should Print    greet    Goodbye, world!    head    worker-2
-    And Json Output Should Have    worker status    0.free_bytes    0
+    And Json Output Should Contain Value    worker status    0.free_bytes    0
     And Python Api Should Deploy To Workers    worker-2
 
 Concurrent Deployment Is Refused
@@ -281,7 +281,7 @@ A New Worker Gets The Project Before It Joins
     And Deploy The Greeting Project    Goodbye
     Then Run On Node    new-worker    test -d ${site}
     And Command Should Exit With    0    deploy new-worker    Ray on new-worker uses the release after: sage-cluster
-    And Json Output Should Have    deploy --rollback new-worker    nodes.0.details.restart_needed    false
+    And Json Output Should Contain Value    deploy --rollback new-worker    nodes.0.details.restart_needed    false
     [Teardown]    Remove The Worker And All Deployed Releases    new-worker
 
 

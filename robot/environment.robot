@@ -8,7 +8,7 @@ Resource          ../resources/cluster.resource
 Suite Setup       Bring The Lab Up With A Stopped Cluster
 Suite Teardown    Restore The Preinstalled Ray And Leave The Lab
 Test Setup        The Nodes Have No Python
-Test Teardown     Stop And Restore Everything
+Test Teardown     Stop The Cluster And Restore The Nodes
 Test Timeout      20 minutes
 
 Test Tags         upgrade    orchestration    destructive
@@ -30,7 +30,7 @@ Start Installs Python And Ray On Bare Nodes
     And Python And Ray Versions Should Be    3.13    2.61    @{NODES}
     And A Task Should Run On Nodes    @{NODES}
 
-Repaired And New Workers Use The Current Environment
+Workers Get The Current Environment When Repaired Or Added
     Given Start The Cluster With Given Python And Ray Versions    3.10    2.55
     When Configure Python And Ray Versions    3.13    2.61
     And Scale The Cluster    add    new-worker
@@ -63,7 +63,7 @@ Interrupted Upgrade Stops Nothing And Can Be Repeated
     And Restart The Cluster
     Then The Operation Should Fail    worker-1    MiB are free    nothing was stopped
     When Heal Every Fault
-    And Interrupt A Restart By Disconnecting    worker-1
+    And Disconnect A Node During A Restart    worker-1
     Then The Operation Should Fail    worker-1    nothing was stopped
     When Begin Operation    --wait    60    restart
     And Operation Should Print    worker-1: unpacking
@@ -87,7 +87,7 @@ Bring The Lab Up With A Stopped Cluster
     Bring The Lab Up
     The Cluster Is Stopped
 
-Stop And Restore Everything
+Stop The Cluster And Restore The Nodes
     [Documentation]    The cluster is stopped while the nodes still have their Python.
     Kill Background Operations
     Heal Every Fault
@@ -112,7 +112,7 @@ Start The Cluster With Given Python And Ray Versions
     Configure Python And Ray Versions    ${python}    ${ray}
     The Cluster Is Running
 
-Interrupt A Restart By Disconnecting
+Disconnect A Node During A Restart
     [Documentation]    The node is unplugged while it receives packages, until the restart has ended.
     [Arguments]    ${node}
     Inject Fault    limited bandwidth    ${node}

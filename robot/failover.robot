@@ -19,30 +19,30 @@ ${SICK}    /home/sage/sick
 *** Test Cases ***
 A Task Is Retried Soon After A Power Cut
     [Documentation]    With Ray's default keepalive, this takes five minutes.
-    Given Start A Job With A Task On    worker-1    task_retries=3
+    Given Start A Single-Task Job On    worker-1    task_retries=3
     When Cut The Power    worker-1
     And Restore The Power    worker-1
-    Then Configured Job Or Service Should Have State    0    SUCCEEDED    within=90 s
+    Then Job Or Service State Should Be    0    SUCCEEDED    within=90 s
     And Wait Until Events Are Received    work
 
-Failed Job Is Retried When Its Lost Worker Returns
-    Given Start A Job With A Task On    worker-1    job_retries=1
+Failed Job Is Retried When Its Worker Recovers
+    Given Start A Single-Task Job On    worker-1    job_retries=1
     When Simulate Failure    worker-1
-    Then Configured Job Or Service Should Have State    0    SUCCEEDED
+    Then Job Or Service State Should Be    0    SUCCEEDED
     And Job Run Count Should Be    etl    head    2
     And Command Should Exit With    0    status    last error: ray.exceptions
     And Wait Until Events Are Received    work    job_failed
     And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
 
 A Job Without Retries Stays Failed And Is Reported
-    Given Start A Job With A Task On    worker-1
+    Given Start A Single-Task Job On    worker-1
     When Simulate Failure    worker-1
     Then Wait Until Events Are Received    work    job_failed    job_given_up
     And Worker Should Recover Automatically    worker-1    within=60 s
     And Command Should Exit With    1    status    FAILED
     And Job Run Count Should Be    etl    head    1
 
-The Retry Limit Holds Across Supervisors And Head Repairs
+Job Retry Limit Survives Supervisor And Head Restarts
     Given Run Command As The Colleague    --wait 60 start
     And Add The Job To The Configuration    sleep 8; echo out of range; exit 3    2
     And Job Run Count Should Be    etl    head    2
@@ -111,7 +111,7 @@ Add The Job To The Configuration
     ...    {entrypoint: "${entrypoint}", retries: ${retries}, runtime_env: {working_dir: "${CURDIR}/../resources/jobs"}}
     Command Should Exit With    0    reconcile
 
-Start A Job With A Task On
+Start A Single-Task Job On
     [Documentation]    Declares a job with one task of 10 s, and waits until that runs on the worker.
     [Arguments]    ${worker}    ${task_retries}=0    ${job_retries}=0
     Add The Job To The Configuration    python one_task.py ${worker} 10 ${task_retries}    ${job_retries}

@@ -17,7 +17,7 @@ Test Tags         failure    orchestration    destructive
 
 
 *** Test Cases ***
-Manual Ray Start Is Timed As A Baseline
+Time To Start Ray Manually Is Measured
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed
@@ -100,7 +100,7 @@ Slow Or Lossy Links Raise No Alarm
 Repair Is Retried Until SSH Works Again
     [Documentation]    A worker's raylet dies while SSH to it is broken: a repair fails with the fault's error and
     ...    starts nothing, and a later one succeeds once SSH works.
-    [Template]    Dead Raylet Should Be Repaired Despite An Ssh Fault
+    [Template]    Dead Raylet Should Be Restarted Despite An Ssh Fault
     # FAULT OF SSH    ERROR OF THE REPAIR
     key refused    is not accepted
     host key changed    it shows host key
@@ -163,7 +163,7 @@ No False Alarm At Full Load
 
 
 *** Keywords ***
-Dead Raylet Should Be Repaired Despite An Ssh Fault
+Dead Raylet Should Be Restarted Despite An Ssh Fault
     [Documentation]    The supervisor learns of the death over its open connection, and repairs over a new one.
     [Arguments]    ${fault}    ${error}
     The Supervised Cluster Is Running

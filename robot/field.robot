@@ -32,7 +32,7 @@ Login Scripts Do No Harm
     And Supervisor Should See All Nodes Running    within=1 minute
     [Teardown]    Restore The Login Script On    @{NODES}
 
-Delayed Command Is Dropped If Its Controller Has Exited
+Pending Command Does Not Run After Its Controller Exits
     [Documentation]    The controller is killed while a slow login script delays its command.
     Given Set The Login Script On    head    sleep 2
     And Begin Operation    start
@@ -135,15 +135,15 @@ Cluster Can Be Managed From The Head Node
     Then Command Should Exit With    0    stop
     [Teardown]    Run Keywords    Close The Tunnel To The Head    AND    Restore The Hosts File On    head
 
-A Long User Name Is Shortened
+Long User Name Is Shortened In The Temp Path
     [Documentation]    Ray's sockets allow only short paths: in the directory's name the user's number replaces a long
     ...    name. Here the directory will be on a disk of its own, whose free space the status shows.
     ${number}=    Run On Node    worker-1    id -u sage
     ${free}=    Run On Node    worker-1    df --output=avail -B1 /dev/shm | tail -n 1
-    Given The User Has A Long Name On    worker-1
+    Given Give The User A Long Name On    worker-1
     And Configure    worker.temp_dir    /dev/shm/{user}
     Then Command Should Exit With    0    start --dry-run    --temp-dir=/dev/shm/${number.strip()}
-    And Json Output Should Have    worker status    0.free_bytes    ${free}
+    And Json Output Should Contain Value    worker status    0.free_bytes    ${free}
     [Teardown]    Restore The User Name On    worker-1
 
 New Firewall Rule Is Reported Without Stopping The Worker
@@ -175,11 +175,11 @@ Failed Start Shows Ray's Output
 Another User's Ray Is Left Alone
     [Documentation]    The other user cannot read the cluster's token, with which anybody could run anything on all
     ...    nodes. The token outlives a crash, a start with another one is refused, and a stop removes it.
-    Given Another User Runs Ray On    worker-1
+    Given Start Ray As Another User On    worker-1
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     When Start The Cluster
     Then The Operation Should Succeed
-    And Every Node Should Run
+    And Every Node Should Be Running
     And Run On Node    worker-1    find -L /tmp/ray -name '*token' -user sage -perm 600 | grep .
     When Simulate Failure    worker-2
     Then Worker Should Recover Automatically    worker-2    within=1 minute
@@ -210,7 +210,7 @@ Clients Without Access Are Refused
 
 Another Cluster In The Same Directory Is Left Alone
     [Documentation]    Two clusters of one user share a machine.
-    Given Another Cluster Runs On    worker-1    sage
+    Given Start Another Cluster On    worker-1    sage
     And Configure    worker.temp_dir    /tmp/another
     Then Command Should Exit With    1    start --dry-run    runs here in /tmp/another for another cluster
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
@@ -301,7 +301,7 @@ Restore The Login Shell On
         Run On Node    ${node}    usermod --shell /bin/bash sage
     END
 
-The User Has A Long Name On
+Give The User A Long Name On
     [Documentation]    Adds a long name for the cluster's user at the top of /etc/passwd. Skips the test if that user
     ...    needs sudo, which would not know the new name and so could not remove it.
     [Arguments]    ${node}
@@ -375,11 +375,11 @@ The Dashboard Should Refuse
     VAR    ${program}=    import urllib.request; urllib.request.urlopen("http://${host}:${port}/api/jobs/")
     Run Keyword And Expect Error    *${error}*    Run On Node    ${node}    ${python} -c '${program}'    user=sage
 
-Another User Runs Ray On
+Start Ray As Another User On
     [Documentation]    Another user, who has nothing to do with the cluster.
     [Arguments]    ${node}
     Run On Node    ${node}    useradd --create-home neighbour
-    Another Cluster Runs On    ${node}    neighbour
+    Start Another Cluster On    ${node}    neighbour
 
 Remove The Other Cluster From
     [Documentation]    Stops the second cluster, removes its files, and restores the configuration.

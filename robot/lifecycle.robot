@@ -30,11 +30,11 @@ Starting Twice Changes Nothing
     ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
-Status Matches Ray's View And The Running Processes
+Status Agrees With Ray And With The Running Processes
     [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
     [Tags]    smoke
     Given The Cluster Is Running
-    Then Every Node Should Run
+    Then Every Node Should Be Running
     And Every Node Should Be As Configured
 
 A Task Runs On Every Node
@@ -64,7 +64,7 @@ One Unreachable Worker Holds Up No Other
     And Node Should Be    worker-2    unreachable
     [Teardown]    Plug In    worker-2
 
-Restart Changes The Session And Keeps The Members
+Restart Creates A New Ray Session With The Same Nodes
     Given The Cluster Is Running
     ${before}=    Get Ray Session
     When Restart The Cluster

@@ -18,13 +18,13 @@ Failed Worker Is Repaired Automatically
     [Documentation]    Once the worker has run for a while, earlier repairs do not count any more.
     Given Configure    recovery.stable_after    0.1
     When Simulate Failure    worker-1
-    Then Supervisor Should See Node As    worker-1    recovering    within=5 s
+    Then Supervisor Should Report Node State    worker-1    recovering    within=5 s
     And Worker Should Recover Automatically    worker-1    within=30 s
     And Supervisor Should Log Event    worker-1    repaired    within=30 s
-    And Json Output Should Have    status    incidents.worker-1.action    start
-    And Supervisor Should See Node As    worker-1    running    within=10 s
+    And Json Output Should Contain Value    status    incidents.worker-1.action    start
+    And Supervisor Should Report Node State    worker-1    running    within=10 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Json Output Should Have    status    supervisor.worker-1.tried    []
+    ...    Json Output Should Contain Value    status    supervisor.worker-1.tried    []
 
 Repair Count Is Reset Once A Worker Is Stable
     [Documentation]    Only one repair is allowed, so the second failure would otherwise quarantine the worker.
@@ -35,7 +35,7 @@ Repair Count Is Reset Once A Worker Is Stable
     Then Worker Should Recover Automatically    worker-1    within=30 s
     And Supervisor Should See All Nodes Running    within=30 s
     And Wait Until Keyword Succeeds    20 s    0.5 s
-    ...    Json Output Should Have    status    supervisor.worker-1.tried    []
+    ...    Json Output Should Contain Value    status    supervisor.worker-1.tried    []
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
@@ -48,7 +48,7 @@ Second Repair Is Delayed Unless An Operator Intervenes
     Then Worker Should Recover Automatically    worker-1    within=30 s
     And Supervisor Should See All Nodes Running    within=30 s
     When Simulate Failure    worker-1
-    Then Supervisor Should See Node As    worker-1    lost    within=5 s
+    Then Supervisor Should Report Node State    worker-1    lost    within=5 s
     And Ray Should Stay Stopped On    worker-1    3 s
     When Start Workers    worker-1
     And The Operation Should Succeed
@@ -80,7 +80,7 @@ Cluster Restarts When Its Head Dies
     And Session Should Have Changed From    ${before}
     And Repair Count Should Be At Most    2
 
-Start Replaces A Worker Left Over From An Earlier Session
+Start Command Restarts A Worker From An Old Ray Session
     [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
@@ -96,9 +96,9 @@ Start Replaces A Worker Left Over From An Earlier Session
 Cluster Recovers If The Head Dies During A Worker Repair
     [Documentation]    The worker cannot start without the head, so the head is repaired first.
     Given Inject Fault    raylet crash loop    worker-1
-    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    And Supervisor Should Report Node State    worker-1    recovering    within=10 s
     When Inject Fault    gcs killed    the head
-    Then Supervisor Should See Node As    head    recovering    within=10 s
+    Then Supervisor Should Report Node State    head    recovering    within=10 s
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running
 
@@ -122,7 +122,7 @@ Workers Survive A Head Crash With The Keep-Workers Setting
 Partition Shorter Than Ray's Timeout Restarts Nothing
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
-    Then Supervisor Should See Node As    worker-1    lost    within=6 s
+    Then Supervisor Should Report Node State    worker-1    lost    within=6 s
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running    within=30 s
     And Nothing Should Have Been Repaired
@@ -135,7 +135,7 @@ Partition Longer Than Ray's Timeout Restarts The Worker
     When Inject Fault    isolated    worker-1
     Then Node Should Be    worker-1    cut off    within=10 s
     And Node State Should Remain    worker-1    cut off    10 s
-    And Supervisor Should See Node As    worker-1    lost    within=1 s
+    And Supervisor Should Report Node State    worker-1    lost    within=1 s
     And Node Should Be    worker-1    unreachable    within=90 s
     And Raylet Should Be Unchanged    worker-1    ${before}
     When Heal Every Fault
@@ -169,7 +169,7 @@ A Flapping Link Does Not Restart The Worker
     And Nothing Should Have Been Repaired
     And Raylet Should Be Unchanged    worker-2    ${before}
 
-Crash Loop Quarantines A Worker Until An Operator Starts It
+Crash-Looping Worker Is Quarantined Until Started Manually
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
     Given Limit Repair Attempts To    2
@@ -177,10 +177,10 @@ Crash Loop Quarantines A Worker Until An Operator Starts It
     Then Worker Should Recover Automatically    worker-2    within=30 s
     And Supervisor Should See All Nodes Running    within=5 s
     When Inject Fault    raylet crash loop    worker-2
-    Then Supervisor Should See Node As    worker-2    recovering    within=10 s
+    Then Supervisor Should Report Node State    worker-2    recovering    within=10 s
     When Simulate Failure    worker-1
-    Then Supervisor Should See Node As    worker-1    recovering    within=2 s
-    And Supervisor Should See Node As    worker-2    quarantined    within=2 minutes
+    Then Supervisor Should Report Node State    worker-1    recovering    within=2 s
+    And Supervisor Should Report Node State    worker-2    quarantined    within=2 minutes
     And Worker Should Recover Automatically    worker-1    within=30 s
     And Repair Count Should Be At Most    3
     And Command Should Exit With    1    status    worker-2: quarantined: 2 repairs did not help    \ \ gave up
@@ -196,7 +196,7 @@ SSH Outage Is Reported And Nothing Is Restarted
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    sshd down    worker-1
     Then Supervisor Should Report    worker-1    sshd does not listen    within=20 s
-    And Supervisor Should See Node As    worker-1    suspect    within=1 s
+    And Supervisor Should Report Node State    worker-1    suspect    within=1 s
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running    within=30 s
     And Nothing Should Have Been Repaired
@@ -227,7 +227,7 @@ Suspended Or Killed Supervisor Raises No False Alarm
     Supervisor Should Tolerate Being Suspended    5 s
     When Kill The Supervisor
     Then Command Should Exit With    0    status    no supervisor    was killed
-    And Json Output Should Have    status    supervisor    {}
+    And Json Output Should Contain Value    status    supervisor    {}
     When Scale The Cluster    add    worker-1    no-such-node
     Then The Operation Should Fail    no-such-node
     And Supervisor Should See All Nodes Running    within=30 s
@@ -271,13 +271,13 @@ Operator Command Preempts A Repair
     Given Stop Workers    worker-2
     And Limit Repair Attempts To    1
     And Inject Fault    raylet crash loop    worker-1
-    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    And Supervisor Should Report Node State    worker-1    recovering    within=10 s
     When Command Should Exit With    0    worker stop worker-1 --wait 0.01
     Then Node Should Be    worker-1    stopped
     And Wait Until Keyword Succeeds    30 s    1 s    Live Ray Nodes Should Be    head
     When Command Should Exit With    1    worker restart --rolling    worker-2: not restarted, because worker-1 is away
     And Configure    cluster.start_timeout    120
-    And Supervisor Should See Node As    worker-1    recovering    within=10 s
+    And Supervisor Should Report Node State    worker-1    recovering    within=10 s
     And Command Should Exit With    0    head start
     And Heal Every Fault
     Then Worker Should Recover Automatically    worker-1    within=1 minute
@@ -310,7 +310,7 @@ Node Can Be Added Again After It Died While Joining
     Then The Operation Should Succeed
     [Teardown]    Clean Up And Remove Worker    new-worker
 
-Worker Disconnected During A Stop Is Reported
+Stop Command Reports A Worker That Disconnects
     Given Slow Down Ray Shutdown On    worker-2
     And Begin Operation    stop
     And Operation Should Print    worker-2: stopping
@@ -322,7 +322,7 @@ Worker Disconnected During A Stop Is Reported
     And The Cluster Is Stopped
     Then Every Node Should Be Clean
 
-Worker That Loses Power During A Start Is Reported
+Start Command Reports A Worker That Loses Power
     [Tags]    cgroup
     [Setup]    The Cluster Is Stopped
     Given Begin Operation    start
@@ -345,7 +345,7 @@ New Controller Completes An Interrupted Stop
     And Every Node Should Be Clean
     And Command Should Exit With    0    journal --last 50    interrupted
 
-Stopping Kills Commands Left Over From An Interrupted Start
+Stop Command Cleans Up After An Interrupted Start
     [Documentation]    A command that a controller started on a node outlives the controller. Here a command of
     ...    setup_commands runs there for as long as the start does.
     [Setup]    The Cluster Is Stopped
@@ -370,11 +370,11 @@ New Controller Completes An Interrupted Start
     Then Operation Should End
     And The Operation Should Succeed
     And Supervisor Should See All Nodes Running
-    And Every Node Should Run
+    And Every Node Should Be Running
 
 Hung Supervisor Does Not Block A Stop
     Given Simulate Failure    worker-1
-    And Supervisor Should See Node As    worker-1    recovering    within=5 s
+    And Supervisor Should Report Node State    worker-1    recovering    within=5 s
     ${supervisor}=    Get Supervisor Pid
     When Evaluate    os.kill($supervisor, signal.SIGSTOP)
     And Stop The Cluster

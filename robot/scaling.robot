@@ -107,7 +107,7 @@ Unreachable Worker Does Not Block Others From Joining
     When Stop Workers    worker-2
     Then The Operation Should Fail    worker-2
 
-A Worker Whose Ray Died Is Removed
+Crashed Worker Can Be Removed
     [Documentation]    The worker's logs are kept. The oldest sessions' logs are deleted to make room.
     [Tags]    destructive
     ${session}=    Get Ray Session
@@ -152,7 +152,7 @@ Removing An Unknown Worker Is Refused
 Worker Is Not Added If It Cannot Join
     [Documentation]    Each row has a fault on the new worker and the expected error. Nothing else may change.
     [Tags]    destructive
-    [Template]    Adding The Spare Should Be Refused
+    [Template]    Adding The Spare Worker Should Be Refused
     # FAULT    EXPECTED ERROR
     unplugged    does not answer
     sshd down    refused
@@ -169,12 +169,12 @@ Worker Is Stopped If Its Join Is Not Confirmed
     And The Configured Workers Should Be    @{WORKERS}
     And Node Should Run Ray Processes    ${SPARE}
 
-Stale Session Does Not Prevent A Join
+Worker Joins Despite Stale Session Files
     [Documentation]    The leftovers of a crashed Ray are removed from the new worker, even if they fill the disk. So
     ...    are those of a failed first start. Shared data that a job linked into the session stays readable for others.
     [Tags]    destructive
     Given Inject Fault    stale session directory    ${SPARE}
-    And Link Shared Data Into The Stale Session On    ${SPARE}
+    And Create A Symlink In The Old Session Directory On    ${SPARE}
     And Make The First Ray Start Fail On    ${SPARE}
     And Fill The Disk With Stale Session Files On    ${SPARE}
     When Scale The Cluster    add    ${SPARE}
@@ -184,7 +184,7 @@ Stale Session Does Not Prevent A Join
     And Run On Node    ${SPARE}    test $(stat -c %a ~/shared) = 755 && rmdir ~/shared    user=sage
     [Teardown]    Clean Up And Remove Worker    ${SPARE}
 
-Worker With A Wrong Or Missing Ray Is Refused
+Worker Without The Right Ray Version Is Refused
     [Documentation]    The error names the node and both versions; the head's Ray is not touched.
     [Tags]    destructive
     [Template]    Adding A Conda Worker Should Be Refused
@@ -291,7 +291,7 @@ Stop The Supervisor And Clean Up
     Stop The Supervisor
     Clean Up After The Test
 
-Adding The Spare Should Be Refused
+Adding The Spare Worker Should Be Refused
     [Documentation]    Injects the fault on the spare. Fails unless adding the spare fails and nothing else changes.
     [Arguments]    ${fault}    @{texts}
     Inject Fault    ${fault}    ${SPARE}
@@ -302,10 +302,10 @@ Adding The Spare Should Be Refused
     [Teardown]    Heal Every Fault
 
 Adding A Conda Worker Should Be Refused
-    [Documentation]    Like `Adding The Spare Should Be Refused`, with the workers' Ray in a conda environment.
+    [Documentation]    Like `Adding The Spare Worker Should Be Refused`, with the workers' Ray in a conda environment.
     [Arguments]    ${fault}    @{texts}
     Workers Use Conda Environment    sage
-    Adding The Spare Should Be Refused    ${fault}    @{texts}
+    Adding The Spare Worker Should Be Refused    ${fault}    @{texts}
 
 Make The First Ray Start Fail On
     [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
@@ -316,7 +316,7 @@ Make The First Ray Start Fail On
     Run On Node    ${node}    cd && touch first-start && echo '${program}' > once && chmod +x once    user=sage
     Configure    remote.ray_command    /home/sage/once
 
-Link Shared Data Into The Stale Session On
+Create A Symlink In The Old Session Directory On
     [Documentation]    The link is in a directory without write permission, as Go and conda make them.
     [Arguments]    ${node}
     ${directory}=    Get Setting    worker.temp_dir

@@ -25,7 +25,7 @@ The Shop Keeps Every Order
     dependency killed    dependency postgresql    2 s    lose no write
     ...    check_during=! pg_isready -d $POSTGRESQL_URL    check=pg_isready -d $POSTGRESQL_URL
 
-The Shop Is Upgraded Under Traffic
+Shop Service Is Upgraded Under Traffic
     [Setup]    Open The Shop    orders/serve.yaml
     [Template]    Service Should Survive
     # FAULT    TARGET    LASTING    SHOULD

@@ -15,7 +15,7 @@ Test Tags         status    service    destructive
 Status Shows A Distinct State For Each Failure
     [Documentation]    A fault on one node, and the state that the status shows for that node or another one.
     [Tags]    smoke
-    [Template]    Fault Should Cause Node State
+    [Template]    Node State During Fault Should Be
     # FAULT    TARGET    NODE    STATE
     raylet stopped    worker-1    worker-1    hung
     unplugged    worker-2    worker-2    cut off
@@ -23,7 +23,7 @@ Status Shows A Distinct State For Each Failure
     gcs killed    the head    head    incomplete
 
 Status Distinguishes Crashed, Hung And Unreachable Nodes
-    [Template]    Fault Should Cause Node State
+    [Template]    Node State During Fault Should Be
     # FAULT    TARGET    NODE    STATE
     raylet killed    worker-1    worker-1    incomplete
     frozen    worker-2    worker-2    cut off
@@ -46,7 +46,7 @@ Dead Dashboard Does Not Prevent Workers From Starting
     And Node Should Be    worker-1    running
     [Teardown]    Clean Up And Stop The Cluster
 
-Hung Raylet Blocks Neither A Start Nor A Stop
+Hung Raylet Does Not Block Starting Or Stopping
     [Documentation]    A start does not take a hung raylet for running, and a stop does not wait for it.
     [Setup]    The Cluster Is Running
     Given Inject Fault    raylet stopped    worker-1

@@ -22,7 +22,7 @@ ${SOAK}           15m
 
 
 *** Test Cases ***
-Largest Cluster That Fits In Memory Starts And Stops
+Maximum-Size Cluster Starts And Stops
     ${workers}=    Get Configured Workers
     When Start The Cluster
     Then The Operation Should Succeed

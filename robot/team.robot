@@ -15,7 +15,7 @@ Test Tags         team    orchestration    destructive
 
 
 *** Test Cases ***
-A Colleague's Stop Is Not Undone By Your Supervisor
+Supervisor Does Not Restart A Cluster That A Colleague Stopped
     [Tags]    smoke
     Given Start Counting Repairs
     When Run Command As The Colleague    worker stop worker-2
@@ -34,7 +34,7 @@ Worker Removed By A Colleague Does Not Rejoin After A Reboot
     Then Ray Should Stay Stopped On    worker-2    1 s
     [Teardown]    Undo The Colleague's Changes And Clean Up
 
-Your Supervisor Repairs A Colleague's Worker
+Supervisor Repairs A Worker That A Colleague Added
     [Tags]    smoke
     When Run Command As The Colleague    scale add new-worker
     Then Command Should Exit With    0    wait new-worker running
@@ -44,7 +44,7 @@ Your Supervisor Repairs A Colleague's Worker
     Then The Active Workers Should Be    @{WORKERS}
     [Teardown]    Undo The Colleague's Changes And Clean Up
 
-Restart With An Outdated Config File Keeps The Current Settings And Jobs
+Outdated Config File Does Not Revert Settings Or Jobs On Restart
     Given Run Command As The Colleague    status
     And Add The Example Jobs To The Configuration
     And Configure    worker.env.PASSWORD    hunter2
@@ -78,7 +78,7 @@ A Colleague Completes Interrupted Operations
     head move new-worker    worker-1: stopping    Interrupt The Operation
     head move head    head: starting    Kill The Operation
 
-Cluster Stopped During A Head Outage Stays Stopped
+Cluster Stays Stopped When An Offline Head Comes Back
     Given Cut The Power    head
     When The Colleague's Command Should Fail    stop    worker-1: stopped    worker-2: stopped    FAILED
     Then Supervisor Should Log Event    head    let go    within=30 s
@@ -95,12 +95,12 @@ Two Operators Cannot Change The Cluster At Once
     And Operation Should End
     And The Operation Should Succeed
 
-Delayed Start Is Refused After A Colleague's Stop
+Pending Start Is Refused After A Colleague Stops The Cluster
     [Documentation]    Your controller loses its lease unnoticed, so only the mark on the node can refuse its start.
     Given Command Should Exit With    0    worker stop worker-2
     And Configure    cluster.lease_timeout    600
-    ${process}=    Acquire The Lease For A Delayed Start    worker-2
-    When Delete The Lease From All Nodes
+    ${process}=    Begin A Worker Start And Pause It    worker-2
+    When Delete The Cluster Lease From All Nodes
     And Run Command As The Colleague    --wait 60 worker stop worker-2
     Then Delayed Start Should Be Refused    ${process}
     And Ray Should Stay Stopped On    worker-2    1 s
@@ -114,7 +114,7 @@ Standby Supervisor Takes Over From The Active One
     Then Worker Should Recover Automatically    worker-1    within=60 s
     And Run Command As The Colleague    journal --last 50    taking over
 
-Status Shows A Configuration That Differs From The Running One
+Status Reports Configuration Drift
     When Run Command As The Colleague    config set worker.num_cpus 7
     Then Run Command As The Colleague    status    differs from the running one in num_cpus (worker-1, worker-2)
 
@@ -130,12 +130,12 @@ Configured Jobs Are Resubmitted Only Once After A Head Restart
     [Documentation]    The endless job never runs twice at once; the finished one is not run again.
     Given Add The Example Jobs To The Configuration
     And Command Should Exit With    0    reconcile    job endless
-    And Configured Job Or Service Should Have State    1    SUCCEEDED
+    And Job Or Service State Should Be    1    SUCCEEDED
     When Command Should Exit With    0    start
     Then Job Run Count Should Be    endless    head    1
     When Inject Fault    gcs killed    the head
     Then Job Run Count Should Be    endless    head    2
-    And Configured Job Or Service Should Have State    0    RUNNING
+    And Job Or Service State Should Be    0    RUNNING
     And Number Of Running Job Instances Should Be    head    1
     And Job Run Count Should Be    once    head    1
     When Command Should Exit With    0    config unset work
@@ -149,7 +149,7 @@ Configured Service Is Redeployed After A Head Restart
     When Cut The Power    head
     And Restore The Power    head
     Then Example Service Should Respond On    head
-    And Configured Job Or Service Should Have State    0    RUNNING
+    And Job Or Service State Should Be    0    RUNNING
 
 Workers Survive A Head Outage Of Over A Minute
     Given Configure    recovery.keep_workers    true
@@ -164,7 +164,7 @@ Workers Survive A Head Outage Of Over A Minute
 Replaced Head Is Stopped When It Comes Back
     Given Add The Example Jobs To The Configuration
     And Command Should Exit With    0    reconcile
-    And Configured Job Or Service Should Have State    1    SUCCEEDED
+    And Job Or Service State Should Be    1    SUCCEEDED
     And Run Command As The Colleague    pause
     And Run Command As The Colleague    resume
     And Unplug    head
@@ -186,16 +186,16 @@ The Cluster Comes Back By Itself After A Power Failure
     Given Add The Example Jobs To The Configuration
     And Command Should Exit With    0    reconcile
     And Command Should Exit With    0    supervisor install --on head    installed
-    And Supervisor Key Count Should Be    1
+    And Number Of Supervisor Ssh Keys Should Be    1
     When All Nodes Lose Power
     Then Every Node Should Be    running    within=2 minutes
-    And Configured Job Or Service Should Have State    0    RUNNING
-    And Json Output Should Have    status    supervised_by.host    head
+    And Job Or Service State Should Be    0    RUNNING
+    And Json Output Should Contain Value    status    supervised_by.host    head
     When Run Command As The Colleague    --wait 60 stop
     And All Nodes Lose Power
     Then Ray Should Stay Stopped On    head    15 s
     When Command Should Exit With    0    supervisor uninstall
-    Then Supervisor Key Count Should Be    0
+    Then Number Of Supervisor Ssh Keys Should Be    0
     [Teardown]    Run Keywords    Remove The Supervisor Service    AND    Clean Up After The Team Test
 
 Enabling Authentication Locks Out Clients Without A Token

@@ -22,7 +22,7 @@ Training Resumes And Ends With The Same Weights
     isolated    worker-1    40 s    finish within 5 min    when=log says 'finished epoch 3'
     power cut    worker-2    10 s    finish within 5 min    when=log says 'finished epoch 3'
 
-Training Fails If Gloo Chooses Its Own Address
+Training Fails If PyTorch Binds To Loopback
     [Documentation]    The control: PyTorch ignores an empty variable, and then binds to 127.0.1.1.
     Run Keyword And Expect Error    *Gloo*127.0.1.1*
     ...    Submit The Classifier    --max-failures 0    environment=GLOO_SOCKET_IFNAME=

@@ -41,7 +41,7 @@ Rolling Upgrade Is Refused
     And Ray Version On Every Node Should Be    ${BEFORE}
     And Driver Script Should Finish Correctly
 
-A Worker That Was Upgraded Too Early Is Not Stopped
+Worker Upgraded Before The Head Keeps Running
     Given Install Ray    ${AFTER}    worker-1
     When Restart Workers
     Then The Operation Should Fail Only On    worker-1

@@ -74,7 +74,7 @@ def _imports_directly(graph: grimp.ImportGraph, root_package: str, importer: str
     )
 
 
-def draw() -> str:
+def draw_diagram() -> str:
     """Return the package diagram as SVG."""
     layers_by_root = read_layers()
     max_columns = max(len(layer) for root_package in layers_by_root.values() for layer in root_package)
@@ -114,4 +114,4 @@ def draw() -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(draw())
+    sys.stdout.write(draw_diagram())

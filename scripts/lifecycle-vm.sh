@@ -11,7 +11,7 @@ if [[ "${1:-}" != --inside ]]; then
     ((${#suites[@]})) || suites=(robot/lifecycle.robot robot/machines.robot)
     [[ $EUID -eq 0 ]] || { echo "This script needs root: sudo make lifecycle-vm. Without root: vagrant up, then robot" >&2; exit 1; }
     # Build the box now, because the private libvirtd's network cannot reach package mirrors.
-    .venv/bin/python -u -c 'from sage_lab.providers.vagrant import box; box.provide(print)'
+    .venv/bin/python -u -c 'from sage_lab.providers.vagrant import box; box.get_or_build_box(print)'
     exec provision/box/own-libvirt.sh "$0" --inside "${suites[@]}"
 fi
 shift

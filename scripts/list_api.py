@@ -114,7 +114,7 @@ def _format_entry(name: str, value: object) -> Iterator[str]:
         yield f"`{name} = {value!r}`"
 
 
-def page() -> str:
+def render_page() -> str:
     """Return the API reference page as Markdown."""
     parts = [PAGE_INTRODUCTION]
     for package in map(importlib.import_module, PUBLIC_PACKAGES):
@@ -125,4 +125,4 @@ def page() -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(page())
+    sys.stdout.write(render_page())

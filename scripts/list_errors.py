@@ -18,7 +18,7 @@ from typing import NamedTuple
 import yaml
 
 REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
-FIXES = REPOSITORY_ROOT / "docs" / "fixes.yaml"
+FIXES_PATH = REPOSITORY_ROOT / "docs" / "fixes.yaml"
 PACKAGES = {
     "sage_cluster": "sage-cluster",
     "sage_lab": "sage-lab",
@@ -65,7 +65,7 @@ class Message(NamedTuple):
     place: str
 
 
-def messages(package: str) -> Iterator[Message]:
+def find_error_messages(package: str) -> Iterator[Message]:
     """Yield the error messages in a package's source code. Skip errors that just repeat another error's message."""
     for path in sorted((REPOSITORY_ROOT / "libraries" / package).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
@@ -90,7 +90,7 @@ def messages(package: str) -> Iterator[Message]:
                 )
 
 
-def causes(package: str) -> dict[str, str]:
+def read_error_descriptions(package: str) -> dict[str, str]:
     """Return the description of each error class, keyed by class name.
 
     If several packages define the same name, the class in ``package`` is used.
@@ -112,13 +112,13 @@ def _read_error_summaries(package: str) -> dict[str, str]:
     }
 
 
-def page(advice: dict[str, dict[str, str]]) -> str:
+def render_page(advice: dict[str, dict[str, str]]) -> str:
     """Return the error reference page as Markdown. ``advice`` is the content of docs/fixes.yaml."""
     parts = [PAGE_HEADER]
     for package, title in PACKAGES.items():
         parts.append(f"## {title}\n")
-        descriptions = causes(package)
-        entries = sorted(set(messages(package)), key=lambda entry: (entry.error, entry.text))
+        descriptions = read_error_descriptions(package)
+        entries = sorted(set(find_error_messages(package)), key=lambda entry: (entry.error, entry.text))
         for error in dict.fromkeys(message.error for message in entries):
             parts.append(f"### {error}\n\n{descriptions[error]}\n")
             parts += _format_fixes(
@@ -201,4 +201,4 @@ def _render_expression(node: ast.expr, constants: dict[str, str]) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(page(yaml.safe_load(FIXES.read_text(encoding="utf-8"))))
+    sys.stdout.write(render_page(yaml.safe_load(FIXES_PATH.read_text(encoding="utf-8"))))

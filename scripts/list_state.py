@@ -21,7 +21,7 @@ from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import get_lock_path
 
 REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
-DESCRIPTIONS = REPOSITORY_ROOT / "docs" / "state.yaml"
+DESCRIPTIONS_PATH = REPOSITORY_ROOT / "docs" / "state.yaml"
 EXAMPLE_CONFIG_PATH = Path("/nonexistent/config.yaml")
 PAGE_TEMPLATE = """\
 # Journal and state files
@@ -96,7 +96,7 @@ def _find_assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:
             yield node.iter
 
 
-def events(sources: Iterable[str]) -> dict[str, set[str]]:
+def find_journal_events(sources: Iterable[str]) -> dict[str, set[str]]:
     """Find the journal events that the given source code records, and map each event to its possible keys."""
     keys_by_event: dict[str, set[str]] = {}
     for module in (ast.parse(source) for source in sources if "journal.record(" in source):
@@ -127,7 +127,7 @@ def _format_names(names: Iterable[str]) -> str:
 
 
 def _format_event_table(descriptions: dict[str, str]) -> str:
-    keys = events(
+    keys = find_journal_events(
         path.read_text(encoding="utf-8") for path in (REPOSITORY_ROOT / "libraries" / "sage_cluster").rglob("*.py")
     )
     return "\n".join(
@@ -151,7 +151,7 @@ def _format_node_table(descriptions: dict[str, str]) -> str:
     return re.sub(r"<(\w+:\w+)>", lambda constant: resolve_name(f"sage_cluster.on_node.{constant[1]}"), table)
 
 
-def page(descriptions: dict[str, dict[str, str]]) -> str:
+def render_page(descriptions: dict[str, dict[str, str]]) -> str:
     """Return the state reference page as Markdown. Raises ValueError if the descriptions do not match the code."""
     return PAGE_TEMPLATE.format(
         events=_format_event_table(descriptions["events"]),
@@ -163,4 +163,4 @@ def page(descriptions: dict[str, dict[str, str]]) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(page(yaml.safe_load(DESCRIPTIONS.read_text(encoding="utf-8"))))
+    sys.stdout.write(render_page(yaml.safe_load(DESCRIPTIONS_PATH.read_text(encoding="utf-8"))))

@@ -1,6 +1,6 @@
 """Finds keywords and argument values (faults, states, targets and so on) that no Robot suite uses.
 
-``python scripts/unused_words.py [SUITES]`` exits with 1 if the unused terms differ from those in `KNOWN`.
+``python scripts/unused_words.py [SUITES]`` exits with 1 if the unused terms differ from `ALLOWED_UNUSED_TERMS`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ TRAILING_ARGUMENT_PATTERN = re.compile(
     r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*|(?<=^dependency) .*"
 )
 """Matches the argument that follows a fixed phrase, such as the duration in 'stall at most 5 s'."""
-KNOWN = {
+ALLOWED_UNUSED_TERMS = {
     "corrupting": "needs sch_netem, which container hosts often lack; tests/integration covers it",
     "duplicating": "as corrupting",
     "reordering": "as corrupting",
@@ -64,7 +64,7 @@ class UsageListener:
                     self.values |= {normalise_name(term), TRAILING_ARGUMENT_PATTERN.sub("", normalise_name(term))}
 
 
-def unused(*suites: Path) -> set[str]:
+def find_unused_terms(*suites: Path) -> set[str]:
     """Return the keywords and values that none of the suites uses. This is a dry run, so no machine is contacted."""
     usage = UsageListener()
     running.TestSuite.from_file_system(*suites).run(dryrun=True, output=None, console="none", listener=usage)
@@ -77,19 +77,19 @@ def unused(*suites: Path) -> set[str]:
 
 
 def main(*suites: str) -> int:
-    """Print the terms that are unexpectedly unused, and the `KNOWN` terms that are now used. Return the exit status."""
-    unused_terms = unused(
+    """Print how the unused terms differ from `ALLOWED_UNUSED_TERMS`. Return the exit status."""
+    unused_terms = find_unused_terms(
         *(
             map(Path, suites)
             if suites
             else [REPOSITORY_ROOT / "robot", *(REPOSITORY_ROOT / "resources").glob("*.robot")]
         )
     )
-    for term in sorted(unused_terms - set(KNOWN)):
+    for term in sorted(unused_terms - set(ALLOWED_UNUSED_TERMS)):
         click.echo(f"no suite uses '{term}': use it in a test, or add a reason to {Path(__file__).name}")
-    for term in sorted(set(KNOWN) - unused_terms):
+    for term in sorted(set(ALLOWED_UNUSED_TERMS) - unused_terms):
         click.echo(f"'{term}' is used by a suite now: take it out of {Path(__file__).name}")
-    return int(unused_terms != set(KNOWN))
+    return int(unused_terms != set(ALLOWED_UNUSED_TERMS))
 
 
 if __name__ == "__main__":

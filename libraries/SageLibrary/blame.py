@@ -49,7 +49,7 @@ def is_timeout_error(error: Exception) -> bool:
     return not has_another_cause and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
 
 
-def blame_cpu_shortage(error: Exception, lost: float, seconds: float) -> Exception:
+def reclassify_if_cpu_starved(error: Exception, lost: float, seconds: float) -> Exception:
     """Convert a timeout error to InfraError if CPU starvation explains it. Other errors are returned unchanged.
 
     ``seconds`` is the elapsed time, and ``lost`` is the part of that time in which the lab got no CPU.
@@ -63,7 +63,7 @@ def blame_cpu_shortage(error: Exception, lost: float, seconds: float) -> Excepti
     )
 
 
-def blame_lab(error: Exception, context: Context, since: float) -> Exception:
+def reclassify_if_lab_failed(error: Exception, context: Context, since: float) -> Exception:
     """Return an InfraError if ``error`` occurred because the lab was removed or starved of CPU.
 
     Otherwise, return ``error`` unchanged. CPU starvation is measured from ``since``, a monotonic time.
@@ -73,7 +73,7 @@ def blame_lab(error: Exception, context: Context, since: float) -> Exception:
             f"the lab {context.lab.name} was removed during the run; give each concurrent run its own SAGE_LAB:\n"
             f"{textwrap.indent(str(error), '    ')}"
         )
-    return blame_cpu_shortage(error, context.stall_monitor.lost_since(since), time.monotonic() - since)
+    return reclassify_if_cpu_starved(error, context.stall_monitor.seconds_lost_since(since), time.monotonic() - since)
 
 
 def raised_by_the_lab(error: BaseException) -> bool:

@@ -82,7 +82,7 @@ def collect(
     begin: float,
     end: float,
     sights: Iterable[recording.Observation] = (),
-    marks: Iterable[recording.Mark] = (),
+    marks: Iterable[recording.TimelineMarker] = (),
     journal: Path | None = None,
     faults: Path | None = None,
 ) -> Recording:

@@ -17,14 +17,14 @@ from sage_cluster.operations.operations import Operations
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from SageLibrary.application.dependency_server import DependencyServer
-from SageLibrary.application.search_space import Searchable
+from SageLibrary.application.search_space import SupportsFaultSearch
 from SageLibrary.cleanups import Cleanups
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.observers.process_table import Snapshot, snapshot
-from SageLibrary.observers.ray_watch import RayWatch, query_dashboard
+from SageLibrary.observers.ray_watch import RayNodeMonitor, query_dashboard
 from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
@@ -53,7 +53,7 @@ class Context:
         """Callbacks that are called with the names of the target nodes just before a fault is injected."""
         self.application_logs = LogOffsets()
         """The positions that the log files had reached when the current application started."""
-        self.applications: list[Searchable] = []
+        self.applications: list[SupportsFaultSearch] = []
         """The jobs and services of the current test and suite, oldest first."""
         self.dependencies: dict[str, DependencyServer] = {}
         self._lab: Lab | None = None
@@ -61,7 +61,7 @@ class Context:
         """Maps the deployed requirements to the requirements that applications asked for."""
         self._cluster: ClusterManager | None = None
         self._stall_monitor: StallMonitor | None = None
-        self._ray_watch: RayWatch | None = None
+        self._ray_watch: RayNodeMonitor | None = None
         self._saved_config = self._initial_config = self._config_before_run = b""
 
     @property
@@ -164,7 +164,7 @@ class Context:
         }
         if self._cluster.config.get("head.dashboard") is not False:
             query = partial(query_dashboard, lab, self._cluster.config)
-            self._ray_watch = RayWatch(query, node_names_by_address, self.timeline.ray.append)
+            self._ray_watch = RayNodeMonitor(query, node_names_by_address, self.timeline.ray.append)
             self._ray_watch.start()
         self._stall_monitor = StallMonitor(lab.starved_seconds)
         self._stall_monitor.start()

@@ -28,7 +28,7 @@ MODES_BY_VALUE = {
 }
 
 
-def read_mode() -> str:
+def read_keep_lab_mode() -> str:
     """Return the KEEP_LAB mode, or an empty string if labs are not kept. Raises ValueError if it is invalid."""
     value = os.environ.get(KEEP_LAB_VARIABLE, "")
     if value.lower() not in MODES_BY_VALUE:
@@ -41,7 +41,7 @@ def read_mode() -> str:
 
 def should_keep_lab(*, failed: bool) -> bool:
     """Return whether the lab should stay up after the test run. Raises ValueError if KEEP_LAB is invalid."""
-    return read_mode() == KEEP_ALWAYS or (failed and read_mode() == KEEP_ON_FAILURE)
+    return read_keep_lab_mode() == KEEP_ALWAYS or (failed and read_keep_lab_mode() == KEEP_ON_FAILURE)
 
 
 def find_suspect_nodes(failures: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:

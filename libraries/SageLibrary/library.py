@@ -22,10 +22,10 @@ from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.arguments.target import Target
-from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import make_enum_converter, normalise_name
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import blame_lab, judged
+from SageLibrary.blame import judged, reclassify_if_lab_failed
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
 from SageLibrary.keyword_aliases import add_aliases
@@ -49,14 +49,14 @@ from SageLibrary.keywords.service import ServiceKeywords
 from SageLibrary.keywords.soak import SoakKeywords
 from SageLibrary.keywords.stress import StressKeywords
 from SageLibrary.keywords.supervisor import SupervisorKeywords
-from SageLibrary.keywords.track_record import TrackRecordKeywords
-from SageLibrary.keywords.work import WorkKeywords
+from SageLibrary.keywords.track_record import KnownRayBugKeywords
+from SageLibrary.keywords.work import WorkloadKeywords
 from SageLibrary.listeners.cleanup import CleanupListener
 from SageLibrary.listeners.dry_run_places import ErrorLocationListener
 from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.lab_reminder import LabReminder
 from SageLibrary.listeners.literal_equals import LiteralEqualsListener
-from SageLibrary.listeners.live import LiveListener
+from SageLibrary.listeners.live import ProgressFileListener
 from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
 from SageLibrary.listeners.pause import PauseListener
 from SageLibrary.listeners.timeouts import TimeoutListener
@@ -88,7 +88,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         NodeName: NodeName.parse,
         Host: Host.parse,
         Target: Target.parse,
-        timedelta: read_time,
+        timedelta: parse_timedelta,
         Workload: Workload.parse,
         Promise: Promise.parse,
         JobPromise: JobPromise.parse,
@@ -112,7 +112,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
             VerdictListener(context),
             LabReminder(context),
             EvidenceListener(context),
-            LiveListener(context),
+            ProgressFileListener(context),
             ErrorLocationListener(),
             ParamikoListener(),
             PauseListener(context),
@@ -128,7 +128,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 NodeKeywords(context),
                 JobKeywords(context),
                 FaultKeywords(context),
-                WorkKeywords(context),
+                WorkloadKeywords(context),
                 OwnJobKeywords(context),
                 ServiceKeywords(context),
                 ApplicationKeywords(context),
@@ -144,7 +144,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
                 ScalingKeywords(context),
                 StressKeywords(context),
                 SoakKeywords(context),
-                TrackRecordKeywords(context),
+                KnownRayBugKeywords(context),
                 FormerKeywords(context),
             ]
         )
@@ -188,7 +188,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         now = time.monotonic()
         is_result_check = self.context.last_result is not None and now - keyword_start_time < MAX_RESULT_CHECK_SECONDS
         period_start = self._operation_start_time if is_result_check else keyword_start_time
-        return blame_lab(error, self.context, period_start)
+        return reclassify_if_lab_failed(error, self.context, period_start)
 
 
 def _translate_error(error: Exception) -> Exception:

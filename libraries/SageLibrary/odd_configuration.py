@@ -43,7 +43,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
         return  # a cluster that may already be running would not be found if its directories changed
     seed = int(requested_seed) if requested_seed else secrets.randbelow(10_000)
     logger.info(f"configuration {seed}; for the same again: --variable CONFIGURATION:{seed}", also_console=True)
-    settings = random_settings(seed)
+    settings = generate_random_settings(seed)
     if config.get("head.dashboard") is False:  # such a lab has no Ray Client server either
         del settings["head"]["ray_client_server_port"]
     for section, values in settings.items():
@@ -52,7 +52,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
     config.set("cluster.keepalive", FAST_KEEPALIVE_SECONDS)
 
 
-def random_settings(seed: int) -> dict[str, dict[str, object]]:
+def generate_random_settings(seed: int) -> dict[str, dict[str, object]]:
     """Generate random settings from a seed, and return them grouped by configuration section."""
     rng = random.Random(seed)  # noqa: S311 - no secret
     head_port, dashboard_port, client_port = rng.sample([port for port in RANDOM_PORT_RANGE if port != SERVE_PORT], 3)

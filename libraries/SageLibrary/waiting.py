@@ -29,16 +29,16 @@ def scale_seconds(duration: timedelta | float) -> float:
     return (duration.total_seconds() if isinstance(duration, timedelta) else duration) * _slowdown
 
 
-def as_text(value: object) -> str:
+def format_for_message(value: object) -> str:
     """Format a value for use in a message.
 
     A mapping becomes "head running, worker-1 lost", and a list becomes "worker-1, worker-2". An empty collection
     becomes "none".
     """
     if isinstance(value, Mapping):
-        return ", ".join(f"{name} {as_text(item)}" for name, item in value.items()) or "none"
+        return ", ".join(f"{name} {format_for_message(item)}" for name, item in value.items()) or "none"
     if isinstance(value, Collection) and not isinstance(value, str | bytes):
-        return ", ".join(map(as_text, value)) or "none"
+        return ", ".join(map(format_for_message, value)) or "none"
     return str(value)
 
 
@@ -62,20 +62,23 @@ def wait_until(
         value, elapsed = observe(), time.monotonic() - start_time
         if not changes or changes[-1][1] != value:
             changes.append((elapsed, value))
-            logger.info(f"{description}: {as_text(value)} (after {elapsed:.1f} s)")
+            logger.info(f"{description}: {format_for_message(value)} (after {elapsed:.1f} s)")
         return value
 
     if is_acceptable(last_value := poll(observe_and_log, Deadline(seconds), is_acceptable, every=POLL_SECONDS)):
         return last_value
-    history = ", then ".join(f"'{as_text(state)}' from {change_time:.1f} s on" for change_time, state in changes)
+    history = ", then ".join(
+        f"'{format_for_message(state)}' from {change_time:.1f} s on" for change_time, state in changes
+    )
     raise AssertionError(
-        f"{description} was '{as_text(last_value)}', should be '{expected}' within {seconds:g} s; seen: {history}"
+        f"{description} was '{format_for_message(last_value)}', should be '{expected}' within {seconds:g} s; seen: "
+        f"{history}"
     )
 
 
 def wait_for_value(description: str, observe: Callable[[], object], expected: object, timeout: timedelta) -> None:
     """Poll ``observe`` until it returns ``expected``. Raises AssertionError on timeout, as `wait_until` does."""
-    wait_until(description, observe, lambda actual: actual == expected, timeout, as_text(expected))
+    wait_until(description, observe, lambda actual: actual == expected, timeout, format_for_message(expected))
 
 
 def assert_value_stays(
@@ -89,6 +92,6 @@ def assert_value_stays(
     actual = poll(observe, Deadline(hold_duration.total_seconds()), lambda value: value != expected, every=POLL_SECONDS)
     if actual != expected:
         raise AssertionError(
-            f"{description} was '{as_text(actual)}' after {time.monotonic() - start_time:.1f} s, "
-            f"should be '{as_text(expected)}' for {hold_duration.total_seconds():g} s"
+            f"{description} was '{format_for_message(actual)}' after {time.monotonic() - start_time:.1f} s, "
+            f"should be '{format_for_message(expected)}' for {hold_duration.total_seconds():g} s"
         )

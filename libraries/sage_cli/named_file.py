@@ -10,7 +10,7 @@ import click
 from sage_cli.data import DataNotFoundError, find_data_path
 
 
-class NamedFile(click.Path):
+class PathOrDataFileName(click.Path):
     """A click parameter type that accepts an existing path or the name of a data file.
 
     Names are looked up with `sage_cli.data.find_data_path`. The result is always a path string.

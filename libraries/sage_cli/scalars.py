@@ -22,7 +22,7 @@ def is_octal_or_sexagesimal(text: str) -> bool:
     return bool(_OCTAL_OR_SEXAGESIMAL.fullmatch(text))
 
 
-def as_number(value: object) -> object:
+def coerce_to_number(value: object) -> object:
     """Convert a decimal or ``0x`` hexadecimal string to a number. Return any other value unchanged."""
     if not isinstance(value, str) or len(value) > MAX_CHARACTERS:
         return value
@@ -36,7 +36,7 @@ def as_number(value: object) -> object:
     return value
 
 
-def as_text(value: object) -> object:
+def format_yaml_scalar(value: object) -> object:
     """Format a number, boolean or date as YAML does. Any other value is returned unchanged."""
     if type(value) in {bool, int, float} or isinstance(value, date):
         from yaml.representer import SafeRepresenter

@@ -22,14 +22,14 @@ from sage_cli.scalars import MAX_CHARACTERS
 from sage_cli.yaml_typos import find_typo
 
 MAX_BYTES = 1 << 20
-FIX_LINE_ADVICE = "correct the file at that line"
+DEFAULT_YAML_ERROR_ADVICE = "correct the file at that line"
 _PLAIN_TAGS = {"!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map", "!!merge", "!!timestamp"}
 
 
 class YamlError(ExplainedError, ValueError):
     """A configuration, topology, inventory or Serve config is not plain YAML."""
 
-    def __init__(self, what: str, line: int = 0, *, where: str = "", fix: str = FIX_LINE_ADVICE) -> None:
+    def __init__(self, what: str, line: int = 0, *, where: str = "", fix: str = DEFAULT_YAML_ERROR_ADVICE) -> None:
         super().__init__(what, where=where, fix=fix)
         self.line = line
 
@@ -105,7 +105,7 @@ class YamlReader:
         return self.error(error.what, where=location, fix=error.fix)
 
 
-def short_tag(node: Node) -> str:
+def get_short_tag(node: Node) -> str:
     """Return a node's tag as it is written in a file, such as ``!!seq``."""
     return str(node.tag).replace("tag:yaml.org,2002:", "!!")
 
@@ -167,16 +167,18 @@ def _validate_node(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tup
         return size
     if node in sizes:
         raise YamlError("has an alias inside the value that it stands for", node.start_mark.line + 1)
-    if short_tag(node) not in _PLAIN_TAGS:
-        raise YamlError(f"has the tag {short_tag(node)}; expected plain values only", node.start_mark.line + 1)
+    if get_short_tag(node) not in _PLAIN_TAGS:
+        raise YamlError(f"has the tag {get_short_tag(node)}; expected plain values only", node.start_mark.line + 1)
     sizes[node] = None
     children: list[Node] = []
     if isinstance(node, MappingNode):
         _check_keys(node)
-        children = [key for key, _ in node.value if short_tag(key) != "!!merge"] + [value for _, value in node.value]
+        children = [key for key, _ in node.value if get_short_tag(key) != "!!merge"] + [
+            value for _, value in node.value
+        ]
     elif isinstance(node, SequenceNode):
         children = node.value
-    elif short_tag(node) != "!!str":
+    elif get_short_tag(node) != "!!str":
         _check_scalar(node)
     child_sizes = [_validate_node(child, sizes) for child in children]
     sizes[node] = size = (
@@ -191,7 +193,7 @@ def _check_keys(node: MappingNode) -> None:
     for key, _ in node.value:
         line = key.start_mark.line + 1
         if not isinstance(key, ScalarNode):
-            raise YamlError(f"has a {short_tag(key)} as a key; expected a plain value as a key", line)
+            raise YamlError(f"has a {get_short_tag(key)} as a key; expected a plain value as a key", line)
         if first_line := line_by_key.get((key.tag, key.value)):
             raise YamlError(f"has the key '{key.value}' twice, first in line {first_line}; expected it once", line)
         line_by_key[key.tag, key.value] = line
@@ -207,7 +209,7 @@ def _check_scalar(node: Node) -> None:
             SafeConstructor().construct_object(node)
             return
     raise YamlError(
-        f"has {node.value[:MAX_CHARACTERS]!r}, which cannot be read as {short_tag(node)}; "
+        f"has {node.value[:MAX_CHARACTERS]!r}, which cannot be read as {get_short_tag(node)}; "
         "expected a value of that kind, or quotes around a text",
         node.start_mark.line + 1,
     )

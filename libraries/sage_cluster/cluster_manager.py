@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from sage_cli.deprecation import accept_deprecated_arguments, accept_deprecated_positional
 from sage_cluster import compat
 from sage_cluster.cluster_report import ClusterReport
-from sage_cluster.config.definition import AUTH_TOKEN_KEY, MEMBER_SECTION, Key
+from sage_cluster.config.definition import AUTH_TOKEN_KEY, WORKER_ENTRY_SECTION, Key
 from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -140,7 +140,7 @@ class ClusterManager:
             self._shared_config.check()
             if rollout := self._make_rollout(is_restart=True, check=check):
                 rollout.prepare()
-            self._shared_config.claim([AUTH_TOKEN_KEY] if auth else [])
+            self._shared_config.mark_edited([AUTH_TOKEN_KEY] if auth else [])
             enables_auth = auth and self.config.require_token()
             try:
                 with self._shared_config.use_environment(rollout.target) if rollout else nullcontext():
@@ -185,7 +185,7 @@ class ClusterManager:
             if (
                 keys := get_keys_to_override()
             ) and not self._shared_config.adopted_edits:  # adopted edits come from another file
-                self._shared_config.claim(keys)
+                self._shared_config.mark_edited(keys)
                 self._coordinator.publish_operation()
             warnings = FormerHeads(self._context).stop_reachable_heads()
             results = self._start(is_reconcile=True)
@@ -454,7 +454,7 @@ class ClusterManager:
         check_options(wait=wait)
 
         def record() -> list[OperationResult]:
-            if not self._coordinator.decide({PAUSED_KEY: pause_time}, at_once=True):
+            if not self._coordinator.record_decisions({PAUSED_KEY: pause_time}, at_once=True):
                 raise NodeError(
                     "neither the head nor one of the first two workers has recorded it, so only this controller knows",
                     where=self._shared_config.load().head.host,
@@ -527,7 +527,7 @@ class ClusterManager:
         ]
         if head_start.runs:
             members = set(self.workers.list_workers())
-            self._coordinator.accept_edits(lambda key: key[0] == MEMBER_SECTION and key[1] not in members)
+            self._coordinator.accept_edits(lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in members)
             results += [
                 WorkManager(self._context).apply(remove_if_empty=is_reconcile or head_start.is_new),
                 self._update_head_service(),

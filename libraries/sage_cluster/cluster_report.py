@@ -22,15 +22,15 @@ from sage_cluster.coordination.unfinished import list_unfinished_operations
 from sage_cluster.coordination.witnesses import find_latest_lease, merge_record_entries
 from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
-from sage_cluster.nodes.fingerprint import changed_settings
+from sage_cluster.nodes.fingerprint import find_changed_settings
 from sage_cluster.nodes.status import build_statuses, unknown_nodes
 from sage_cluster.on_node.intent import ALL_NODES_KEY, merge_entries
 from sage_cluster.on_node.protocol import LeaseState
 from sage_cluster.operation import Kind, get_operation_kind
 from sage_cluster.ssh.text import escape_control_characters
-from sage_cluster.state.holder import describe, is_local_holder, runs_earlier_release
+from sage_cluster.state.holder import describe, is_local_holder, is_running_older_version
 from sage_cluster.steps.survey import probe_cluster
-from sage_cluster.supervision.incidents import MAX_JOURNAL_EVENTS, last_incidents
+from sage_cluster.supervision.incidents import MAX_JOURNAL_EVENTS, find_last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import compute_work_digest, load_declared_work
 
@@ -61,7 +61,7 @@ class ClusterReport:
             unknown_nodes=tuple(node.name for node in unknown_nodes(rows, [head, *workers])),
             problem=head.problem,
             supervisor=self._get_supervisor_views(),
-            incidents=last_incidents(self._context.journal.last(MAX_JOURNAL_EVENTS)),
+            incidents=find_last_incidents(self._context.journal.last(MAX_JOURNAL_EVENTS)),
             warnings=tuple(
                 self._collect_warnings({node.name for node in (head, *workers) if node.state is NodeState.STOPPED})
             ),
@@ -182,7 +182,7 @@ class ClusterReport:
         if (
             self._leader_lease
             and self._is_held_elsewhere(self._leader_lease)
-            and runs_earlier_release(self._leader_lease["holder"])
+            and is_running_older_version(self._leader_lease["holder"])
         ):
             leader = describe_holder(self._leader_lease["holder"])
             yield f"the supervisor, {leader}, is of an earlier release and repairs only workers in its file: upgrade it"
@@ -221,7 +221,7 @@ class ClusterReport:
     def _config_drift_warnings(self) -> Iterator[str]:
         names_by_change: dict[str, list[str]] = {}
         for node, probe in self._probes:
-            if changes := changed_settings(node, probe.get("fingerprint", "")):
+            if changes := find_changed_settings(node, probe.get("fingerprint", "")):
                 names_by_change.setdefault(", ".join(changes), []).append(node.name)
         for settings, names in names_by_change.items():
             nodes = _abbreviate_names(names)

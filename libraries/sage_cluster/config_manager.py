@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 
 import sage_cluster.config
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
-from sage_cluster.config.check import check, check_strictly, format_value
+from sage_cluster.config.check import check, format_value, reject_ignored_entries
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import edit_yaml, strictly_equal, to_plain_data
-from sage_cluster.config.exposure import new_token_path
-from sage_cluster.config.foreign import convert_foreign_file, import_required_error, read_foreign_file
+from sage_cluster.config.exposure import generate_token_path
+from sage_cluster.config.foreign import convert_foreign_file, make_import_required_error, read_foreign_file
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.schema import RENAMED_KEYS, Config
 from sage_cluster.config.workers import (
@@ -25,8 +25,8 @@ from sage_cluster.config.workers import (
     Worker,
     add_to_worker_list,
     assign_worker_names,
+    choose_node_names,
     make_worker,
-    node_names,
     remove_from_worker_list,
 )
 from sage_cluster.errors import ConfigError, NewerFormatError
@@ -91,7 +91,7 @@ class ConfigManager:
         `load` tolerates both.
         """
         document, config = self._read()
-        check_strictly(self._path, document, config)
+        reject_ignored_entries(self._path, document, config)
         return config
 
     def load_config(self) -> ConfigData:
@@ -225,7 +225,7 @@ class ConfigManager:
         With ``auth`` the cluster requires a token, if its Ray supports that.
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
-        setting = f"{AUTH_FALLBACK_LINE}\n  auth_token_path: {new_token_path()}"
+        setting = f"{AUTH_FALLBACK_LINE}\n  auth_token_path: {generate_token_path()}"
         return self._create(text.replace(TOKEN_EXAMPLE_LINE, setting) if auth else text)
 
     def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
@@ -238,7 +238,7 @@ class ConfigManager:
         Raises ConfigError if the source lists no machines, or if the configuration file already exists.
         """
         path = Path(source).expanduser()
-        cluster = {"auth_token_path": new_token_path(), "auth_fallback": True} if auth else None
+        cluster = {"auth_token_path": generate_token_path(), "auth_fallback": True} if auth else None
         text = convert_foreign_file(str(path), read_foreign_file(path), pool, cluster)
         try:
             return self._create(text)
@@ -250,7 +250,7 @@ class ConfigManager:
         """Enable token authentication, effective at the next cluster start. Returns False if it is already enabled."""
         if self.load().cluster.auth_token_path:
             return False
-        self.set("cluster.auth_token_path", new_token_path())
+        self.set("cluster.auth_token_path", generate_token_path())
         return True
 
     def _create(self, text: str) -> Path:
@@ -268,7 +268,7 @@ class ConfigManager:
             if self._cache_entry is None or not file_identity or self._cache_entry[0] != file_identity:
                 text = read_text(self._path)
                 if is_ini_inventory(text):
-                    raise import_required_error(self._path, "ansible")
+                    raise make_import_required_error(self._path, "ansible")
                 document = parse(self._path, text)
                 self._cache_entry = (file_identity, document, check(self._path, document))
             return self._cache_entry[1:]
@@ -279,7 +279,7 @@ class ConfigManager:
         def change(data: ConfigData, document: Document) -> None:
             config = check(self._path, document)
             names = config.worker_names()
-            names_after_removal = node_names(
+            names_after_removal = choose_node_names(
                 config.head.host,
                 (other_worker for other_worker in config.workers if other_worker.place != worker.place),
             )

@@ -222,7 +222,7 @@ class DeploymentManager:
                     raise NodeError(package.what, where=f"{node.name}: {package.where}", fix=package.fix)
                 result = self._nodes.deploy(
                     session,
-                    package.with_text(CONFIG_FILE_NAME, render_node_config(config_data, node)),
+                    package.with_text_file(CONFIG_FILE_NAME, render_node_config(config_data, node)),
                     timeout=timeout,
                     report=partial(self._context.report, node.name),
                     dry_run=dry_run,

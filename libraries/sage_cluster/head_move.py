@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from sage_cluster.config.definition import MEMBER_SECTION, Key, apply_overrides
+from sage_cluster.config.definition import WORKER_ENTRY_SECTION, Key, apply_overrides
 from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
@@ -84,8 +84,8 @@ class HeadMove:
         workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
         prepare_restart(self._context, head_node(self._new_config), workers, "the head was not moved", check=check)
         has_witness = bool(self._coordinator.responding_witnesses)
-        if not self._coordinator.decide({NEW_HEAD_KEY: self._target.host}, at_once=True) and has_witness:
-            self._coordinator.decide({NEW_HEAD_KEY: ""})
+        if not self._coordinator.record_decisions({NEW_HEAD_KEY: self._target.host}, at_once=True) and has_witness:
+            self._coordinator.record_decisions({NEW_HEAD_KEY: ""})
             raise NodeError(
                 "no node has recorded the move, so it was not made", where=self._old_head.name, fix=CHECK_STATUS_ADVICE
             )
@@ -103,10 +103,10 @@ class HeadMove:
         )
         self._is_old_head_stopped = any(result.success and result.name == old_head.name for result in stop_results)
         self._coordinator.check_lease_held()
-        changes: dict[Key, object] = {(MEMBER_SECTION, self._target.host): None, ("head", "bind_host"): None}
+        changes: dict[Key, object] = {(WORKER_ENTRY_SECTION, self._target.host): None, ("head", "bind_host"): None}
         if "dashboard_host" in self._settings:
             changes["head", "dashboard_host"] = self._target.host
-        self._coordinator.define(changes)
+        self._coordinator.update_shared_config(changes)
 
     def transfer_to_new_head(self) -> bool:
         """Copy the cluster's shared state to the new head, and name that head in the configuration file.
@@ -140,7 +140,7 @@ class HeadMove:
         )
 
     def _build_new_config(self) -> Config:
-        data = apply_overrides(self._config, {}, {(MEMBER_SECTION, self._target.host): None}, flags=False)
+        data = apply_overrides(self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, flags=False)
         head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
         return (
             Config.model_validate(data).model_copy(update={"head": head}).in_environment(self._config.environment_name)

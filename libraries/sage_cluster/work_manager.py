@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from sage_cluster.config.definition import WORK_SECTIONS, extract_work
+from sage_cluster.config.definition import WORK_SECTIONS, extract_jobs_and_applications
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -26,7 +26,7 @@ from sage_cluster.on_node.work_packages import CHUNK_DATA_KEY, store_package
 
 if TYPE_CHECKING:
     from sage_cluster.deployment.archive import Archive
-    from sage_cluster.deployment.local_work import PackedWork
+    from sage_cluster.deployment.local_work import PackedWorkloads
 
 log = logging.getLogger(__name__)
 OPERATION_LABEL = "start work"
@@ -49,15 +49,15 @@ def load_declared_work(config: ConfigManager | SharedConfig) -> dict[str, Any]:
     return declared_work
 
 
-def prepare_work(config: ConfigManager | SharedConfig) -> PackedWork:
+def prepare_work(config: ConfigManager | SharedConfig) -> PackedWorkloads:
     """Read the configured jobs and applications, and pack their local directories for upload.
 
     Raises ConfigError or DeploymentError.
     """
-    from sage_cluster.deployment.local_work import pack_work  # noqa: PLC0415 - it would slow down `status`
+    from sage_cluster.deployment.local_work import pack_workload_files  # noqa: PLC0415 - it would slow down `status`
 
     file = config.file if isinstance(config, SharedConfig) else config
-    return pack_work(file, load_declared_work(file), load_declared_work(config))
+    return pack_workload_files(file, load_declared_work(file), load_declared_work(config))
 
 
 def compute_work_digest(declared_work: dict[str, Any]) -> str:
@@ -93,7 +93,7 @@ class WorkManager:
         except (ConfigError, DeploymentError, NodeError, SshError) as error:
             self._context.report("work", "starting failed")
             return OperationResult(OPERATION_LABEL, error=str(error))
-        self._coordinator.decide({WORK_DIGEST_KEY: digest})
+        self._coordinator.record_decisions({WORK_DIGEST_KEY: digest})
         self._coordinator.accept_edits(lambda key: key[0] in WORK_SECTIONS)
         self._context.report("work", "running" if all(status.is_well for status in statuses) else "starting failed")
         return OperationResult(
@@ -155,7 +155,7 @@ class WorkManager:
 
         Returns None if sage-cluster 0.2.0 started them, because that version stores them only on the head.
         """
-        work = extract_work(
+        work = extract_jobs_and_applications(
             {key: entry.value for key, entry in self._context.config.compare().recorded_settings.items()}
         )
         return work if any(work.values()) or not self._coordinator.intent.value(WORK_DIGEST_KEY) else None

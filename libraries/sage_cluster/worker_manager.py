@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 
 from sage_cli.deprecation import accept_deprecated_arguments, accept_deprecated_positional, warn_deprecated
 from sage_cluster import compat
-from sage_cluster.config.definition import MEMBER_SECTION
+from sage_cluster.config.definition import WORKER_ENTRY_SECTION
 from sage_cluster.config.schema import Worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
-from sage_cluster.nodes.spec import RayNode, head_node, named_worker_nodes, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_worker_nodes_by_name, head_node, worker_nodes
 from sage_cluster.nodes.status import build_statuses
 from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.options import check_options
@@ -131,8 +131,8 @@ class WorkerManager:
 
         def add() -> tuple[NodeResult, ...]:
             members = set(self.list_workers())
-            self._config.claim(
-                (MEMBER_SECTION, node.name)
+            self._config.mark_edited(
+                (WORKER_ENTRY_SECTION, node.name)
                 for node in resolve_nodes_to_add(self._config, address)
                 if node.name not in members
             )
@@ -168,7 +168,7 @@ class WorkerManager:
             nodes, configured_names = resolve_nodes_to_remove(self._config, address), self._get_removable_names()
             if self._context.coordinator.is_repeat:  # the interrupted attempt may have removed some already
                 configured_names |= {
-                    key[1] for key in self._config.compare().recorded_settings if key[0] == MEMBER_SECTION
+                    key[1] for key in self._config.compare().recorded_settings if key[0] == WORKER_ENTRY_SECTION
                 }
             wanted_names = self._membership.wanted()
             self._membership.mark_unwanted(node.name for node in nodes)
@@ -181,7 +181,7 @@ class WorkerManager:
             )
             for node, result in zip(nodes, results, strict=True):
                 if result.success:
-                    self._context.coordinator.define({(MEMBER_SECTION, node.name): None})
+                    self._context.coordinator.update_shared_config({(WORKER_ENTRY_SECTION, node.name): None})
                     self._config.file.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
                 elif node.name in wanted_names:
                     self._membership.mark_wanted([node.name])
@@ -307,11 +307,11 @@ class WorkerManager:
 
         A worker that was already a member of the cluster keeps its recorded settings.
         """
-        key = MEMBER_SECTION, name
+        key = WORKER_ENTRY_SECTION, name
         if self._config.file.add_worker_ssh_host(worker.host, worker.port, name=name, user=worker.user) and is_member:
             self._config.mark_unedited([key])
         elif not is_member:
-            self._context.coordinator.define({key: self._config.compare().file_settings[key]})
+            self._context.coordinator.update_shared_config({key: self._config.compare().file_settings[key]})
 
     def _get_removable_names(self) -> set[str]:
         """Return the names of the workers that can be removed.
@@ -335,4 +335,4 @@ class WorkerManager:
                 where=str(self._config.path),
                 fix=f"the workers are: {', '.join(known_names) or 'none'}",
             )
-        return named_worker_nodes(config, names)
+        return get_worker_nodes_by_name(config, names)

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import yaml
 
 from sage_cli import sizes
-from sage_cli.scalars import as_number, as_text
+from sage_cli.scalars import coerce_to_number, format_yaml_scalar
 from sage_cli.yaml_reader import MAX_BYTES
 from sage_lab.errors import InventoryError, YamlFileError
 from sage_lab.yaml_file import VerbatimScalarConstructor, read_yaml
@@ -80,7 +80,7 @@ class InventoryMapping:
 
         Raises InventoryError if the value is invalid, or if the key is missing and there is no default.
         """
-        value = as_text(self._get_value(key))
+        value = format_yaml_scalar(self._get_value(key))
         if value is None and default is not None:
             return default
         if not isinstance(value, str) or not value.strip() or not value.isprintable():
@@ -92,7 +92,7 @@ class InventoryMapping:
 
         Raises InventoryError if the value is invalid.
         """
-        value = as_number(self._get_value(key))
+        value = coerce_to_number(self._get_value(key))
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, int) or value < 1:
@@ -108,7 +108,7 @@ class InventoryMapping:
         if value is None:
             return None
         with suppress(ValueError):
-            if size := sizes.parse_size(str(as_number(value))):
+            if size := sizes.parse_size(str(coerce_to_number(value))):
                 return size
         raise self.make_key_error(key, f"is {value!r}", f"give {sizes.SIZE_FORMAT_HINT}")
 

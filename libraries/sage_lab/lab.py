@@ -94,7 +94,7 @@ class Lab(compat.DeprecatedLabMixin):
         if provider == AUTO_VM_PROVIDER:
             from sage_lab.doctor import vm  # noqa: PLC0415 - only needed here
 
-            provider, reason = vm.best_provider()
+            provider, reason = vm.choose_fastest_provider()
             report(f"provider {provider}: {reason}")
         lab = cls(directory.name, directory, Choice.of(topology, provider, inventory))
         with lock_lab(directory), use_default_umask():
@@ -266,7 +266,7 @@ class Lab(compat.DeprecatedLabMixin):
     @property
     def slowdown(self) -> float:
         """The factor by which all timeouts are multiplied to allow for slow nodes. It is at least 1."""
-        return slowdown.read_factor(self.directory)
+        return slowdown.read_slowdown_factor(self.directory)
 
     def starved_seconds(self) -> float:
         """Return the total seconds that the lab has waited for a CPU because other programs kept the host busy.
@@ -370,7 +370,7 @@ class Lab(compat.DeprecatedLabMixin):
 
     def _measure_slowdown(self, report: Report) -> None:
         head_name = self.nodes[0].name
-        slowdown_factor = slowdown.measure(
+        slowdown_factor = slowdown.measure_slowdown(
             self.directory,
             head_name,
             lambda script, timeout: self.run(

@@ -78,10 +78,10 @@ class Entry:
 class Ledger:
     """A file that lists the resources a lab has created, so that they can be removed later."""
 
-    FILE = "ledger.jsonl"
+    FILE_NAME = "ledger.jsonl"
 
     def __init__(self, directory: Path) -> None:
-        self.path = directory / self.FILE
+        self.path = directory / self.FILE_NAME
         self._lock = threading.Lock()
 
     def record(self, kind: str, target: str | Path) -> None:

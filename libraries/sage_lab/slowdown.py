@@ -37,7 +37,9 @@ _LEGACY_FILE_NAME = "pace"
 _IMPORT_TIMEOUT = 300.0
 
 
-def measure(directory: Path, head: str, run_python: Callable[[str, float], Completed], nodes_per_cpu: int = 1) -> float:
+def measure_slowdown(
+    directory: Path, head: str, run_python: Callable[[str, float], Completed], nodes_per_cpu: int = 1
+) -> float:
     """Benchmark the head node, and return the factor by which to multiply the lab's timeouts.
 
     ``run_python(source, timeout)`` must run a Python program on the head. The measured factor is multiplied by
@@ -65,7 +67,7 @@ def _run_probe(head: str, run_python: Callable[[str, float], Completed]) -> floa
     return float(timing_lines[-1][1])
 
 
-def read_factor(directory: Path) -> float:
+def read_slowdown_factor(directory: Path) -> float:
     """Return the slowdown factor saved in a lab's directory, or 1 if the lab has not been built."""
     for name in (_SLOWDOWN_FILE_NAME, _LEGACY_FILE_NAME):
         with contextlib.suppress(FileNotFoundError):

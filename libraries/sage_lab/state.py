@@ -41,7 +41,7 @@ def get_state_directory() -> Path:
     users.
     """
     default_directory = (
-        SYSTEM_STATE_DIRECTORY if user_namespace.is_root() else Path("~/.local/state/sage-lab").expanduser()
+        SYSTEM_STATE_DIRECTORY if user_namespace.is_real_root() else Path("~/.local/state/sage-lab").expanduser()
     )
     return Path(os.environ.get("SAGE_LAB_HOME") or default_directory).resolve()
 
@@ -189,16 +189,18 @@ def remove_directory(target: str) -> bool:
     directory = Path(target)
     if not directory.exists():
         return False
-    mount_points = [str(mount_point) for mount_point in kernel.mount_points() if mount_point.is_relative_to(directory)]
+    mount_points = [
+        str(mount_point) for mount_point in kernel.list_mount_points() if mount_point.is_relative_to(directory)
+    ]
     if mount_points:
         raise SweepError(f"still mounted below it: {', '.join(mount_points)}", where=target, fix="unmount them")
     for tries_left in reversed(range(REMOVAL_ATTEMPTS)):
         for entry in os.scandir(directory):
             if entry.is_dir(follow_symlinks=False):
                 shutil.rmtree(entry.path)
-            elif entry.name != Ledger.FILE:
+            elif entry.name != Ledger.FILE_NAME:
                 Path(entry.path).unlink(missing_ok=True)
-        (directory / Ledger.FILE).unlink(missing_ok=True)
+        (directory / Ledger.FILE_NAME).unlink(missing_ok=True)
         try:
             directory.rmdir()
             break

@@ -15,7 +15,7 @@ from typing import Any
 
 from sage_cli import sizes
 from sage_cli.data import DataNotFoundError, find_data_path
-from sage_cli.scalars import as_number
+from sage_cli.scalars import coerce_to_number
 from sage_lab.errors import TopologyError, YamlFileError
 
 MIB = 1024**2
@@ -120,7 +120,7 @@ class Topology:
 
 
 def _parse_count(value: object, key: str, location: str, *, minimum: int) -> int:
-    count = as_number(value)
+    count = coerce_to_number(value)
     if isinstance(count, bool) or not isinstance(count, int) or count < minimum:
         raise TopologyError(
             f"{key} is {value!r}", where=f"{location}, {key}", fix=f"give an integer of at least {minimum}"
@@ -148,7 +148,7 @@ def _parse_spares(value: object, location: str) -> tuple[str, ...]:
 
 def _parse_size(value: object, key: str, location: str) -> int:
     with suppress(ValueError):
-        if (size := sizes.parse_size(str(as_number(value)))) >= 64 * MIB:
+        if (size := sizes.parse_size(str(coerce_to_number(value)))) >= 64 * MIB:
             return size
     raise TopologyError(
         f"{key} is {value!r}", where=f"{location}, {key}", fix=f"give {sizes.SIZE_FORMAT_HINT}; 64 MiB at least"

@@ -8,7 +8,7 @@ from typing import Any
 import yaml
 from yaml.constructor import SafeConstructor
 
-from sage_cli.scalars import as_text
+from sage_cli.scalars import format_yaml_scalar
 from sage_cli.yaml_reader import YamlReader
 from sage_lab.errors import YamlFileError
 
@@ -36,5 +36,7 @@ class VerbatimScalarConstructor(SafeConstructor):
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value of YAML
         value = super().construct_object(node, deep)
-        spelling_differs = isinstance(node, yaml.ScalarNode) and value is not None and as_text(value) != node.value
+        spelling_differs = (
+            isinstance(node, yaml.ScalarNode) and value is not None and format_yaml_scalar(value) != node.value
+        )
         return node.value if spelling_differs else value

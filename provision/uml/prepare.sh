@@ -18,7 +18,7 @@ if [[ $EUID -ne 0 ]]; then
     as_root=(unshare --user --map-root-user --mount)
     "${as_root[@]}" mount -t tmpfs tmpfs /run 2>/dev/null || {
         echo "prepare.sh: $(id -un) cannot become root of a user namespace"
-        "$SAGE_PYTHON" -c 'from sage_lab.machine.user_namespace import how_to_allow; print("  ->", how_to_allow())'
+        "$SAGE_PYTHON" -c 'from sage_lab.machine.user_namespace import get_user_namespace_advice; print("  ->", get_user_namespace_advice())'
         exit 1
     } >&2
 fi

@@ -56,13 +56,13 @@ Supervisor Should Exit With Reason
     [Arguments]    ${reason}
     Wait Until Keyword Succeeds    30 s    0.5 s    Command Should Exit With    0    journal --last 3    ${reason}
 
-Configured Job Or Service Should Have State
+Job Or Service State Should Be
     [Documentation]    Waits until ``status`` succeeds and shows this state for a declared application or job.
     [Arguments]    ${number}    ${state}    ${within}=2 minutes
     Wait Until Keyword Succeeds
     ...    ${within}
     ...    1 s
-    ...    Json Output Should Have
+    ...    Json Output Should Contain Value
     ...    status
     ...    work.${number}.state
     ...    ${state}
@@ -107,7 +107,7 @@ Example Service Should Respond On
     ...    import urllib.request as r; assert b'42' in r.urlopen('http://127.0.0.1:8000/?item=3', None, 9).read()
     Wait Until Keyword Succeeds    ${within}    1 s    Run On Node    ${node}    ${python} -S -c "${ask}"
 
-Get Responses Without A Token
+Query Ray Ports Without A Token
     [Documentation]    Queries all of Ray's ports without a token, as this user on this node. Returns the responses.
     [Arguments]    ${node}    ${user}
     ${status}=    Run Cluster Command    status --json
@@ -123,7 +123,7 @@ Get Responses Without A Token
 Unauthenticated Client Should Be Refused On Every Port
     [Documentation]    Only metrics can be read. A port that has closed since it was listed does not count.
     [Arguments]    ${node}    ${user}
-    ${answers}=    Get Responses Without A Token    ${node}    ${user}
+    ${answers}=    Query Ray Ports Without A Token    ${node}    ${user}
     Should Not Contain Any    ${answers}    served    unknown
     FOR    ${service}    IN    NodeInfoGcs    NodeManager    ObjectManager    Reporter    RayletDriver    /api/jobs/
         Should Contain    ${answers}    refused ${service}
@@ -132,7 +132,7 @@ Unauthenticated Client Should Be Refused On Every Port
 Unauthenticated Client Should Have Access
     [Documentation]    The control case: without a token, the GCS and Ray Client must answer any user.
     [Arguments]    ${node}    ${user}
-    ${answers}=    Get Responses Without A Token    ${node}    ${user}
+    ${answers}=    Query Ray Ports Without A Token    ${node}    ${user}
     Should Contain    ${answers}    served NodeInfoGcs
     Should Contain    ${answers}    served RayletDriver
 
@@ -187,7 +187,7 @@ Remove The Supervisor Service
     ...    head
     ...    test ! -d /run/systemd/system || systemctl stop user@$(id -u sage) user-runtime-dir@$(id -u sage)
 
-Supervisor Key Count Should Be
+Number Of Supervisor Ssh Keys Should Be
     [Documentation]    Every node accepts this many keys of a supervisor, and none has your private key.
     [Arguments]    ${count}
     ${path}=    Get Setting    ssh.key_path
@@ -221,7 +221,7 @@ Power Off The Head For
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
     Command Should Exit With    0    resume
 
-Acquire The Lease For A Delayed Start
+Begin A Worker Start And Pause It
     [Documentation]    Returns a process that holds the lease and has not started this worker yet.
     [Arguments]    ${worker}
     ${path}=    Run Cluster Command    config path
@@ -230,7 +230,7 @@ Acquire The Lease For A Delayed Start
     Should Be True    $process.stdout.readline().startswith(b"holding")
     RETURN    ${process}
 
-Delete The Lease From All Nodes
+Delete The Cluster Lease From All Nodes
     [Documentation]    Deletes the leases on every node, as a reboot would end them.
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    for d in ~/.sage/state/*-cluster-*; do flock $d/lock rm -f $d/leases.json; done
@@ -238,7 +238,7 @@ Delete The Lease From All Nodes
     END
 
 Delayed Start Should Be Refused
-    [Documentation]    Resumes the process of `Acquire The Lease For A Delayed Start`. Its start must be refused.
+    [Documentation]    Resumes the process of `Begin A Worker Start And Pause It`. Its start must be refused.
     [Arguments]    ${process}
     ${output}=    Evaluate    $process.communicate(timeout=120)[0].decode()
     Should Contain    ${output}    an operator stopped this node
@@ -293,9 +293,9 @@ You Begin
     RETURN    ${value}
 
 Work Should Be
-    [Documentation]    *DEPRECATED* Use `Configured Job Or Service Should Have State`.
+    [Documentation]    *DEPRECATED* Use `Job Or Service State Should Be`.
     [Arguments]    ${number}    ${state}    ${within}=2 minutes
-    Configured Job Or Service Should Have State    ${number}    ${state}    ${within}
+    Job Or Service State Should Be    ${number}    ${state}    ${within}
 
 Runs Of Job Should Be
     [Documentation]    *DEPRECATED* Use `Job Run Count Should Be`.
@@ -303,9 +303,9 @@ Runs Of Job Should Be
     Job Run Count Should Be    ${job}    ${node}    ${count}
 
 The Answers To A Stranger
-    [Documentation]    *DEPRECATED* Use `Get Responses Without A Token`.
+    [Documentation]    *DEPRECATED* Use `Query Ray Ports Without A Token`.
     [Arguments]    ${node}    ${user}
-    ${value}=    Get Responses Without A Token    ${node}    ${user}
+    ${value}=    Query Ray Ports Without A Token    ${node}    ${user}
     RETURN    ${value}
 
 The Head Is As Before
@@ -313,9 +313,9 @@ The Head Is As Before
     Remove The Supervisor Service
 
 Keys Of The Supervisor Should Be
-    [Documentation]    *DEPRECATED* Use `Supervisor Key Count Should Be`.
+    [Documentation]    *DEPRECATED* Use `Number Of Supervisor Ssh Keys Should Be`.
     [Arguments]    ${count}
-    Supervisor Key Count Should Be    ${count}
+    Number Of Supervisor Ssh Keys Should Be    ${count}
 
 End The Team's Story
     [Documentation]    *DEPRECATED* Use `Clean Up After The Team Test`.

@@ -7,8 +7,8 @@
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a stop leaves the workers
   file: steps/worker_steps.py
-  find: "lambda node: self._nodes.stop(node, grace=grace), doing=\"stopping\""
-  put: "lambda node: {}, doing=\"stopping\""
+  find: "lambda node: self._nodes.stop(node, grace=grace_seconds),"
+  put: "lambda node: {},"
   harm: Ray goes on on every worker after a stop that says it worked.
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a restart starts without stopping
@@ -16,7 +16,7 @@
   find: "            stop_results = self._stop_for_restart()"
   put: "            stop_results = [self.head.status() and OperationResult(\"stop\")]"
   harm: A restart changes nothing, and says that it did.
-  caught_by: lifecycle / Restart Changes The Session And Keeps The Members
+  caught_by: lifecycle / Restart Creates A New Ray Session With The Same Nodes
 - name: a removal adds
   file: cluster_manager.py
   find: '"remove": self.workers.remove_worker'
@@ -99,7 +99,7 @@
   find: "GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXG | stat.S_IRWXO"
   put: "GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXO"
   harm: Everyone in the group can run code on the nodes, and nobody is warned.
-  caught_by: command-line / A Token That Others Can Read Is Refused
+  caught_by: command-line / Token File With Insecure Permissions Is Refused
   subtle: true
 - name: a restart stops all workers though the head does not answer
   file: cluster_manager.py
@@ -112,14 +112,14 @@
   find: "self._start(get_ready_nodes(), False)"
   put: "self._start(nodes, False)"
   harm: A worker that was left alone, since it would not start again, is reported as restarted.
-  caught_by: upgrade / A Worker That Was Upgraded Too Early Is Not Stopped
+  caught_by: upgrade / Worker Upgraded Before The Head Keeps Running
   subtle: true
 - name: only workers that started are repaired
   file: worker_manager.py
   find: "        self._membership.mark_wanted(node.name for node in nodes)\n        return results"
   put: "        self._membership.mark_wanted(result.name for result in results if result.success)\n        return results"
   harm: A worker that was without power during the start stays out of the cluster when it is back.
-  caught_by: recovery / Worker That Loses Power During A Start Is Reported
+  caught_by: recovery / Start Command Reports A Worker That Loses Power
   subtle: true
 - name: a worker that was out of reach when it was stopped is started again
   file: worker_manager.py
@@ -140,7 +140,7 @@
   find: "        if names is None:\n"
   put: "        if not names:\n"
   harm: "A program that picks the idle workers, finds none and calls stop_workers(names=[]) stops all."
-  caught_by: configuration / Empty Worker List Selects No Worker
+  caught_by: configuration / Operation On An Empty Worker List Does Nothing
   subtle: true
 - name: an added worker is not watched
   file: worker_manager.py
@@ -230,5 +230,5 @@
   find: "if worker.state is NodeState.RUNNING]"
   put: "if worker.ray_state == \"ALIVE\"]"
   harm: A worker that is cut off or hangs is listed in active_workers, and a script gives it work.
-  caught_by: status / Hung Raylet Blocks Neither A Start Nor A Stop
+  caught_by: status / Hung Raylet Does Not Block Starting Or Stopping
   subtle: true

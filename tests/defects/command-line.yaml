@@ -107,4 +107,4 @@
   find: "\"Port\": \"\" if target.port == SSH_PORT else str(target.port)"
   put: "\"Port\": \"\""
   harm: A person ends up on another machine than the managers, or on none.
-  caught_by: connection / Key Setup And Logins Use The Node's SSH Port
+  caught_by: connection / Custom SSH Port Is Used For Key Setup And Login

@@ -8,8 +8,8 @@
   subtle: true
 - name: port 0 is a port
   file: config/values.py
-  find: "ge=1, le=65535, description=EXPECTED_PORT)"
-  put: "ge=0, le=65535, description=EXPECTED_PORT)"
+  find: "ge=1, le=65535, description=VALID_PORT_DESCRIPTION)"
+  put: "ge=0, le=65535, description=VALID_PORT_DESCRIPTION)"
   harm: Ray takes any port, and no worker finds it.
   caught_by: configuration / Bad Files Are Refused With A Reason
   subtle: true

@@ -18,24 +18,24 @@
   subtle: true
 - name: the stop of a worker is not shared
   file: coordination/shared_membership.py
-  find: "self._coordinator.decide_for_nodes(names, INTENT_STOPPED)"
+  find: "self._coordinator.record_desired_state(names, INTENT_STOPPED)"
   put: pass
   harm: a colleague's supervisor restarts a stopped worker
-  caught_by: team / A Colleague's Stop Is Not Undone By Your Supervisor
+  caught_by: team / Supervisor Does Not Restart A Cluster That A Colleague Stopped
   subtle: false
 - name: only the head is a witness
   file: coordination/witnesses.py
   find: "WITNESS_WORKER_COUNT = 2"
   put: "WITNESS_WORKER_COUNT = 0"
   harm: a stop is forgotten if the head was down
-  caught_by: team / Cluster Stopped During A Head Outage Stays Stopped
+  caught_by: team / Cluster Stays Stopped When An Offline Head Comes Back
   subtle: true
 - name: a node ignores its stop mark
   file: on_node/stop_mark.py
   find: "any(stop_version > version for stop_version in list_stop_versions(spec))"
   put: 'False'
   harm: a controller that slept through a stop starts the node again
-  caught_by: team / Delayed Start Is Refused After A Colleague's Stop
+  caught_by: team / Pending Start Is Refused After A Colleague Stops The Cluster
   subtle: true
 - name: a pause is not shared
   file: coordination/lease.py
@@ -49,11 +49,11 @@
   find: '        elif not is_member:'
   put: '        elif False:'
   harm: nobody repairs a colleague's worker
-  caught_by: team / Your Supervisor Repairs A Colleague's Worker
+  caught_by: team / Supervisor Repairs A Worker That A Colleague Added
   subtle: true
 - name: a removal is not recorded
   file: worker_manager.py
-  find: "self._context.coordinator.define({(MEMBER_SECTION, node.name): None})"
+  find: "self._context.coordinator.update_shared_config({(WORKER_ENTRY_SECTION, node.name): None})"
   put: pass
   harm: a start from an outdated file brings a removed worker back
   caught_by: team / Worker Removed By A Colleague Does Not Rejoin After A Reboot
@@ -63,7 +63,7 @@
   find: "if self.history[-1] in (file_digest, base_digest):"
   put: 'if True:'
   harm: a restart drops a colleague's settings and work
-  caught_by: team / Restart With An Outdated Config File Keeps The Current Settings And Jobs
+  caught_by: team / Outdated Config File Does Not Revert Settings Or Jobs On Restart
   subtle: false
 - name: refused work is not rolled back
   file: on_node/work.py

@@ -7,14 +7,14 @@
   caught_by: deployment / Node Keeps Its Old Release If Deployment Fails
 - name: a full disk is noticed half-way
   file: on_node/deploy/store.py
-  find: "        if free_bytes < required_bytes + RESERVE_BYTES:"
+  find: "        if free_bytes < required_bytes + DISK_RESERVE_BYTES:"
   put: "        if free_bytes < 0:"
   harm: A deployment fills the disk of a node that works.
   caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true
 - name: secrets are packaged
   file: deployment/source_tree.py
-  find: "if is_unwanted_data or self._is_denied(name):"
+  find: "if is_unwanted_data or self._is_denylisted(name):"
   put: "if is_unwanted_data:"
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / Only Changed Files Are Sent
@@ -116,7 +116,7 @@
   subtle: true
 - name: a newer wheel in deploy.wheels is not noticed
   file: deployment/wheel_cache.py
-  find: "{platform}{self._local_wheel_stats()}"
+  find: "{platform}{self._fingerprint_local_wheels()}"
   put: "{platform}"
   harm: The mended library is there, and every deployment goes on with the broken one.
   caught_by: deployment / A Newer Wheel Is Detected

@@ -10,7 +10,7 @@
   find: "head_versions=head_probe.get(\"versions\"),"
   put: head_versions=None,
   harm: A worker with another Ray fails late, and with a message that is no help.
-  caught_by: scaling / Worker With A Wrong Or Missing Ray Is Refused
+  caught_by: scaling / Worker Without The Right Ray Version Is Refused
 - name: a worker without power can be removed while Ray counts on it
   file: steps/worker_steps.py
   find: "isinstance(probe, SageError) and status.ray_state == \"ALIVE\":"
@@ -48,7 +48,7 @@
   find: "ssh_address, config.worker_settings(worker), directory)"
   put: "ssh_address, config.head, directory)"
   harm: Large workers give Ray only what the small head has.
-  caught_by: lifecycle / Status Matches Ray's View And The Running Processes
+  caught_by: lifecycle / Status Agrees With Ray And With The Running Processes
   subtle: true
 - name: a rolling restart begins with the workers that run, not with those that are away
   file: steps/rolling_restart.py
@@ -103,7 +103,7 @@
   find: "        if deadline.passed():\n"
   put: "        if not deadline.passed():\n"
   harm: On a busy machine a start fails now and then, and each time somebody has to type it again.
-  caught_by: scaling / Stale Session Does Not Prevent A Join
+  caught_by: scaling / Worker Joins Despite Stale Session Files
   subtle: true
 - name: a configured worker whose raylet was killed is called a stranger
   file: nodes/status.py
@@ -141,10 +141,10 @@
   subtle: true
 - name: before a restart the versions of the workers are not compared
   file: steps/plan.py
-  find: self._steps.join_request(fence=restart)
-  put: replace(self._steps.join_request(fence=restart), head_versions=None)
+  find: "self._steps.build_join_request(fence=restart)"
+  put: "replace(self._steps.build_join_request(fence=restart), head_versions=None)"
   harm: A worker that was upgraded too early is stopped, and cannot join again.
-  caught_by: upgrade / A Worker That Was Upgraded Too Early Is Not Stopped
+  caught_by: upgrade / Worker Upgraded Before The Head Keeps Running
   subtle: true
 - name: drained work has half a minute, whatever is configured
   file: steps/worker_steps.py
@@ -189,8 +189,8 @@
   subtle: true
 - name: a rolling restart blames the wrong worker
   file: steps/rolling_restart.py
-  find: "skipped_result(node.name, f\"{failed_name} is away\")"
-  put: "skipped_result(node.name, f\"{node.name} is away\")"
+  find: "make_skipped_result(node.name, f\"{failed_name} is away\")"
+  put: "make_skipped_result(node.name, f\"{node.name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
   caught_by: recovery / Operator Command Preempts A Repair
   subtle: true

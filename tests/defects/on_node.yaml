@@ -20,7 +20,7 @@
   caught_by: lifecycle / Starting Twice Changes Nothing
 - name: Ray's directory is open to every user
   file: on_node/start.py
-  find: "    preflight.restrict_directory(temp_dir)\n"
+  find: "    preflight.restrict_directory_permissions(temp_dir)\n"
   put: ""
   harm: Another user of the node can put a session of his own into the place of this one.
   caught_by: lifecycle / Cluster Starts On Clean Nodes
@@ -42,18 +42,18 @@
   find: "    if local_versions == required_versions:"
   put: "    if local_versions.keys() == required_versions.keys():"
   harm: A worker with another Ray fails late, and with a message that is no help.
-  caught_by: scaling / Worker With A Wrong Or Missing Ray Is Refused
+  caught_by: scaling / Worker Without The Right Ray Version Is Refused
 - name: of the saved logs the newest are deleted
   file: on_node/session_files.py
   find: "saved_log_dirs[: max(0, len(saved_log_dirs) - keep_count)]"
   put: "saved_log_dirs[keep_count:]"
   harm: After many sessions, the logs of the one that just failed are deleted and the oldest are kept.
-  caught_by: scaling / A Worker Whose Ray Died Is Removed
+  caught_by: scaling / Crashed Worker Can Be Removed
   subtle: true
 - name: an amount of 0 is taken for none configured
   file: on_node/start.py
-  find: "for option, amount in amounts.items() if amount is not None]"
-  put: "for option, amount in amounts.items() if amount]"
+  find: "for option, amount in resource_amounts.items() if amount is not None]"
+  put: "for option, amount in resource_amounts.items() if amount]"
   harm: A head with num_cpus 0, which is to have no work, gets tasks on all its CPUs.
   caught_by: command-line / Configured Resources Are Passed To Ray
   subtle: true
@@ -90,13 +90,13 @@
   find: "    roles = {process.role for process in running_processes if process.state != \"T\"}"
   put: "    roles = {process.role for process in running_processes}"
   harm: The status calls a node hung, `start` says 'already running', and nothing gets better.
-  caught_by: status / Hung Raylet Blocks Neither A Start Nor A Stop
+  caught_by: status / Hung Raylet Does Not Block Starting Or Stopping
 - name: without a dashboard Ray calls no node ALIVE
   file: on_node/gcs_nodes.py
   find: "\"DEAD\" if node.get_integer(STATE_FIELD) else \"ALIVE\""
   put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
-  caught_by: command-line / Head Stays Eligible For Repair After A Failed Restart
+  caught_by: command-line / Head Can Still Be Repaired After A Failed Restart
   subtle: true
 - name: a full disk is not noticed before the start
   file: on_node/preflight.py
@@ -171,7 +171,7 @@
   find: "        test_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)\n"
   put: ''
   harm: For a minute after its end a head with workers does not start again, as old connections still have its port.
-  caught_by: command-line / Head Stays Eligible For Repair After A Failed Restart
+  caught_by: command-line / Head Can Still Be Repaired After A Failed Restart
   subtle: true
 - name: only the last of the setup_commands has to work
   file: on_node/login_shell.py
@@ -182,7 +182,7 @@
   subtle: true
 - name: a raylet with another token counts as running
   file: on_node/authentication.py
-  find: ' is not bool(token) or token != stored_token(temp_dir):'
+  find: " is not bool(token) or token != read_stored_token(temp_dir):"
   put: ' is not bool(token):'
   harm: After the token was changed `start` says that all runs, and no new worker can join.
   caught_by: field / Another User's Ray Is Left Alone
@@ -227,7 +227,7 @@
   find: "@with_node_lock\ndef stop(spec"
   put: "def stop(spec"
   harm: Ray comes up after it was stopped, and nobody knows of it.
-  caught_by: recovery / Stopping Kills Commands Left Over From An Interrupted Start
+  caught_by: recovery / Stop Command Cleans Up After An Interrupted Start
   subtle: true
 - name: a new head always begins with empty tables
   file: on_node/start.py
@@ -238,8 +238,8 @@
   subtle: true
 - name: the versions of a running head are those of the files there
   file: on_node/probe.py
-  find: "versions_from_environ(raylet.environ if raylet else ()) or ray_versions(environment_of(spec))"
-  put: "ray_versions(environment_of(spec))"
+  find: "versions_from_environ(raylet.environ if raylet else ()) or query_ray_versions(environment_of(spec))"
+  put: "query_ray_versions(environment_of(spec))"
   harm: Ray was upgraded on all nodes; a rolling restart begins, and the first worker cannot join again.
   caught_by: upgrade / Rolling Upgrade Is Refused
   subtle: true
@@ -260,7 +260,7 @@
   find: "event & (select.POLLHUP | select.POLLERR)"
   put: "event & select.POLLIN"
   harm: Ray comes up on a node long after the command that wanted it was killed.
-  caught_by: field / Delayed Command Is Dropped If Its Controller Has Exited
+  caught_by: field / Pending Command Does Not Run After Its Controller Exits
   subtle: true
 - name: an older program on a node ends a newer one
   file: on_node/node_lock.py
@@ -287,14 +287,14 @@
   find: "if is_owned_by_user(path) and not path.is_symlink():"
   put: "if is_owned_by_user(path):"
   harm: Shared data that a job had linked into its session is closed to all other users after a stop.
-  caught_by: scaling / Stale Session Does Not Prevent A Join
+  caught_by: scaling / Worker Joins Despite Stale Session Files
   subtle: true
 - name: the free space is that of the system's disk
   file: on_node/conditions.py
   find: "range(len(names), 0, -1)"
   put: "range(1, len(names) + 1)"
   harm: The status shows plenty of room while the disk of Ray's directory is full.
-  caught_by: field / A Long User Name Is Shortened
+  caught_by: field / Long User Name Is Shortened In The Temp Path
   subtle: true
 - name: a firewall that refuses is taken for a free port
   file: on_node/ports.py
@@ -308,7 +308,7 @@
   find: "{1,12}"
   put: "{1,32}"
   harm: Ray does not start for a user with a long name, as the paths of its sockets are too long for the system.
-  caught_by: field / A Long User Name Is Shortened
+  caught_by: field / Long User Name Is Shortened In The Temp Path
   subtle: true
 - name: a cluster is another one's when its head had been called localhost
   file: on_node/stop.py
@@ -333,8 +333,8 @@
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py
-  find: "**ray_environ(temp_dir)"
-  put: "**ray_environ(temp_dir), \"RAY_AUTH_MODE\": \"disabled\""
+  find: "**get_auth_environ(temp_dir)"
+  put: "**get_auth_environ(temp_dir), \"RAY_AUTH_MODE\": \"disabled\""
   harm: Anyone who reaches the cluster can run code on it, though a token is configured.
   caught_by: field / Clients Without Access Are Refused
   subtle: true
@@ -347,8 +347,8 @@
   subtle: true
 - name: labels are in the plan but not in the start
   file: on_node/start.py
-  find: "*launcher_prefix(environment, environ), *command]"
-  put: "*launcher_prefix(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
+  find: "*get_launcher_prefix(environment, environ), *command]"
+  put: "*get_launcher_prefix(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
   harm: Tasks that select a label wait forever, though a dry run shows it.
   caught_by: scaling / New Worker Offers The Configured Resources
   subtle: true
@@ -371,5 +371,5 @@
   find: "return raylet if not spec[\"session\"] or raylet.session == spec[\"session\"] else None"
   put: "return raylet"
   harm: After a restart of the head, a start leaves the workers outside the new cluster.
-  caught_by: recovery / Start Replaces A Worker Left Over From An Earlier Session
+  caught_by: recovery / Start Command Restarts A Worker From An Old Ray Session
   subtle: true

@@ -62,7 +62,7 @@
   subtle: true
 - name: an operation of another machine does not count
   file: operations/operations.py
-  find: "operation_lock, believes_other_hosts=True)"
+  find: "operation_lock, respect_remote_holders=True)"
   put: "operation_lock)"
   harm: Two login nodes with one home directory start and stop the same cluster at once.
   caught_by: configuration / Every Operation Supports The Wait Option
@@ -72,7 +72,7 @@
   find: "token = file.read().strip()"
   put: "token = file.read()"
   harm: "'this is not an authentication token', though it was made as Ray's documentation says."
-  caught_by: command-line / A Token That Others Can Read Is Refused
+  caught_by: command-line / Token File With Insecure Permissions Is Refused
   subtle: true
 - name: after its first operation a program may disturb others
   file: operations/operations.py

@@ -121,10 +121,10 @@
   subtle: true
 - name: a node that failed once is never tried again
   file: ssh/pool.py
-  find: "if concurrent_error := attempt.error_since(called_at):"
+  find: "if concurrent_error := attempt.get_error_since(called_at):"
   put: "if concurrent_error := attempt.error:"
   harm: "After a power cut a node stays lost until the supervisor, or the user's program, is started anew."
-  caught_by: recovery / Worker That Loses Power During A Start Is Reported
+  caught_by: recovery / Start Command Reports A Worker That Loses Power
   subtle: true
 - name: the keys of the SSH agent are tried in the agent's order
   file: ssh/identities.py
@@ -159,7 +159,7 @@
   find: "[(node, answers[index]) for index, node in enumerate(node_list)]"
   put: "list(zip(node_list, answers.values()))"
   harm: Whichever node answers first is taken for the first in the file.
-  caught_by: lifecycle / Status Matches Ray's View And The Running Processes
+  caught_by: lifecycle / Status Agrees With Ray And With The Running Processes
   subtle: true
 - name: the known hosts file of ~/.ssh/config beats the configured one
   file: ssh/client_config.py
@@ -187,21 +187,21 @@
   find: "self._save_key(name, key)"
   put: "self._save_key(host, key)"
   harm: The next node on the same machine, at port 22, is refused as an attack.
-  caught_by: connection / Key Setup And Logins Use The Node's SSH Port
+  caught_by: connection / Custom SSH Port Is Used For Key Setup And Login
   subtle: true
 - name: a private key that the group can read is used
   file: ssh/identities.py
   find: "stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_BITS"
   put: "stat.S_IMODE(file_stat.st_mode) & stat.S_IRWXO"
   harm: Nobody is told that other users can log in to all nodes.
-  caught_by: connection / A Key That Others Can Read Is Refused
+  caught_by: connection / SSH Key With Insecure Permissions Is Refused
   subtle: true
 - name: a host key of another type is accepted
   file: ssh/host_keys.py
   find: "_KeyStatus.OK if entry.blob == key.blob else"
   put: "_KeyStatus.OK if entry.blob == key.blob or entry.type != key.type else"
   harm: Any machine can pose as a known node by offering a host key of another type.
-  caught_by: connection / Host Key Of Another Type Is Refused
+  caught_by: connection / Host Key Of An Unexpected Type Is Refused
   subtle: true
 - name: the TCP connect has no timeout
   file: ssh/handshake.py

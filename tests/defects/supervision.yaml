@@ -76,14 +76,14 @@
   find: "            if now - record.running_since >= settings.stable_after:\n"
   put: "            if now >= record.running_since:\n"
   harm: "A worker that dies a minute after each start is restarted for ever, and takes work with it each time."
-  caught_by: recovery / Crash Loop Quarantines A Worker Until An Operator Starts It
+  caught_by: recovery / Crash-Looping Worker Is Quarantined Until Started Manually
   subtle: true
 - name: a person's start does not forgive earlier repairs
   file: supervision/health.py
-  find: "self.attempts, self.respawn_count, self.next_attempt, self.tried = 0, 0, 0.0, []"
-  put: "self.respawn_count, self.next_attempt, self.tried = 0, 0.0, []"
+  find: "self.attempts, self.respawn_count, self.next_repair_time, self.tried = 0, 0, 0.0, []"
+  put: "self.respawn_count, self.next_repair_time, self.tried = 0, 0.0, []"
   harm: "A node that was mended and started again is quarantined at its first hiccup, without a repair."
-  caught_by: recovery / Crash Loop Quarantines A Worker Until An Operator Starts It
+  caught_by: recovery / Crash-Looping Worker Is Quarantined Until Started Manually
   subtle: true
 - name: hung nodes are left out of a repair
   file: supervision/repair.py
@@ -101,14 +101,14 @@
   subtle: true
 - name: a person's start leaves the time until the next repair as it was
   file: supervision/health.py
-  find: "self.attempts, self.respawn_count, self.next_attempt, self.tried = 0, 0, 0.0, []"
+  find: "self.attempts, self.respawn_count, self.next_repair_time, self.tried = 0, 0, 0.0, []"
   put: "self.attempts, self.respawn_count, self.tried = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
   caught_by: recovery / Second Repair Is Delayed Unless An Operator Intervenes
   subtle: true
 - name: repairs follow each other without a pause
   file: supervision/supervisor.py
-  find: " and now >= record.next_attempt:"
+  find: " and now >= record.next_repair_time:"
   put: ":"
   harm: A worker that needs a minute until it can start uses up all its repairs within seconds, and is given up.
   caught_by: recovery / Second Repair Is Delayed Unless An Operator Intervenes

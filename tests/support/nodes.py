@@ -17,7 +17,7 @@ from sage_cluster.deployment.session import NodeDeployer
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.errors import ConnectionLostError
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.on_node.deploy.store import Store
+from sage_cluster.on_node.deploy.store import ReleaseStore
 from sage_cluster.ssh.connection import Target
 from sage_cluster.ssh.pool import SshPool
 from tests.support.wheels import make_wheel
@@ -94,7 +94,7 @@ class Node:
 
     def __init__(self, home: Path) -> None:
         self.home = home
-        self.store = Store(str(home))
+        self.store = ReleaseStore(str(home))
         self.pool = PipePool()
         self.nodes = NodeDeployer(cast(SshPool, self.pool))
         spec = {"ray_command": sys.executable, "python_path": sys.executable, "conda_env": "", "setup_commands": []}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 SESSION = "session_2026-01-02_03-04-05_678901_42"
 OTHER_SESSION = "session_2026-01-03_03-04-05_678901_43"
@@ -13,7 +13,7 @@ OTHER_SESSION = "session_2026-01-03_03-04-05_678901_43"
 
 def pids(temp_dir: Path) -> list[int]:
     """Those of the sessions' processes, as the product finds them and in its order."""
-    return [process.pid for process in session_processes(str(temp_dir))]
+    return [process.pid for process in find_session_processes(str(temp_dir))]
 
 
 def make_session(temp_dir: Path, name: str, log: str = "it ran\n") -> None:

@@ -18,7 +18,7 @@ from sage_cluster.errors import ConnectTimeoutError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
 from sage_cluster.on_node import main, member_mark, record, state_files, stop_mark
-from sage_cluster.on_node.deploy.store import MANIFEST_FILE_NAME, Store
+from sage_cluster.on_node.deploy.store import MANIFEST_FILE_NAME, ReleaseStore
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.supervision.process import SupervisorProcess
@@ -47,12 +47,12 @@ class SimulatedCluster:
             (witnesses, "GRACE_SECONDS", 30),  # no request may outlive its operation
             (state_files, "STATE_ROOT", ""),
             (SshPool, "connection", lambda *_: connection),
-            (SshPool, "ask_again", lambda *_: None),
+            (SshPool, "query_persistent_command", lambda *_: None),
             (RayNodes, "exchange", EXCHANGE),
             (RayNodes, "_call", self._call),
             (SupervisorProcess, "begin", lambda _: None),
             (SupervisorProcess, "await_running", lambda *_: None),
-            (HeadService, "_send_program", lambda *_: self._install("program")),
+            (HeadService, "_deploy_supervisor", lambda *_: self._install("program")),
             (HeadService, "_check", lambda *_: self._install("checked")),
             (NodeDeployer, "begin", self._begin),
             (NodeDeployer, "deploy", self._deploy),
@@ -77,7 +77,7 @@ class SimulatedCluster:
                 name: {**{key: ray[key] for key in SETTINGS}, "joined": ray["session"] in heads}
                 for name, ray in state["ray"].items()
             }
-        releases = {home.name: Store(str(home)).current() for home in self.directory.glob("releases/*")}
+        releases = {home.name: ReleaseStore(str(home)).current() for home in self.directory.glob("releases/*")}
         return {**state, "ray": rays, "releases": releases}
 
     def running(self):
@@ -124,7 +124,7 @@ class SimulatedCluster:
             state["service"][part] = True
 
     def _store(self, node):
-        return Store(str(self.directory / "releases" / node.name))
+        return ReleaseStore(str(self.directory / "releases" / node.name))
 
     def _begin(self, node, **_):
         with self._state("facts"):
@@ -148,7 +148,7 @@ class SimulatedCluster:
     def _rollback(self, node, operation_id, **_):
         with self._state("rollback"):
             store = self._store(node)
-            store.switch(store.before(store.rollback_origin(operation_id)))
+            store.switch(store.before(store.get_release_to_roll_back(operation_id)))
         return {}
 
 

@@ -34,63 +34,67 @@ def _script(name: str) -> ModuleType:
 @pytest.fixture(scope="module")
 def errors() -> ModuleType:
     script = _script("list_errors")
-    find_messages = script.messages
-    script.messages = cache(lambda package: list(find_messages(package)))  # each call parses a whole package
+    find_messages = script.find_error_messages
+    script.find_error_messages = cache(lambda package: list(find_messages(package)))  # each call parses a whole package
     return script
 
 
 @pytest.fixture(scope="module")
 def advice(errors: ModuleType) -> dict[str, dict[str, str]]:
-    advice: dict[str, dict[str, str]] = yaml.safe_load(errors.FIXES.read_text(encoding="utf-8"))
+    advice: dict[str, dict[str, str]] = yaml.safe_load(errors.FIXES_PATH.read_text(encoding="utf-8"))
     return advice
 
 
 @pytest.mark.slow
 def test_the_list_of_errors_is_current(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     page = (ROOT / "docs" / "errors.md").read_text(encoding="utf-8")
-    assert page == errors.page(advice), "run 'make docs'"
+    assert page == errors.render_page(advice), "run 'make docs'"
 
 
 def test_the_picture_of_the_packages_is_current() -> None:
-    assert (ROOT / "docs" / "packages.svg").read_text(encoding="utf-8") == _script("draw_packages").draw(), (
+    assert (ROOT / "docs" / "packages.svg").read_text(encoding="utf-8") == _script("draw_packages").draw_diagram(), (
         "run 'make docs'"
     )
 
 
 def test_the_python_api_is_current() -> None:
     page = (ROOT / "docs" / "python-api.md").read_text(encoding="utf-8")
-    assert page == _script("list_api").page(), "run 'make docs'"
+    assert page == _script("list_api").render_page(), "run 'make docs'"
     assert "`stop_cluster(*, force" in page, "deprecated positional arguments must stay hidden"
 
 
 def test_the_journal_events_and_state_files_are_current() -> None:
     state = _script("list_state")
-    descriptions = yaml.safe_load(state.DESCRIPTIONS.read_text(encoding="utf-8"))
-    assert (ROOT / "docs" / "state.md").read_text(encoding="utf-8") == state.page(descriptions), "run 'make docs'"
+    descriptions = yaml.safe_load(state.DESCRIPTIONS_PATH.read_text(encoding="utf-8"))
+    assert (ROOT / "docs" / "state.md").read_text(encoding="utf-8") == state.render_page(descriptions), (
+        "run 'make docs'"
+    )
 
 
 def test_a_journal_event_needs_a_description() -> None:
     with pytest.raises(ValueError, match="quarantined"):
-        _script("list_state").page({"events": {}})
+        _script("list_state").render_page({"events": {}})
 
 
 def test_journal_events_are_derived_through_variables() -> None:
     source = "event = 'up' if ok else 'down'; details = {'error': 1}; journal.record(event, node=1, **details)"
-    assert _script("list_state").events([source]) == {"up": {"node", "error"}, "down": {"node", "error"}}
+    assert _script("list_state").find_journal_events([source]) == {"up": {"node", "error"}, "down": {"node", "error"}}
 
 
 @pytest.mark.parametrize("arguments", ["name", "f'{kind} failed'", "'up', **details()", "'up', **{**details}"])
 def test_a_journal_event_that_cannot_be_derived_is_an_error(arguments: str) -> None:
     with pytest.raises(ValueError, match="cannot derive"):
-        _script("list_state").events([f"journal.record({arguments})"])
+        _script("list_state").find_journal_events([f"journal.record({arguments})"])
 
 
 @pytest.mark.slow
 def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     fixes = advice["fix"]
-    found = [message for package in errors.PACKAGES for message in errors.messages(package)]
+    found = [message for package in errors.PACKAGES for message in errors.find_error_messages(package)]
     assert len(found) > 200
-    undocumented = [f"{m.place}: {m.error}" for m in found if not errors.causes(m.package).get(m.error)]
+    undocumented = [
+        f"{m.place}: {m.error}" for m in found if not errors.read_error_descriptions(m.package).get(m.error)
+    ]
     assert not undocumented, "give the class a docstring"
     lack = [f"{m.place}: {m.text}" for m in found if not (m.fix or fixes.get(m.text) or fixes.get(m.error))]
     assert not lack, "give the error a fix=, or an entry in docs/fixes.yaml"
@@ -98,19 +102,22 @@ def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advic
 
 @pytest.mark.slow
 def test_remedies_are_shown_as_printed_and_none_is_empty(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
-    page = errors.page(advice)
+    page = errors.render_page(advice)
     assert "| apt-get install … |" in page
     assert not re.findall(r".*(?:\| +\||\| <br>.*|What to do:\*\* )$", page, re.MULTILINE)
 
 
 def test_errors_of_one_name_have_their_own_descriptions(errors: ModuleType) -> None:
     for module in (cluster_errors, lab_errors):
-        assert errors.causes(module.__package__)["CommandTimeoutError"] == module.CommandTimeoutError.__doc__
+        assert (
+            errors.read_error_descriptions(module.__package__)["CommandTimeoutError"]
+            == module.CommandTimeoutError.__doc__
+        )
 
 
 @pytest.mark.slow
 def test_every_entry_of_the_fixes_is_used(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
-    found = [message for package in errors.PACKAGES for message in errors.messages(package)]
+    found = [message for package in errors.PACKAGES for message in errors.find_error_messages(package)]
     without = [message for message in found if not message.fix]
     assert not set(advice["fix"]) - {message.text for message in without} - {message.error for message in without}
     assert not set(advice["why"]) - {message.text for message in found}

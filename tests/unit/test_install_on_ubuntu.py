@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_lab.machine.user_namespace import how_to_allow
+from sage_lab.machine.user_namespace import get_user_namespace_advice
 from tests.support.programs import make_program
 
 ROOT = Path(__file__).parents[2]
@@ -136,7 +136,7 @@ def test_restricted_user_namespaces_end_the_uml_build_with_their_fix(ubuntu):
     assert done.returncode == 1
     cause, fix = done.stderr.splitlines()
     assert "user namespace" in cause
-    assert fix == f"  -> {how_to_allow()}"
+    assert fix == f"  -> {get_user_namespace_advice()}"
 
 
 def test_a_complete_machine_succeeds(ubuntu):

@@ -22,7 +22,7 @@ from sage_lab.cli.main import main as sage_lab
 from sage_lab.faults import catalogue
 from sage_lab.inventory import Inventory, ListedMachine
 from sage_lab.provider_names import PROVIDERS
-from sage_lab.providers.registry import provider_class
+from sage_lab.providers.registry import load_provider_class
 from sage_lab.topology import Topology
 from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, OUTCOMES_BY_SEVERITY
 from sage_test.reference.keywords import load_keywords
@@ -258,7 +258,8 @@ def test_every_provider_is_listed_with_its_unsupported_faults():
     rows = {spans(row[0])[0]: set(spans(row[-1])) for row in table(section("labs.md", "Providers"), "provider")}
     assert rows.keys() == PROVIDERS.keys()
     lacking = {
-        name: {kind.name for kind in catalogue() if kind.needs in provider_class(name).reasons} for name in PROVIDERS
+        name: {kind.name for kind in catalogue() if kind.needs in load_provider_class(name).reasons}
+        for name in PROVIDERS
     }
     assert rows["container"] == lacking["container"] == lacking["compose"]
     assert rows["vagrant"] == lacking["vagrant"]

@@ -54,9 +54,9 @@ def test_the_wheel_has_every_file_with_its_mode(site):
 
 def test_installed_code_uses_its_own_data_and_the_users_cache(site, tmp_path):
     program = (
-        "from sage_lab.providers.uml.kernel import box_directory; "
+        "from sage_lab.providers.uml.kernel import get_image_cache_directory; "
         "from sage_lab.providers.vagrant.box import BOX_BUILD_SCRIPT; "
-        "print(box_directory(), BOX_BUILD_SCRIPT, sep='\\n')"
+        "print(get_image_cache_directory(), BOX_BUILD_SCRIPT, sep='\\n')"
     )
     done = installed(site, tmp_path, "-c", program)
     assert done.stdout.splitlines() == [

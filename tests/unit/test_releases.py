@@ -136,7 +136,7 @@ def test_its_results_open_whole_and_keep_their_timelines_in_a_merged_page(stored
     [figures] = test.figures
     assert (figures.noticed, figures.repaired) == (written["noticed"], written["repaired"])
     assert "worker-1" in test.recording.nodes
-    assert len(history.past_runs(results / history.HISTORY_FILE_NAME, "Stored")) == 1
+    assert len(history.read_past_runs(results / history.HISTORY_FILE_NAME, "Stored")) == 1
     assert list(green.load_last_passing_run(results, "Stored")["seconds"]) == ["Stored: A Killed Raylet"]
     assert ExecutionResult(results / "output.xml").suite.passed
     write_attempts(results / "output.xml", [results / "output.xml"])

@@ -14,7 +14,7 @@ Resource    {root}/resources/cluster.resource
 
 *** Test Cases ***
 Says Some
-    [Template]    Fault Should Cause Node State
+    [Template]    Node State During Fault Should Be
     raylet stopped    one worker    worker-1    hung
     unplugged    target=the head    node=head    state=cut off
 """
@@ -33,9 +33,17 @@ def check() -> ModuleType:
 def test_what_no_suite_says_is_found(check: ModuleType, tmp_path: Path) -> None:
     suite = tmp_path / "some.robot"
     suite.write_text(SUITE.format(root=ROOT))
-    silent = check.unused(suite)
+    silent = check.find_unused_terms(suite)
     assert silent.isdisjoint(
-        {"raylet stopped", "unplugged", "one worker", "the head", "hung", "cut off", "Fault Should Cause Node State"}
+        {
+            "raylet stopped",
+            "unplugged",
+            "one worker",
+            "the head",
+            "hung",
+            "cut off",
+            "Node State During Fault Should Be",
+        }
     )
     assert silent >= {"raylet killed", "all workers", "unreachable", "quarantined", "wrong key", "Inject Fault"}
 
@@ -43,7 +51,7 @@ def test_what_no_suite_says_is_found(check: ModuleType, tmp_path: Path) -> None:
 def test_a_new_word_and_one_that_is_used_now_are_reported(
     check: ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(check, "unused", lambda *_: {*check.KNOWN, "disk eaten"} - {"broken"})
+    monkeypatch.setattr(check, "find_unused_terms", lambda *_: {*check.ALLOWED_UNUSED_TERMS, "disk eaten"} - {"broken"})
     assert check.main() == 1
     output = capsys.readouterr().out
     assert "no suite uses 'disk eaten'" in output

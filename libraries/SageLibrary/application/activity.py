@@ -17,7 +17,7 @@ from sage_results.recording.events import Event
 from SageLibrary.ray_processes import INTERNAL_TITLE_PATTERN
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
-from SageLibrary.work.running import events_on_local_clock
+from SageLibrary.work.running import parse_node_events
 
 SAMPLER_SCRIPT = Path(__file__).parent / "on_node/activity.py"
 STOP_TIMEOUT_SECONDS = 5.0
@@ -56,7 +56,7 @@ class Activity:
             for span_start, span_end in self.spans.get(node, ())
         )
 
-    def longest_stretch(self, until: float) -> float:
+    def longest_active_seconds(self, until: float) -> float:
         """Return the length in seconds of the longest active period of any node.
 
         A node's active period lasts from its first activity to its last. Time after ``until`` is not counted.
@@ -64,7 +64,7 @@ class Activity:
         return max((min(spans[-1][1], until) - spans[0][0] for spans in self.spans.values() if spans), default=0.0)
 
 
-class ActivityWatch:
+class ActivityMonitor:
     """Samples the process tables of the given nodes until ``end`` is called."""
 
     def __init__(self, lab: Lab, nodes: Sequence[str]) -> None:
@@ -91,7 +91,7 @@ class ActivityWatch:
         """
 
         def collect_events(node: str) -> list[Event]:
-            return events_on_local_clock(
+            return parse_node_events(
                 self._lab, node, self._samplers[node].wait(scale_seconds(STOP_TIMEOUT_SECONDS)).output
             )
 

@@ -74,13 +74,13 @@ class RunConditions(Enum):
     """A node lost power, and Ray's default gRPC keepalive interval makes Ray slow to notice."""
 
 
-def advice_for_hang(output: str, conditions: RunConditions = RunConditions.SLOW_FAILOVER) -> list[str]:
+def get_hang_advice(output: str, conditions: RunConditions = RunConditions.SLOW_FAILOVER) -> list[str]:
     """Return troubleshooting advice for a job that did not finish in time."""
     advice = POWER_CUT_ADVICE if conditions is RunConditions.SLOW_FAILOVER else HANG_ADVICE
-    return [advice] * ("has been marked dead" in output) + advice_for(output, conditions)
+    return [advice] * ("has been marked dead" in output) + get_error_advice(output, conditions)
 
 
-def advice_for(output: str, conditions: RunConditions = RunConditions.FAULT) -> list[str]:
+def get_error_advice(output: str, conditions: RunConditions = RunConditions.FAULT) -> list[str]:
     """Return troubleshooting advice for the errors in an application's output.
 
     The list is empty if no error is recognised.

@@ -7,7 +7,7 @@ from statistics import median
 from sage_results.recording.findings import append_advice
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import History, RequestOutcome
-from SageLibrary.work.judge import Judgement
+from SageLibrary.work.judge import WorkloadEvaluation
 from SageLibrary.work.promise import Promise
 
 MAX_LATENCY_GROWTH = 0.1
@@ -48,7 +48,7 @@ def describe_overload(history: History, rate: float) -> str:
     )
 
 
-def describe_congestion(judgement: Judgement, rate: float) -> str:
+def describe_congestion(judgement: WorkloadEvaluation, rate: float) -> str:
     """Return advice if a service test failed only because requests queued up, or else an empty string.
 
     A congested service still answers, but late and in bursts. All lab nodes share the host's CPUs, so a restarting node

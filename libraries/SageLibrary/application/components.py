@@ -102,15 +102,15 @@ class PlacementHistory:
         return {
             component
             for placement in (*initial_placements, *later_placements)
-            for component in components_on(placement, nodes)
+            for component in find_components_on_nodes(placement, nodes)
         }
 
 
-def components_on(placement: Placement, nodes: Collection[str]) -> set[Component]:
+def find_components_on_nodes(placement: Placement, nodes: Collection[str]) -> set[Component]:
     return {component for component, counts_by_node in placement.items() if counts_by_node.keys() & set(nodes)}
 
 
-def find_worker_running(
+def find_worker_with_most_instances(
     placement: Placement, component: Component, other_components: Collection[Component]
 ) -> str | None:
     """Return the worker that runs the most instances of a component, or None if no worker runs any.
@@ -120,7 +120,10 @@ def find_worker_running(
     instance_counts = placement.get(component, Counter())
     return max(
         sorted(instance_counts.keys() - {HEAD_NODE_NAME}),
-        key=lambda node: (instance_counts[node], len(components_on(placement, [node]).intersection(other_components))),
+        key=lambda node: (
+            instance_counts[node],
+            len(find_components_on_nodes(placement, [node]).intersection(other_components)),
+        ),
         default=None,
     )
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from sage_results.recording.findings import HIT_PREFIX, NOT_HIT_PREFIX, append_advice
+from sage_results.recording.findings import HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, append_advice
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.components import DEPLOYMENT_KIND, TASK_KIND, Component, format_short_list
 
@@ -15,7 +15,7 @@ MIN_LIFETIME_SECONDS = 1.0
 MAX_ATTEMPTS = 3
 
 
-class Coverage:
+class FaultCoverage:
     """Tracks which components of an application have been hit by a fault.
 
     A test is a table with one fault scenario per row. Each scenario must hit every deployment, actor class and
@@ -32,27 +32,27 @@ class Coverage:
         self._long_lived_components: set[Component] = set()
         self._earlier_hits: Counter[Component] = Counter()
 
-    def learn(self, instance_counts: Counter[Component], seconds: Mapping[Component, float]) -> None:
+    def record_components(self, instance_counts: Counter[Component], seconds: Mapping[Component, float]) -> None:
         self._peak_instance_counts |= instance_counts
         self.seconds |= seconds
         self._long_lived_components |= {
             component for component in seconds if seconds[component] >= MIN_LIFETIME_SECONDS
         }
 
-    def record_missed_run(self, target: Component, seconds: Mapping[Component, float]) -> None:
+    def record_early_finish(self, target: Component, seconds: Mapping[Component, float]) -> None:
         """Record the components' run times after a job finished too early for the fault to be injected.
 
         If ``target`` is a task that was never observed, it is considered too short-lived and is not targeted again.
         """
-        self.learn(Counter(), {target: 0.0, **seconds} if target.kind == TASK_KIND else seconds)
+        self.record_components(Counter(), {target: 0.0, **seconds} if target.kind == TASK_KIND else seconds)
 
-    def record_faulted_run(self, seconds: Mapping[Component, float], max_seconds: float) -> None:
+    def record_moved_components(self, seconds: Mapping[Component, float], max_seconds: float) -> None:
         """Record the run times of components that moved from the head node to a worker during a fault test.
 
         The other components keep their earlier run times, because a fault distorts the measurement.
         """
         moved_components = (self._peak_instance_counts.keys() - self.seconds.keys()) & seconds.keys()
-        self.learn(
+        self.record_components(
             Counter(),
             {
                 component: min(seconds[component], max_seconds)
@@ -137,8 +137,8 @@ class Coverage:
             if component.kind != TASK_KIND or component in self._long_lived_components
         }
         lines = {
-            HIT_PREFIX: format_short_list(self.hit),
-            NOT_HIT_PREFIX: format_short_list(
+            HIT_COMPONENTS_PREFIX: format_short_list(self.hit),
+            MISSED_COMPONENTS_PREFIX: format_short_list(
                 f"{component}{self._why_not_hit(component)}" for component in reported_components - self.hit
             ),
         }

@@ -11,13 +11,13 @@ from sage_results.recording.verdict import InfraError
 from SageLibrary.ray_processes import INTERNAL_TITLE_PATTERN
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
-from SageLibrary.work.running import events_on_local_clock
+from SageLibrary.work.running import parse_node_events
 
 OBSERVER_SCRIPT = Path(__file__).parent / "on_node/gcs_observer.py"
 RESPONSE_TIMEOUT_SECONDS = 20.0
 
 
-class GcsWatch:
+class GcsMonitor:
     """Monitors Ray jobs through the GCS on the head node.
 
     Only jobs that start later are monitored, unless ``all_jobs`` is true. ``environ`` holds the environment variables
@@ -47,6 +47,4 @@ class GcsWatch:
 
     def end(self) -> list[Event]:
         """Stop monitoring, and return all events with their timestamps converted to the local clock."""
-        return events_on_local_clock(
-            self._lab, "head", self._driver.wait(scale_seconds(RESPONSE_TIMEOUT_SECONDS)).output
-        )
+        return parse_node_events(self._lab, "head", self._driver.wait(scale_seconds(RESPONSE_TIMEOUT_SECONDS)).output)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Self
 
 from sage_results.recording.findings import append_advice
-from SageLibrary.application.advice import RunConditions, advice_for, advice_for_hang
+from SageLibrary.application.advice import RunConditions, get_error_advice, get_hang_advice
 from SageLibrary.application.files import locate
 from SageLibrary.application.job_output import last_error, last_line
 from SageLibrary.application.matching import contains
@@ -116,9 +116,9 @@ def problem_of(
     if ended.status is None:
         output = ended.output + ended.errors
         return append_advice(
-            f"it had not ended; its last output: {last_line(output)}", *advice_for_hang(output, conditions)
+            f"it had not ended; its last output: {last_line(output)}", *get_hang_advice(output, conditions)
         )
-    advice = advice_for(ended.output + ended.errors, conditions)
+    advice = get_error_advice(ended.output + ended.errors, conditions)
     if ended.status != status:
         expected_status_note = f", should be {status}" if status else ""
         return append_advice(

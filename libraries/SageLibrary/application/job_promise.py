@@ -13,7 +13,7 @@ from typing import Self
 
 from SageLibrary.application.job_output import ANSI_ESCAPE_PATTERN, FORWARDED_PREFIX_PATTERN
 from SageLibrary.application.result_files import ResultContent
-from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.work.driver import ProgramResult
 from SageLibrary.work.promise import Promise
@@ -39,7 +39,7 @@ class JobPromise:
         if phrase == SAME_OUTPUT:
             return cls(phrase)
         if match := re.fullmatch(rf"{FINISH_WITHIN_PHRASE} (.+)", phrase):
-            limit = read_time(match[1])
+            limit = parse_timedelta(match[1])
             return cls(f"{FINISH_WITHIN_PHRASE} {limit.total_seconds():g} s", limit)
         examples = [SAME_OUTPUT, f"{FINISH_WITHIN_PHRASE} 60 s"]
         raise ValueError(
@@ -62,7 +62,7 @@ class ApplicationPromise(str):
         return cls((JobPromise if is_job_promise else Promise).parse(text))
 
 
-def driver_output_lines(result: ProgramResult, baseline_lines: Collection[str] | None = None) -> list[str]:
+def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str] | None = None) -> list[str]:
     """Return the lines that the job's driver printed, excluding lines that Ray forwarded from other processes.
 
     Forwarded lines are recognised by a prefix such as ``(raylet)``, but a multi-line raylet message has the prefix only
@@ -79,12 +79,12 @@ def driver_output_lines(result: ProgramResult, baseline_lines: Collection[str] |
     return lines
 
 
-def output_difference(baseline: ProgramResult, result: ProgramResult, *, ignores_order: bool = False) -> str:
+def describe_output_difference(baseline: ProgramResult, result: ProgramResult, *, ignores_order: bool = False) -> str:
     """Describe how a job's output differs from that of the fault-free run. Return an empty string if they match."""
-    baseline_lines = driver_output_lines(baseline)
+    baseline_lines = extract_driver_output(baseline)
     baseline_content, actual_content = (
         ResultContent(lines, "lines", not ignores_order)
-        for lines in (baseline_lines, driver_output_lines(result, set(baseline_lines)))
+        for lines in (baseline_lines, extract_driver_output(result, set(baseline_lines)))
     )
     difference = baseline_content.difference(actual_content)
     return difference and f"its output differs from the run without faults: {difference}"

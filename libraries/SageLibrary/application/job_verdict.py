@@ -11,7 +11,12 @@ from SageLibrary.application.activity import Activity
 from SageLibrary.application.advice import RunConditions
 from SageLibrary.application.components import PlacementHistory, format_short_list
 from SageLibrary.application.job import Job
-from SageLibrary.application.job_promise import SAME_OUTPUT, JobPromise, driver_output_lines, output_difference
+from SageLibrary.application.job_promise import (
+    SAME_OUTPUT,
+    JobPromise,
+    describe_output_difference,
+    extract_driver_output,
+)
 from SageLibrary.application.losses import INCOMPLETE_RECORD_MESSAGE, OutcomeCounts
 from SageLibrary.application.result_files import ResultContent
 from SageLibrary.waiting import scale_seconds
@@ -33,7 +38,7 @@ class JobRun:
     ended: ProgramResult
     activity: Activity
     placements: PlacementHistory
-    tally: OutcomeCounts
+    outcome_counts: OutcomeCounts
     results: Mapping[str, ResultContent]
     end: float
 
@@ -55,7 +60,7 @@ class JobRunChecker:
         return bool(self.job.results) or JobPromise(SAME_OUTPUT) in self.should
 
     @property
-    def checks_result(self) -> bool:
+    def has_result_check(self) -> bool:
         return self.compares_with_baseline or bool(self.job.expect)
 
     def judge(self, run: JobRun, limit: float, conditions: RunConditions = RunConditions.FAULT) -> None:
@@ -69,9 +74,12 @@ class JobRunChecker:
             raise AssertionError(f"{limit:.0f} s after the fault {problem}")
         if result.status != self.job.status:
             raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
-        lost_work, restarted_actors = self._find_lost_work(run), run.tally.restarted - self.baseline.tally.restarted
+        lost_work, restarted_actors = (
+            self._find_lost_work(run),
+            run.outcome_counts.restarted - self.baseline.outcome_counts.restarted,
+        )
         differences = [problem] if problem else self._compare_with_baseline(run)
-        has_lost_trials_or_blocks = run.tally.lost_trials or run.tally.lost_blocks
+        has_lost_trials_or_blocks = run.outcome_counts.lost_trials or run.outcome_counts.lost_blocks
         if lost_work and (differences or has_lost_trials_or_blocks or not self.compares_with_baseline):
             loss_message = f"it ended with status {result.status}, but lost {format_short_list(lost_work)}"
             raise WrongResultError(
@@ -92,28 +100,28 @@ class JobRunChecker:
         result = run.ended
         outcome = (
             "finished correctly"
-            if self.checks_result
+            if self.has_result_check
             else f"ended with status {result.status} (no result was compared)"
         )
         slowdown = result.seconds / max(self.baseline.ended.seconds, 0.1)
         files = "".join(
             f"; '{name}' has the same {len(content.items)} {content.unit}" for name, content in run.results.items()
         )
-        loss_notes = run.tally.describe_losses(self.baseline.tally)
+        loss_notes = run.outcome_counts.describe_losses(self.baseline.outcome_counts)
         return f"{outcome} in {result.seconds:.1f} s, {slowdown:.1f} times as long as without faults{files}{loss_notes}"
 
     def _raise_if_inconclusive(self, run: JobRun) -> None:
         """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
-        if JobPromise(SAME_OUTPUT) in self.should and not driver_output_lines(run.ended):
+        if JobPromise(SAME_OUTPUT) in self.should and not extract_driver_output(run.ended):
             raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
-        if self.checks_result:
+        if self.has_result_check:
             return
-        if self.baseline.tally.is_complete and not run.tally.is_complete:
+        if self.baseline.outcome_counts.is_complete and not run.outcome_counts.is_complete:
             raise InconclusiveError(
                 append_advice(f"{INCOMPLETE_RECORD_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE)
             )
-        restarted_actors = run.tally.restarted - self.baseline.tally.restarted
-        if restarted_actors and (difference := output_difference(self.baseline.ended, run.ended)):
+        restarted_actors = run.outcome_counts.restarted - self.baseline.outcome_counts.restarted
+        if restarted_actors and (difference := describe_output_difference(self.baseline.ended, run.ended)):
             problem = (
                 f"actor {format_short_list(restarted_actors)} was restarted and may have lost its state; {difference}"
             )
@@ -125,10 +133,10 @@ class JobRunChecker:
         The result maps a description of each loss to advice. Raises InconclusiveError if the amount of lost work also
         varies between two fault-free runs.
         """
-        baseline_counts = self.baseline.tally
-        lost_work = run.tally.lost_work(baseline_counts)
+        baseline_counts = self.baseline.outcome_counts
+        lost_work = run.outcome_counts.lost_work(baseline_counts)
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed):
-            control_counts = self.control().tally
+            control_counts = self.control().outcome_counts
             if baseline_variation := control_counts.lost_work(baseline_counts) or baseline_counts.lost_work(
                 control_counts
             ):
@@ -147,7 +155,7 @@ class JobRunChecker:
         ]
         if JobPromise(SAME_OUTPUT) in self.should:
             differences += filter(
-                None, [output_difference(self.baseline.ended, run.ended, ignores_order=ignores_order)]
+                None, [describe_output_difference(self.baseline.ended, run.ended, ignores_order=ignores_order)]
             )
         return differences
 

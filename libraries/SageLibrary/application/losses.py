@@ -70,7 +70,7 @@ class OutcomeCounts:
             )
         return advice_by_loss
 
-    def unnoticed_deaths(self, baseline: OutcomeCounts) -> set[str]:
+    def find_unnoticed_actor_deaths(self, baseline: OutcomeCounts) -> set[str]:
         """Return the class names of actors that died permanently without causing any call to fail.
 
         The application never saw these actors die, so its error handling was not tested.

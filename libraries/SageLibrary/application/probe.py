@@ -53,7 +53,7 @@ class Response:
             raise LookupError(path) from error
         return value
 
-    def has(self, expect: str, field: str) -> bool:
+    def has_expected_content(self, expect: str, field: str) -> bool:
         """Return whether the response body contains the text ``expect``.
 
         If ``field`` is given, that JSON field must equal ``expect`` instead.
@@ -111,7 +111,7 @@ class Probe:
         if response.status != self.status:
             return f"'{self.call}' with {response.outcome} {response.tail}, should be status {self.status}"
         expected_text = self.expect_upgraded if is_upgraded else self.expect
-        if response.has(expected_text, self.field):
+        if response.has_expected_content(expected_text, self.field):
             return ""
         field_note = f" in the field {self.field}" if self.field else ""
         return f"'{self.call}' with the body {response.head}, should have '{expected_text}'{field_note}"

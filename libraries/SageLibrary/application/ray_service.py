@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_cli.yaml_reader import YamlReader
-from sage_cluster.config.ray_yaml import RayConstructor
+from sage_cluster.config.ray_yaml import RayYamlConstructor
 
 
 def read_ray_service_config(file: Path) -> Any:  # noqa: ANN401 - the caller validates it
@@ -30,7 +30,7 @@ def read_ray_service_config(file: Path) -> Any:  # noqa: ANN401 - the caller val
 
 
 def _extract_serve_config(spec: dict[str, Any], file: Path) -> Any:  # noqa: ANN401 - as above
-    _, config = YamlReader(constructor=RayConstructor).parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
+    _, config = YamlReader(constructor=RayYamlConstructor).parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
     cluster = spec.get("rayClusterConfig") or {}
     variables = {
         entry["name"]: str(entry["value"])

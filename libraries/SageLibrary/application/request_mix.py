@@ -47,7 +47,7 @@ class RequestMix:
         return [template for template in self.templates if template.pattern.read_back]
 
     @property
-    def hides_duplicates(self) -> bool:
+    def cannot_detect_duplicates(self) -> bool:
         """Whether it is impossible to detect that the service stored a write twice.
 
         This is true if all writes are read back using a value that the service returned, such as a record ID. Reading

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from SageLibrary.application.sources import INSTALLER_KEYS, packages_in
+from SageLibrary.application.sources import INSTALLER_KEYS, parse_package_list
 
 SERVE_RUN_FUNCTIONS = {"ray.serve.run", "ray.serve.run_many"}
 
@@ -83,7 +83,7 @@ class Script:
         packages = []
         for value in (value for key, value in entries if key in INSTALLER_KEYS):
             with suppress(ValueError, TypeError):
-                packages += packages_in(ast.literal_eval(value))
+                packages += parse_package_list(ast.literal_eval(value))
         return packages
 
     def _called_names(self, nodes: Iterable[ast.AST | None]) -> set[str]:

@@ -49,7 +49,7 @@ class Attempt:
         return f"{row.faults} on {row.target} {timing}: {self.outcome}{reason}"
 
 
-class Search:
+class ScenarioSearch:
     """Runs fault scenarios until a deadline, and records the result of each attempt."""
 
     def __init__(self, run: Callable[[Row], Attempt], deadline: Deadline) -> None:

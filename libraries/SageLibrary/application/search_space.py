@@ -45,27 +45,27 @@ class SearchSpace:
         servers = [f"{DEPENDENCY} {name}" for name in self.dependencies]
         if fault in DEPENDENCY_FAULTS:
             return servers
-        if target := fixed_target(fault):
+        if target := get_implied_target(fault):
             return [target]
         return self.workers if kind_of(fault).family is Family.PROCESS else [*self.workers, *servers]
 
 
-class Searchable(Protocol):
+class SupportsFaultSearch(Protocol):
     """The interface that a job or service must provide for a fault search."""
 
     def search_space(self) -> SearchSpace: ...
 
-    def survive(self, row: Row, should: Sequence[Any]) -> str: ...
+    def check_survival(self, row: Row, should: Sequence[Any]) -> str: ...
 
 
-def fixed_target(fault: str) -> str:
+def get_implied_target(fault: str) -> str:
     """Return the target that a fault implies, such as "the head" for a GCS fault, or else an empty string."""
     if fault in NON_FAULT_NAMES:
         return "all workers" if fault == ROLLING_RESTART else "every node"
     return "the head" if fault.startswith(("gcs", "dashboard")) or fault in STORAGE_FAULTS else ""
 
 
-def is_instant(fault: str) -> bool:
+def is_instantaneous(fault: str) -> bool:
     """Return whether a fault is a one-time event, such as a reboot, and so has no duration.
 
     Killing a dependency server does have a duration, because the server stays down until the fault is healed.
@@ -75,7 +75,7 @@ def is_instant(fault: str) -> bool:
     )
 
 
-def random_rows(
+def generate_random_scenarios(
     rng: random.Random, combinations: Sequence[FaultTargetPair], seconds: float, base_row: Row
 ) -> Iterator[Row]:
     """Yield an endless sequence of random fault scenarios.
@@ -96,7 +96,9 @@ def random_rows(
             base_row,
             faults=Faults(fault),
             target=Target(target),
-            lasting=timedelta(seconds=0 if is_instant(fault) else rng.randint(MIN_FAULT_SECONDS, MAX_FAULT_SECONDS)),
+            lasting=timedelta(
+                seconds=0 if is_instantaneous(fault) else rng.randint(MIN_FAULT_SECONDS, MAX_FAULT_SECONDS)
+            ),
             when=Moment.after(round(rng.uniform(0, seconds), 1)),
             upgrade=rng.choice(("", base_row.upgrade)),
         )

@@ -11,7 +11,7 @@ from typing import Any, Self
 
 from sage_cli.data import project_root
 from sage_cli.yaml_reader import YamlReader
-from sage_cluster.config.ray_yaml import RayConstructor
+from sage_cluster.config.ray_yaml import RayYamlConstructor
 from SageLibrary.application.files import locate
 from SageLibrary.application.job import Job
 from SageLibrary.application.ray_service import read_ray_service_config
@@ -20,7 +20,7 @@ from SageLibrary.application.sources import (
     INSTALLER_KEYS,
     ApplicationSources,
     find_directory,
-    packages_in,
+    parse_package_list,
     read_environment,
     resolve_requirements,
     split_list,
@@ -119,7 +119,7 @@ class Service:
     def port(self) -> int:
         return int((self.config.get("http_options") or {}).get("port", DEFAULT_PORT))
 
-    def config_for(self, working_dir: str, environment: Mapping[str, str]) -> dict[str, Any]:
+    def build_serve_config(self, working_dir: str, environment: Mapping[str, str]) -> dict[str, Any]:
         """Return the Serve config, adapted for deployment in the lab.
 
         ``working_dir`` is the URI of the application's files on the nodes. The HTTP proxies listen on all interfaces,
@@ -160,7 +160,7 @@ def module_path(directory: Path, import_path: str) -> Path:
 
 def _read_config(file: Path) -> dict[str, Any]:
     try:
-        config = read_ray_service_config(file) or YamlReader(constructor=RayConstructor).read(file)[1]
+        config = read_ray_service_config(file) or YamlReader(constructor=RayYamlConstructor).read(file)[1]
     except OSError as error:
         raise ValueError(f"{file} cannot be read: {error.strerror}") from error
     applications = config.get("applications") if isinstance(config, dict) else None
@@ -210,4 +210,4 @@ def _check_module(import_path: str, sources: ApplicationSources) -> None:
 def _pop_packages(section: dict[str, Any]) -> list[str]:
     """Remove and return the package requirements in the ``runtime_env`` of a Serve config section."""
     runtime_env = section.get("runtime_env") or {}
-    return [package for key in INSTALLER_KEYS for package in packages_in(runtime_env.pop(key, None))]
+    return [package for key in INSTALLER_KEYS for package in parse_package_list(runtime_env.pop(key, None))]

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.work import writes
 from SageLibrary.work.history import History, RequestOutcome
-from SageLibrary.work.judge import Judgement
+from SageLibrary.work.judge import WorkloadEvaluation
 
 
-def describe(mix: RequestMix, judgements: Sequence[Judgement]) -> str:
+def describe(mix: RequestMix, judgements: Sequence[WorkloadEvaluation]) -> str:
     """Return a one-line summary of the requests, writes and upgrade in a service test.
 
     ``judgements`` holds one result for each fault injection.
@@ -27,8 +27,8 @@ def describe(mix: RequestMix, judgements: Sequence[Judgement]) -> str:
         parts.append(_format_latency_percentiles(last_history))
     if all_writes := [write for judgement in judgements for write in judgement.history.writes]:
         parts.append(writes.summary(all_writes))
-    if math.isfinite(last_history.upgrade_ended):
-        parts.append(f"upgraded in {last_history.upgrade_ended - last_history.upgrade_began:.1f} s")
+    if math.isfinite(last_history.upgrade_end_time):
+        parts.append(f"upgraded in {last_history.upgrade_end_time - last_history.upgrade_start_time:.1f} s")
         if all(pattern.expect == pattern.expect_upgraded for pattern in patterns):
             parts.append("no request tells the versions apart")
     return "; ".join(parts)

@@ -43,7 +43,7 @@ class ApplicationSources:
         return list(dict.fromkeys(node_paths + ["src"] * has_src_layout))
 
 
-def packages_in(value: Any) -> list[str]:  # noqa: ANN401 - one of the forms that Ray accepts
+def parse_package_list(value: Any) -> list[str]:  # noqa: ANN401 - one of the forms that Ray accepts
     """Return the package names or requirements files listed in a runtime environment's ``pip`` or ``uv`` field."""
     value = value.get("packages", []) if isinstance(value, dict) else value or []
     lines = [value] if isinstance(value, str) else map(str, value)

@@ -25,7 +25,7 @@ class TrafficGenerator:
     """
 
     def __init__(self, mix: RequestMix, endpoint: Endpoint, read_back: WriteVerifier) -> None:
-        self._mix, self._endpoint, self._read_back = mix, endpoint, read_back
+        self._request_mix, self._endpoint, self._read_back = mix, endpoint, read_back
         self._events: list[Event] = []
         self._writes: list[SentWrite] = []
         self._stop_requested = threading.Event()
@@ -44,14 +44,16 @@ class TrafficGenerator:
         return self._events + self._read_back.verify(self._writes, self._endpoint)
 
     def _send_all(self) -> None:
-        start_time, interval = time.monotonic(), scale_seconds(1 / self._mix.rate)
-        with ThreadPoolExecutor(max_workers=int(self._mix.rate * REQUEST_TIMEOUT_SECONDS) + 2) as pool:
+        start_time, interval = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
+        with ThreadPoolExecutor(max_workers=int(self._request_mix.rate * REQUEST_TIMEOUT_SECONDS) + 2) as pool:
             for number in count(1):
-                template = self._mix.next_template()
+                template = self._request_mix.next_template()
                 probe = template.next_probe()
-                request = f"request {number}" + (f" ({probe.call})" if str(probe.call) != self._mix.name else "")
+                request = f"request {number}" + (
+                    f" ({probe.call})" if str(probe.call) != self._request_mix.name else ""
+                )
                 # Stalls are measured per key, so that a health check cannot hide a hanging write.
-                key = str(template.pattern.call) if len(self._mix.templates) > 1 else ""
+                key = str(template.pattern.call) if len(self._request_mix.templates) > 1 else ""
                 self._record("asked", request=request, key=key, expects=probe.expect or None, again=True)
                 pool.submit(self._send, request, template, probe)
                 if self._stop_requested.wait(max(0.0, start_time + number * interval - time.monotonic())):
@@ -67,7 +69,7 @@ class TrafficGenerator:
             return
 
         def describe_answer(expect: str) -> str:
-            return expect if response.has(expect, probe.field) else f"the body {response.head}"
+            return expect if response.has_expected_content(expect, probe.field) else f"the body {response.head}"
 
         expect_upgraded = probe.expect_upgraded
         upgrade_details = (
@@ -76,4 +78,4 @@ class TrafficGenerator:
         self._record("answered", request=request, answer=describe_answer(probe.expect), **upgrade_details)
 
     def _record(self, event: str, **details: object) -> None:
-        self._events.append(Event(time.monotonic(), event, "", {"work": self._mix.name, **details}))
+        self._events.append(Event(time.monotonic(), event, "", {"work": self._request_mix.name, **details}))

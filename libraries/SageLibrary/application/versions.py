@@ -12,13 +12,13 @@ from packaging.utils import canonicalize_name
 from packaging.version import Version
 
 from sage_cli import DISTRIBUTION
-from sage_cluster.deployment.requirements import Requirements, ray_serve_constraints
+from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints
 
-LAB_RAY_VARIABLE = "SAGE_LAB_RAY"
+LAB_RAY_VERSION_ENV_VAR = "SAGE_LAB_RAY"
 RAY_REQUIREMENT = "ray[default]"
 
 
-def ray_versions(requirements: Requirements) -> SpecifierSet:
+def get_allowed_ray_versions(requirements: Requirements) -> SpecifierSet:
     """Return the range of Ray versions that the requirements allow."""
     parsed_requirements = map(Requirement, (*requirements.specifiers, *requirements.constraints))
     ray_requirements = (
@@ -31,7 +31,7 @@ def ray_versions(requirements: Requirements) -> SpecifierSet:
 
 def newest_matching_release(required_versions: SpecifierSet) -> str:
     """Return the newest supported Ray release within ``required_versions``. Raises ValueError if there is none."""
-    supported_versions = ray_versions(Requirements(tuple(requires(DISTRIBUTION) or ())))
+    supported_versions = get_allowed_ray_versions(Requirements(tuple(requires(DISTRIBUTION) or ())))
     named_versions = [specifier.version.replace("*", "0") for specifier in required_versions]
     minor_releases = [
         f"2.{minor}.0" for minor in range(max(Version(specifier.version).minor for specifier in supported_versions))
@@ -40,11 +40,11 @@ def newest_matching_release(required_versions: SpecifierSet) -> str:
         return max(candidates, key=Version)
     raise ValueError(
         f"the application requires ray{required_versions}, but only ray{supported_versions} is supported; "
-        f"to ignore that requirement, set {LAB_RAY_VARIABLE}={minor_releases[-1]} or another supported release"
+        f"to ignore that requirement, set {LAB_RAY_VERSION_ENV_VAR}={minor_releases[-1]} or another supported release"
     )
 
 
-def without_ray_versions(requirements: Requirements) -> Requirements:
+def unpin_ray_version(requirements: Requirements) -> Requirements:
     """Return a copy of the requirements that allows any Ray version.
 
     All pip constraints are removed too, because the pins in a lock file are valid for only one Ray release.
@@ -68,7 +68,7 @@ def without_test_tool(requirements: Requirements) -> Requirements:
     return replace(requirements, specifiers=tuple(specifiers))
 
 
-def missing_bounds(requirements: Requirements, release: str) -> list[str]:
+def get_extra_serve_constraints(requirements: Requirements, release: str) -> list[str]:
     """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
     Some releases do not declare upper version bounds that their dependencies need. The list is empty unless the
@@ -78,10 +78,10 @@ def missing_bounds(requirements: Requirements, release: str) -> list[str]:
         requirement.name == "ray" and "serve" in requirement.extras
         for requirement in map(Requirement, requirements.specifiers)
     )
-    return list(ray_serve_constraints(release)) if uses_serve and release else []
+    return list(get_ray_serve_constraints(release)) if uses_serve and release else []
 
 
-def tool_only_packages() -> set[str]:
+def find_test_tool_dependencies() -> set[str]:
     """Return the names of the packages that this test tool depends on but Ray does not.
 
     setuptools counts as one of them, because it may come with the tool's virtual environment.

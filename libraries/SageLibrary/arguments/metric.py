@@ -61,7 +61,7 @@ class Comparison:
             )
         return cls(match[1] or "exactly", float(match[2]))
 
-    def holds_for(self, value: float) -> bool:
+    def is_satisfied_by(self, value: float) -> bool:
         return bool(COMPARISON_OPERATORS[self.operator_name](value, self.number))
 
     def __str__(self) -> str:

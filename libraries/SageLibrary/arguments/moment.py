@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.times import parse_timedelta
 
 LOG_TRIGGER_PREFIX = "log says"
 _CURLY_QUOTES = re.compile("(?<= )[\u201c\u2018](.+)[\u201d\u2019]$")
@@ -40,7 +40,7 @@ class Moment:
             node, phase = NodeName.parse(match[1]), match[2].lower()
             return cls(f"{node} is {phase}", progress=f"{node}: {phase}")
         try:
-            return cls.after(read_time(text).total_seconds())
+            return cls.after(parse_timedelta(text).total_seconds())
         except ValueError:
             examples = f"5 s, worker-1 is starting, {LOG_TRIGGER_PREFIX} 'HandleDrainNode'"
             raise ValueError(f"unknown moment '{text}'. Moments are: {examples}") from None

@@ -38,7 +38,7 @@ class NodeName(str):
             return cls(name)
         raise ValueError(
             f"unknown node '{text}'{format_suggestion(text, list_node_names(), joined=True)} "
-            f"Nodes are: head, worker-1, worker-2 and so on, {', '.join(_custom_names())}"
+            f"Nodes are: head, worker-1, worker-2 and so on, {', '.join(_load_custom_node_names())}"
         )
 
 
@@ -69,7 +69,7 @@ def require_nodes(nodes: Sequence[str]) -> None:
 
 def is_valid_node_name(name: str) -> bool:
     """Return whether ``name`` is a valid name for a lab node."""
-    return bool(DEFAULT_NAME_PATTERN.fullmatch(name)) or name in _custom_names()
+    return bool(DEFAULT_NAME_PATTERN.fullmatch(name)) or name in _load_custom_node_names()
 
 
 def list_node_names() -> list[str]:
@@ -77,11 +77,11 @@ def list_node_names() -> list[str]:
 
     Only the first ten workers are included, although higher numbers are valid too.
     """
-    return list(dict.fromkeys([*EXAMPLE_NODE_NAMES, *_custom_names()]))
+    return list(dict.fromkeys([*EXAMPLE_NODE_NAMES, *_load_custom_node_names()]))
 
 
 @cache
-def _custom_names() -> tuple[str, ...]:
+def _load_custom_node_names() -> tuple[str, ...]:
     node_names = [SPARE]
     for path in list_data_files("resources/topologies", ".yaml").values():
         node_names += Topology.load(path).spares

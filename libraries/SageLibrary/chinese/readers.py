@@ -170,7 +170,7 @@ def read_moment(text: str) -> Moment:
 def read_time(text: str | float) -> timedelta:
     """时间：30 秒、1 分钟、1 分 30 秒、500 毫秒。"""
     try:
-        return times.read_time(_translate_units(str(text)))
+        return times.parse_timedelta(_translate_units(str(text)))
     except ValueError:
         raise ValueError(f"“{text}”不是时间{_explain_invalid_time(str(text))}。时间写作：{DURATION_EXAMPLES}") from None
 

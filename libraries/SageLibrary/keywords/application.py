@@ -159,7 +159,7 @@ class ApplicationKeywords(Component):
             return sum_metric(metric, (sample for node_samples in samples_per_node for sample in node_samples))
 
         def is_expected(observed_value: float | str) -> bool:
-            return not isinstance(observed_value, str) and comparison.holds_for(observed_value)
+            return not isinstance(observed_value, str) and comparison.is_satisfied_by(observed_value)
 
         logger.info(
             f"{metric} is {wait_until(f'the metric {metric}', read_metric, is_expected, within, str(comparison))}"

@@ -30,12 +30,12 @@ class CommandLineKeywords(Component):
         check_command_result(self.context, self.context.lab.config_path, status, command, *parts)
 
     @keyword
-    def json_output_should_have(self, command: str, key: str, value: str) -> None:
+    def json_output_should_contain_value(self, command: str, key: str, value: str) -> None:
         """Runs a ``sage-cluster`` command with ``--json``. Fails unless the output has ``value`` at the dotted ``key``.
 
         ``value`` is read as YAML. Also fails if the output is not pure JSON.
 
-        | Json Output Should Have | status | workers.0.state | running |
+        | Json Output Should Contain Value | status | workers.0.state | running |
         """
         command_result = run_cli_command(self.context, f"--json {command}")
         actual = json.loads(command_result.stdout)

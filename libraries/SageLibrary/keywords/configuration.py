@@ -24,7 +24,7 @@ from robot.api.deco import keyword
 from sage_cli.formats import FORMAT_VERSION_ENTRY
 from sage_cluster import ConfigManager
 from sage_cluster.cli import main
-from sage_cluster.cli.config import is_known_key, unknown_key_error
+from sage_cluster.cli.config import is_known_key, make_unknown_key_error
 from sage_cluster.config.document import parse_value
 from sage_cluster.config.importers.draft import NEW_CLUSTER_DEFAULTS
 from sage_cluster.config.workers import parse_worker
@@ -32,16 +32,16 @@ from sage_cluster.errors import ClusterBusyError, ConfigError
 from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state.paths import StatePaths
-from sage_lab.machine.user_namespace import is_root
+from sage_lab.machine.user_namespace import is_real_root
 from SageLibrary.arguments.node_name import Host
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import create_cluster_manager, create_config_manager, get_selected_manager
 from SageLibrary.patience import TIMEOUT_KEYS
 from SageLibrary.steps.commands import check_command_result
 from SageLibrary.steps.members import configure_workers, configured_workers
-from SageLibrary.waiting import as_text, scale_seconds
+from SageLibrary.waiting import format_for_message, scale_seconds
 
-TEST_FILE_OWNER_UID = 65534 if is_root() else -1
+TEST_FILE_OWNER_UID = 65534 if is_real_root() else -1
 """The user ID that owns the test files, used to check that rewriting a file as root preserves its owner.
 
 Only root can change a file's owner. For other users the value is -1, which leaves the owner unchanged.
@@ -71,7 +71,7 @@ class ConfigurationKeywords(Component):
         if self.context.is_key_ignored(key):
             raise SkipExecution(f"the managers {get_selected_manager()} have nothing that corresponds to {key}")
         if not is_known_key(key):
-            raise unknown_key_error(key)
+            raise make_unknown_key_error(key)
         parsed_value = parse_value(key, value)
         # Suites give timeouts for slowdown 1, so scale them as the lab scaled the defaults.
         if key in TIMEOUT_KEYS and isinstance(parsed_value, int | float):  # the configuration rejects other types
@@ -85,7 +85,7 @@ class ConfigurationKeywords(Component):
         | ${port}= | Get Setting | head.head_port |
         """
         if not is_known_key(key):
-            raise unknown_key_error(key)
+            raise make_unknown_key_error(key)
         return self.context.cluster.config.get(key)
 
     @keyword
@@ -141,7 +141,9 @@ class ConfigurationKeywords(Component):
         """
         actual = self.get_configured_workers()
         if actual != list(workers):
-            raise AssertionError(f"the configured workers were {as_text(actual)}, should be {as_text(workers)}")
+            raise AssertionError(
+                f"the configured workers were {format_for_message(actual)}, should be {format_for_message(workers)}"
+            )
 
     @keyword
     def get_configured_workers(self) -> list[str]:
@@ -274,7 +276,7 @@ class ConfigFileKeywords(Component):
             thread.join()
         actual = {host for host, _ in manager.get_workers_ssh_hosts()}
         if actual != {f"w{number}" for number in range(writers)}:
-            raise AssertionError(f"the workers were {as_text(sorted(actual))}, should be {writers}")
+            raise AssertionError(f"the workers were {format_for_message(sorted(actual))}, should be {writers}")
 
     @keyword
     def exit_status_with_custom_config_should_be(self, text: str, status: int, command: str, *parts: str) -> None:
@@ -344,7 +346,9 @@ class ConfigFileKeywords(Component):
         process.wait()
         os.close(master_fd)
         if missing_parts := [part for part in parts if part not in output]:
-            raise AssertionError(f"'{command}' showed '{output}' at a terminal, should ask '{as_text(missing_parts)}'")
+            raise AssertionError(
+                f"'{command}' showed '{output}' at a terminal, should ask '{format_for_message(missing_parts)}'"
+            )
 
     @keyword
     def concurrent_edit_should_not_be_lost(self) -> None:
@@ -409,29 +413,31 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the configuration was '{actual}', should be '{expected}'")
 
     @keyword
-    def manager_method_should_reject_option(self, command: str, value: str, *parts: str) -> None:
+    def python_api_call_should_reject_option(self, command: str, value: str, *parts: str) -> None:
         """Calls the cluster manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
 
         Fails unless the call is rejected with an error containing all ``parts``. Needs no lab.
 
-        | Manager Method Should Reject Option | stop_cluster | force: "no" | True or False |
+        | Python Api Call Should Reject Option | stop_cluster | force: "no" | True or False |
         """
         cluster = create_cluster_manager(self._create_config_file("head: {host: no-such-node}\n").path, lambda *_: None)
         try:
             getattr(cluster, command)(**parse_value(command, value))
         except (TypeError, ValueError) as error:
             if missing_parts := [part for part in parts if part not in str(error)]:
-                raise AssertionError(f"the error was '{error}', should contain '{as_text(missing_parts)}'") from error
+                raise AssertionError(
+                    f"the error was '{error}', should contain '{format_for_message(missing_parts)}'"
+                ) from error
         else:
             raise AssertionError(f"{command} with {value} was accepted, should be refused")
 
     @keyword
-    def manager_method_should_select_no_worker(self, command: str, value: str) -> None:
+    def python_api_call_should_affect_no_workers(self, command: str, value: str) -> None:
         """Calls the worker manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
 
         Fails unless the call succeeds without acting on any worker. Needs no lab.
 
-        | Manager Method Should Select No Worker | stop_workers | names: [] |
+        | Python Api Call Should Affect No Workers | stop_workers | names: [] |
         """
         workers = create_cluster_manager(
             self._create_config_file("workers_ssh_hosts: no-such-node\n").path, lambda *_: None
@@ -475,6 +481,8 @@ def _expect_config_error(failure_message: str, *parts: str) -> Iterator[None]:
     except ConfigError as error:
         logger.info(str(error))
         if missing_parts := [part for part in parts if part not in str(error)]:
-            raise AssertionError(f"the error was '{error}', should contain '{as_text(missing_parts)}'") from error
+            raise AssertionError(
+                f"the error was '{error}', should contain '{format_for_message(missing_parts)}'"
+            ) from error
     else:
         raise AssertionError(f"{failure_message}, should be refused")

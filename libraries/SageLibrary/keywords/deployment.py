@@ -17,7 +17,7 @@ from sage_cluster.deployment.own_package import fetch_dependency_wheels
 from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.waiting import as_text
+from SageLibrary.waiting import format_for_message
 from SageLibrary.wheels import download_wheels
 
 DEPLOY_DIRECTORY = "/home/sage/.sage/deploy"
@@ -63,7 +63,7 @@ class DeploymentKeywords(Component):
 
         | Use A Wheel As The Project | isage |
         """
-        self._use(self._find_wheel(name))
+        self._select_project(self._find_wheel(name))
 
     @keyword
     def use_a_corrupted_wheel_as_the_project(self, name: str, path: str = "") -> None:
@@ -88,7 +88,7 @@ class DeploymentKeywords(Component):
             data = bytearray(wheel.read_bytes())
             data[len(data) // 2] ^= 0xFF
             damaged_wheel.write_bytes(data)
-        self._use(damaged_wheel)
+        self._select_project(damaged_wheel)
 
     @keyword
     def use_a_directory_as_the_project(self, name: str) -> None:
@@ -111,7 +111,7 @@ class DeploymentKeywords(Component):
             ]
 
         shutil.copytree(project, project_copy, ignore=select_ignored_entries)
-        self._use(project_copy)
+        self._select_project(project_copy)
 
     @keyword
     def write_project_file(self, path: str, text: str) -> None:
@@ -167,23 +167,24 @@ class DeploymentKeywords(Component):
         return self.store_result(self.context.deployment.rollback(names=nodes or None))
 
     @keyword
-    def deployment_should_have_sent(self, *paths: str) -> None:
+    def files_sent_by_the_deployment_should_be(self, *paths: str) -> None:
         """Fails unless the last deployment sent exactly these files to each node on which it succeeded.
 
         If any files are listed, the deployment must have succeeded on at least one node. List no files to check that
         nothing was sent.
 
-        | Deployment Should Have Sent | site/greeting/words.py | site/greeting-1.0.dist-info/RECORD |
+        | Files Sent By The Deployment Should Be | site/greeting/words.py | site/greeting-1.0.dist-info/RECORD |
         """
         result = self.last_result()
         if paths and not any(node.success for node in result.nodes):
             raise AssertionError(
-                f"'{result.operation}' reached no node, should send {as_text(paths)}: {result.message}"
+                f"'{result.operation}' reached no node, should send {format_for_message(paths)}: {result.message}"
             )
         for node in result.nodes:
             if node.success and sorted(node.details["sent"]) != sorted(paths):
                 raise AssertionError(
-                    f"the files sent to {node.name} were {as_text(node.details['sent'])}, should be {as_text(paths)}"
+                    f"the files sent to {node.name} were {format_for_message(node.details['sent'])}, "
+                    f"should be {format_for_message(paths)}"
                 )
             if node.success and not paths and node.details["bytes_sent"]:
                 raise AssertionError(f"the bytes sent to {node.name} were {node.details['bytes_sent']}, should be 0")
@@ -199,7 +200,8 @@ class DeploymentKeywords(Component):
         )
         if not 0 < sent_file_count < than:
             raise AssertionError(
-                f"the files sent to {node} were {as_text(sent_file_count)}, should be fewer than {than} and some"
+                f"the files sent to {node} were {format_for_message(sent_file_count)}, "
+                f"should be fewer than {than} and some"
             )
 
     @keyword
@@ -251,7 +253,9 @@ class DeploymentKeywords(Component):
             node, f"for d in {RELEASES_DIRECTORY}/*/; do test -e $d/manifest.json || echo $d; done"
         ).split()
         if incomplete_releases:
-            raise AssertionError(f"the partial releases on {node} were {as_text(incomplete_releases)}, should be none")
+            raise AssertionError(
+                f"the partial releases on {node} were {format_for_message(incomplete_releases)}, should be none"
+            )
 
     @keyword
     def deployed_command_should_print(self, command: str, text: str, *nodes: NodeName) -> None:
@@ -278,7 +282,7 @@ class DeploymentKeywords(Component):
         for node in nodes:
             self._run_as_user(node, f"PYTHONPATH={CURRENT_RELEASE_LINK}/site {python} -c 'import {module}'")
 
-    def _use(self, project: Path) -> None:
+    def _select_project(self, project: Path) -> None:
         self._project = project
         self.context.cluster.config.set("deploy.project", str(project))
 
@@ -286,7 +290,8 @@ class DeploymentKeywords(Component):
         wheels = sorted((self.context.results().absolute() / "wheels").glob(f"{name}-*.whl"))
         if len(wheels) != 1:
             raise AssertionError(
-                f"the fetched wheels of {name} were {as_text(wheels)}, should be one; call 'Fetch Wheels' first"
+                f"the fetched wheels of {name} were {format_for_message(wheels)}, should be one; "
+                "call 'Fetch Wheels' first"
             )
         return wheels[0]
 

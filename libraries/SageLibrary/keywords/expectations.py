@@ -13,7 +13,7 @@ from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.health import await_all_nodes_in_state, await_state, query_node_state, query_status
-from SageLibrary.waiting import as_text, assert_value_stays, scale_seconds
+from SageLibrary.waiting import assert_value_stays, format_for_message, scale_seconds
 
 NO_WAIT = timedelta(seconds=0)
 
@@ -49,7 +49,9 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"'{result.operation}' succeeded, should have failed")
         missing_parts = [part for part in parts if part not in result.message]
         if missing_parts:
-            raise AssertionError(f"the failure was '{result.message}', should contain '{as_text(missing_parts)}'")
+            raise AssertionError(
+                f"the failure was '{result.message}', should contain '{format_for_message(missing_parts)}'"
+            )
 
     @keyword
     def the_operation_should_fail_only_on(self, node: NodeName) -> None:
@@ -59,7 +61,7 @@ class ExpectationKeywords(Component):
         """
         failed_nodes = [result.name for result in self.last_result().failed]
         if failed_nodes != [node]:
-            raise AssertionError(f"the nodes that failed were {as_text(failed_nodes)}, should be {node}")
+            raise AssertionError(f"the nodes that failed were {format_for_message(failed_nodes)}, should be {node}")
 
     @keyword
     def nothing_should_have_been_started(self) -> None:
@@ -69,7 +71,9 @@ class ExpectationKeywords(Component):
         """
         started_nodes = [node.name for node in self.last_result().nodes if not node.details.get("already_running")]
         if started_nodes:
-            raise AssertionError(f"the nodes that were started were {as_text(started_nodes)}, should be none")
+            raise AssertionError(
+                f"the nodes that were started were {format_for_message(started_nodes)}, should be none"
+            )
 
     @keyword
     def workers_should_have_started_in_parallel(self) -> None:
@@ -163,7 +167,9 @@ class ExpectationKeywords(Component):
         """
         active_workers = query_status(self.context).active_workers
         if active_workers != list(names):
-            raise AssertionError(f"the active workers were {as_text(active_workers)}, should be {as_text(names)}")
+            raise AssertionError(
+                f"the active workers were {format_for_message(active_workers)}, should be {format_for_message(names)}"
+            )
 
     @keyword
     def get_ray_session(self) -> str:

@@ -23,12 +23,12 @@ from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running,
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import make_fault_tags
-from SageLibrary.waiting import as_text, scale_seconds, wait_until
+from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
 
 ZERO_DURATION = timedelta(seconds=0)
 SHORT_TIMEOUT = timedelta(seconds=10)
 KILL_TIMEOUT_SECONDS = 10.0
-KILL_ALL = """
+KILL_ALL_SCRIPT = """
 spared=" $$ "
 up=$$
 while up=$(ps -o ppid= -p "$up" | tr -d " ") && [ "${up:-0}" -gt 1 ]; do spared="$spared$up "; done
@@ -87,7 +87,7 @@ class FaultKeywords(Component):
             node for node in sorted(nodes_to_restart) if raylets_after[node] == raylets_before[node]
         ]:
             raise AssertionError(
-                f"the nodes whose repair started no raylet were {as_text(unchanged_nodes)}, should be none"
+                f"the nodes whose repair started no raylet were {format_for_message(unchanged_nodes)}, should be none"
             )
 
     @keyword(tags=make_fault_tags())
@@ -112,7 +112,7 @@ class FaultKeywords(Component):
         repair_decisions = self._inject_fault_and_await_recovery(kind, target, lasting, noticed, over, options)
         if repair_decisions:
             raise AssertionError(
-                f"the repairs decided during '{kind.value}' were {as_text(repair_decisions)}, should be none"
+                f"the repairs decided during '{kind.value}' were {format_for_message(repair_decisions)}, should be none"
             )
 
     @keyword(tags=make_fault_tags())
@@ -140,7 +140,7 @@ class FaultKeywords(Component):
         )
         if repair_decisions:
             raise AssertionError(
-                f"the repairs decided during '{kind.value}' were {as_text(repair_decisions)}, should be none"
+                f"the repairs decided during '{kind.value}' were {format_for_message(repair_decisions)}, should be none"
             )
 
     @keyword(tags=make_fault_tags())
@@ -156,7 +156,8 @@ class FaultKeywords(Component):
         if not self.context.is_supervised:
             if restarted_nodes := self._inject_fault_without_supervisor(kind, target, lasting, SHORT_TIMEOUT, options):
                 raise AssertionError(
-                    f"the nodes restarted during '{kind.value}' were {as_text(restarted_nodes)}, should be none"
+                    f"the nodes restarted during '{kind.value}' were {format_for_message(restarted_nodes)}, "
+                    "should be none"
                 )
             return
         timeout_keys = ("recovery.heartbeat_interval", "recovery.suspect_after")
@@ -170,7 +171,7 @@ class FaultKeywords(Component):
             for event in self.events("observed", since=start_time)
         ]
         if alarms:
-            raise AssertionError(f"the alarms during '{kind.value}' were {as_text(alarms)}, should be none")
+            raise AssertionError(f"the alarms during '{kind.value}' were {format_for_message(alarms)}, should be none")
 
     @keyword(tags=make_fault_tags())
     @checked_by(check_fault_arguments)
@@ -185,7 +186,7 @@ class FaultKeywords(Component):
 
     @keyword(tags=make_fault_tags())
     @checked_by(check_fault_arguments)
-    def fault_should_cause_node_state(
+    def node_state_during_fault_should_be(
         self,
         kind: FaultKind,
         target: Target,
@@ -199,7 +200,7 @@ class FaultKeywords(Component):
         Fails unless the node reaches ``state`` in the time ``within``. Turn the supervisor off first, or it may repair
         the node.
 
-        | Fault Should Cause Node State | gcs stopped | the head | worker-1 | unregistered |
+        | Node State During Fault Should Be | gcs stopped | the head | worker-1 | unregistered |
         """
         ensure_running(self.context)
         fault = announce_and_inject(self.context, kind, target, ZERO_DURATION, options)
@@ -266,7 +267,7 @@ class FaultKeywords(Component):
         | Kill Cluster Processes On | worker-1 | worker-2 |
         """
         for node in nodes:
-            self.run_on(node, ["sh", "-c", KILL_ALL], "sage", KILL_TIMEOUT_SECONDS)
+            self.run_on(node, ["sh", "-c", KILL_ALL_SCRIPT], "sage", KILL_TIMEOUT_SECONDS)
         for node in nodes:  # a killed process takes a moment to exit
             assert_no_cluster_processes(self.context.lab, node)
 
@@ -319,7 +320,7 @@ class FaultKeywords(Component):
         ]
         if unreported_nodes:
             raise AssertionError(
-                f"the status showed no incident of {as_text(unreported_nodes)}, should show '{kind.value}'"
+                f"the status showed no incident of {format_for_message(unreported_nodes)}, should show '{kind.value}'"
             )
 
     def _inject_fault_without_supervisor(

@@ -12,7 +12,7 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import MAX_LOGGED_CHARACTERS, Component
 from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
-from SageLibrary.waiting import as_text, scale_seconds
+from SageLibrary.waiting import format_for_message, scale_seconds
 from SageLibrary.work.driver import Driver, ProgramProgress, ProgramResult
 
 JOBS_DIRECTORY = "resources/jobs"
@@ -42,7 +42,8 @@ class JobKeywords(Component):
         addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
         if sorted(live_addresses) != addresses:
             raise AssertionError(
-                f"the nodes Ray knows were {as_text(sorted(live_addresses))}, should be {as_text(addresses)}"
+                f"the nodes Ray knows were {format_for_message(sorted(live_addresses))}, "
+                f"should be {format_for_message(addresses)}"
             )
 
     @keyword
@@ -53,7 +54,9 @@ class JobKeywords(Component):
         """
         hosts = json.loads(self.run_driver_script("task_on_every_node.py").splitlines()[-1])
         if sorted(hosts) != sorted(nodes):
-            raise AssertionError(f"the tasks ran on {as_text(sorted(hosts))}, should be {as_text(sorted(nodes))}")
+            raise AssertionError(
+                f"the tasks ran on {format_for_message(sorted(hosts))}, should be {format_for_message(sorted(nodes))}"
+            )
 
     @keyword
     def run_driver_script(self, script: str) -> str:
@@ -120,7 +123,9 @@ class JobKeywords(Component):
         actual = json.loads(answers.splitlines()[-1])
         expected = {node: json.loads(answer) for node in nodes}
         if actual != expected:
-            raise AssertionError(f"the job's answers were {as_text(actual)}, should be {as_text(expected)}")
+            raise AssertionError(
+                f"the job's answers were {format_for_message(actual)}, should be {format_for_message(expected)}"
+            )
 
     def _start_driver(self, script: str, *arguments: str) -> Driver:
         context, file = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")

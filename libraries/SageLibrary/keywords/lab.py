@@ -64,7 +64,7 @@ class LabKeywords(Component):
 
         | Bring The Lab Up | workers=3 |
         """
-        keep_lab.read_mode()  # reports an invalid KEEP_LAB now instead of in the teardown
+        keep_lab.read_keep_lab_mode()  # reports an invalid KEEP_LAB now instead of in the teardown
         self._active_suite_count += 1
         self.context.cleanups.open()
         self.context.timeline.clear()
@@ -105,7 +105,7 @@ class LabKeywords(Component):
             self._active_suite_count <= 0
             and self.context.has_lab
             and self.context.failures
-            and keep_lab.read_mode() == keep_lab.KEEP_ON_FAILURE
+            and keep_lab.read_keep_lab_mode() == keep_lab.KEEP_ON_FAILURE
         ):
             self._keep_lab_for_inspection()
             return
@@ -118,7 +118,7 @@ class LabKeywords(Component):
                 self.context.leave()
                 if not self.context.owns_lab:
                     logger.info(f"lab {lab.name} stays up: this run did not build it")
-                elif keep_lab.read_mode() == keep_lab.KEEP_ALWAYS:
+                elif keep_lab.read_keep_lab_mode() == keep_lab.KEEP_ALWAYS:
                     down_command = keep_lab.format_down_command(lab.name)
                     logger.warn(f"KEEP_LAB is set: lab {lab.name} stays up; take it down with: {down_command}")
                 else:

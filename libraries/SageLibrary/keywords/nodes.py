@@ -16,7 +16,7 @@ from SageLibrary.arguments.node_name import NodeName, require_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
-from SageLibrary.waiting import as_text, assert_value_stays, wait_until
+from SageLibrary.waiting import assert_value_stays, format_for_message, wait_until
 
 DEFAULT_TIMEOUT = timedelta(seconds=30)
 START_TIMEOUT_SECONDS = 60.0
@@ -50,7 +50,7 @@ class NodeKeywords(Component):
         self.shell_on(node, f"test -n \"$(find {directory} -path '*session_*/sockets/*' | head -n 1)\"")
         processes = cluster_processes(self.context.lab, node)
         if processes:
-            raise AssertionError(f"Ray's processes on {node} were {as_text(processes)}, should be none")
+            raise AssertionError(f"Ray's processes on {node} were {format_for_message(processes)}, should be none")
 
     @keyword
     def node_should_run_ray_processes(self, node: NodeName, *programs: Literal["raylet", "gcs_server"]) -> None:
@@ -61,7 +61,8 @@ class NodeKeywords(Component):
         running_programs = sorted(name for _, name in cluster_processes(self.context.lab, node) if name in RAY_PROGRAMS)
         if running_programs != sorted(programs):
             raise AssertionError(
-                f"Ray's servers on {node} were {as_text(running_programs)}, should be {as_text(sorted(programs))}"
+                f"Ray's servers on {node} were {format_for_message(running_programs)}, "
+                f"should be {format_for_message(sorted(programs))}"
             )
 
     @keyword
@@ -85,7 +86,7 @@ class NodeKeywords(Component):
             }
             for kind, items in leftovers.items():
                 if items:
-                    raise AssertionError(f"the {kind} left on {node} were {as_text(items)}, should be none")
+                    raise AssertionError(f"the {kind} left on {node} were {format_for_message(items)}, should be none")
 
     @keyword
     def every_node_should_be_as_configured(self) -> None:
@@ -104,7 +105,7 @@ class NodeKeywords(Component):
             self._list_head_ports,
             expected_ports.issubset,
             DEFAULT_TIMEOUT,
-            f"with {as_text(expected_ports)}",
+            f"with {format_for_message(expected_ports)}",
         )
         head = config.get("head.host")
         for node in [head, *(worker for worker, _ in config.get_workers_ssh_hosts())]:
@@ -115,7 +116,7 @@ class NodeKeywords(Component):
                 ]
                 if missing_args := {*metrics_args} - {*raylet_command.split()}:
                     raise AssertionError(
-                        f"the raylet of {node} was {raylet_command}, should have {as_text(missing_args)}"
+                        f"the raylet of {node} was {raylet_command}, should have {format_for_message(missing_args)}"
                     )
             for resource, key in (("CPU", "num_cpus"), ("object_store_memory", "object_store_memory")):
                 expected_amount = self.get_node_setting(node, key)
@@ -178,7 +179,7 @@ class NodeKeywords(Component):
         """
         pids = [pid for pid, program in cluster_processes(self.context.lab, node) if program == "raylet"]
         if len(pids) != 1:
-            raise AssertionError(f"the raylets on {node} were {as_text(pids)}, should be one")
+            raise AssertionError(f"the raylets on {node} were {format_for_message(pids)}, should be one")
         environment = self.shell_on(node, f"tr '\\0' '\\n' < /proc/{pids[0]}/environ")
         variables = dict(line.split("=", 1) for line in environment.splitlines() if "=" in line)
         if variables.get(name) != value:

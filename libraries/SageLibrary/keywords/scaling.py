@@ -13,9 +13,9 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.node_name import require_nodes
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, alive_nodes
+from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
 from SageLibrary.steps.members import configure_workers
-from SageLibrary.waiting import POLL_SECONDS, as_text, scale_seconds
+from SageLibrary.waiting import POLL_SECONDS, format_for_message, scale_seconds
 
 
 class ScalingKeywords(Component):
@@ -61,8 +61,8 @@ class ScalingKeywords(Component):
         undrained_workers = [worker for worker in workers if worker not in drained_workers]
         if undrained_workers:
             raise AssertionError(
-                f"the workers that were drained were {as_text(drained_workers)}, "
-                f"should have been {as_text(undrained_workers)} too"
+                f"the workers that were drained were {format_for_message(drained_workers)}, "
+                f"should have been {format_for_message(undrained_workers)} too"
             )
 
     @keyword
@@ -83,7 +83,7 @@ class ScalingKeywords(Component):
             if not deadline.left():
                 raise AssertionError(f"'{begin_event['operation']}' ran on, should end within {seconds:g} s")
             try:
-                down_workers = set(workers) - alive_nodes(self.context.lab, self.context.cluster.config)
+                down_workers = set(workers) - query_alive_nodes(self.context.lab, self.context.cluster.config)
             except QUERY_ERRORS as error:
                 logger.info(f"Ray did not answer: {error}")
             else:
@@ -102,12 +102,14 @@ class ScalingKeywords(Component):
             worst_outage = max(snapshots, key=len, default=set())
             if len(worst_outage) > 1:
                 raise AssertionError(
-                    f"the workers away at once were {as_text(sorted(worst_outage))} by {source}, should be one at most"
+                    f"the workers away at once were {format_for_message(sorted(worst_outage))} by {source}, "
+                    "should be one at most"
                 )
             workers_never_down = set(workers).difference(*snapshots)
             if workers_never_down:
                 raise InconclusiveError(
-                    f"{as_text(sorted(workers_never_down))} were never seen away by {source}, in {len(snapshots)} looks"
+                    f"{format_for_message(sorted(workers_never_down))} were never seen away by {source}, "
+                    f"in {len(snapshots)} looks"
                 )
         logger.info(f"Ray was queried {len(ray_snapshots)} times")
 

@@ -22,8 +22,8 @@ from SageLibrary.steps.health import supervisor_pid
 from SageLibrary.steps.members import configured_workers
 from SageLibrary.stress.long_manager import ManagerProcess
 from SageLibrary.stress.model import Action, Operation
-from SageLibrary.stress.sampling import Growth, allowances, compute_growth, sample
-from SageLibrary.stress.schedule import RandomFault, next_fault
+from SageLibrary.stress.sampling import MetricTrend, compute_growth, get_growth_limits, sample_resource_usage
+from SageLibrary.stress.schedule import RandomFault, choose_random_fault
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import wait_for_value
@@ -61,13 +61,15 @@ class SoakKeywords(Component):
             start_time = time.monotonic()
             try:
                 while time.monotonic() - start_time < lasting.total_seconds():
-                    fault = next_fault(rng, workers, SPARE)
+                    fault = choose_random_fault(rng, workers, SPARE)
                     elapsed = time.monotonic() - start_time
                     if reason := kind_of(fault.kind).supported(self.context.lab):
                         rows.append((f"{elapsed:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
                         continue
                     outcome = self._inject_fault_and_run_operation(fault, manager)
-                    samples.append((time.monotonic() - start_time, sample(self.context.lab, processes, log_dir)))
+                    samples.append(
+                        (time.monotonic() - start_time, sample_resource_usage(self.context.lab, processes, log_dir))
+                    )
                     rows.append(
                         (f"{elapsed:.0f} s", str(fault), str(fault.after), outcome, f"{samples[-1][0] - elapsed:.1f} s")
                     )
@@ -77,9 +79,13 @@ class SoakKeywords(Component):
             finally:
                 headers = ("at", "fault", "then", "which", "all was well after")
                 logger.info(render_table(headers, rows), html=True)
-        resource_trends = compute_growth(samples, allowances(processes))
+        resource_trends = compute_growth(samples, get_growth_limits(processes))
         self._log_resource_trends(resource_trends, samples)
-        if leaks := [f"{growth.name} rose by {growth.rise:.1f}" for growth in resource_trends if growth.exceeds_limit]:
+        if leaks := [
+            f"{growth.name} rose by {growth.estimated_increase:.1f}"
+            for growth in resource_trends
+            if growth.exceeds_limit
+        ]:
             raise AssertionError(f"in {lasting} with {len(samples)} faults {'; '.join(leaks)}, should not grow")
 
     def _inject_fault_and_run_operation(self, fault: RandomFault, manager: ManagerProcess) -> str:
@@ -119,12 +125,20 @@ class SoakKeywords(Component):
         }
 
     @staticmethod
-    def _log_resource_trends(resource_trends: list[Growth], samples: list[tuple[float, dict[str, float]]]) -> None:
+    def _log_resource_trends(resource_trends: list[MetricTrend], samples: list[tuple[float, dict[str, float]]]) -> None:
         rows: list[Row] = []
         for growth in resource_trends:
             formatted_values = (f"{value:g}" for value in (growth.first, growth.last, growth.least, growth.most))
             verdict = "GREW" if growth.exceeds_limit else "did not grow"
-            rows.append((growth.name, *formatted_values, f"{growth.rise:+.1f}", f"{growth.allowed_rise:.1f}", verdict))
+            rows.append(
+                (
+                    growth.name,
+                    *formatted_values,
+                    f"{growth.estimated_increase:+.1f}",
+                    f"{growth.allowed_increase:.1f}",
+                    verdict,
+                )
+            )
         headers = ("", "first", "last", "least", "most", "rise by the slope", "allowed", "verdict")
         logger.info(f"judged without the warm-up: {render_table(headers, rows)}", html=True)
         for name in samples[0][1]:

@@ -14,9 +14,9 @@ from sage_lab import Capability
 from sage_results.report.log import Row, render_table
 from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.keywords.component import Component
-from SageLibrary.observers.ray_watch import alive_nodes
+from SageLibrary.observers.ray_watch import query_alive_nodes
 from SageLibrary.stress.callers import ConcurrentRound, run_round
-from SageLibrary.stress.capacity import workers_that_fit
+from SageLibrary.stress.capacity import estimate_max_workers
 from SageLibrary.stress.controller import Controller
 from SageLibrary.stress.machine import run_random_operations
 from SageLibrary.stress.model import Action, ClusterModel, Operation
@@ -43,7 +43,7 @@ class StressKeywords(Component):
 
         | ${count}= | Get Worker Capacity |
         """
-        worker_count = wanted or workers_that_fit()
+        worker_count = wanted or estimate_max_workers()
         reason = "as was wanted" if wanted else "as the free memory has room for them"
         logger.info(f"{worker_count} workers, {reason}", also_console=True)
         return worker_count
@@ -98,7 +98,7 @@ class StressKeywords(Component):
                     (number, f"{wait_seconds:g} s", call.caller, str(call.operation), call.ended)
                     for call in call_results
                 ]
-                problems = current_round.settle(
+                problems = current_round.apply_results(
                     model, call_results, self.context.operations
                 ) + real_cluster.differences(model)
                 if problems:
@@ -149,7 +149,7 @@ class StressKeywords(Component):
     def _create_cluster_adapter(self) -> RealCluster:
         lab, cluster = self.context.lab, self.context.cluster
         return RealCluster(
-            lab, cluster, lambda: alive_nodes(lab, cluster.config, scale_seconds(NODE_LIST_TIMEOUT_SECONDS))
+            lab, cluster, lambda: query_alive_nodes(lab, cluster.config, scale_seconds(NODE_LIST_TIMEOUT_SECONDS))
         )
 
     def _build_stopped_cluster_model(self) -> ClusterModel:

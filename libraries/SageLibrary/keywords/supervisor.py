@@ -17,7 +17,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.observers.operation_check import find_supervisor_pids
 from SageLibrary.steps.health import HEALTH_TIMEOUT, await_healthy, supervised_states, supervisor_pid
 from SageLibrary.tags import make_fault_tags
-from SageLibrary.waiting import as_text, wait_for_value, wait_until
+from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
 DETECTION_TIMEOUT = timedelta(seconds=5)
 
@@ -47,7 +47,7 @@ class SupervisorKeywords(Component):
 
         | Kill The Supervisor |
         """
-        self._signal(signal.SIGKILL)
+        self._send_signal(signal.SIGKILL)
         wait_for_value("a supervisor", self.context.supervision.is_running, False, timedelta(seconds=5))
 
     @keyword(tags=make_fault_tags("supervisor stopped"))
@@ -59,18 +59,18 @@ class SupervisorKeywords(Component):
         | Supervisor Should Tolerate Being Suspended | 5 s |
         """
         start_time = time.monotonic()
-        self._signal(signal.SIGSTOP)
+        self._send_signal(signal.SIGSTOP)
         try:
             time.sleep(lasting.total_seconds())
         finally:
-            self._signal(signal.SIGCONT)
+            self._send_signal(signal.SIGCONT)
         wait_until(
             "the pauses noticed", lambda: len(self.events("paused", since=start_time)), bool, DETECTION_TIMEOUT, "one"
         )
         self.supervisor_should_see_all_nodes_running()
         alarms = [f"{event['node']}: {event['reason']}" for event in self.events("observed", since=start_time)]
         if alarms:
-            raise AssertionError(f"the alarms after the pause were {as_text(alarms)}, should be none")
+            raise AssertionError(f"the alarms after the pause were {format_for_message(alarms)}, should be none")
 
     @keyword
     def stop_the_supervisor(self) -> None:
@@ -122,7 +122,7 @@ class SupervisorKeywords(Component):
         repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in decisions]
         logger.info(f"repairs: {repairs}")
         if len(repairs) > count:
-            raise AssertionError(f"the repairs were {as_text(repairs)}, should be {count} at most")
+            raise AssertionError(f"the repairs were {format_for_message(repairs)}, should be {count} at most")
 
     @keyword
     def supervisor_should_log_event(
@@ -150,7 +150,7 @@ class SupervisorKeywords(Component):
     def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTH_TIMEOUT) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``, or if the status disagrees.
 
-        Without a supervisor, waits for the cluster status alone. `Every Node Should Run` does not wait, but also
+        Without a supervisor, waits for the cluster status alone. `Every Node Should Be Running` does not wait, but also
         checks Ray and the nodes' processes.
 
         | Supervisor Should See All Nodes Running | within=60 s |
@@ -158,12 +158,12 @@ class SupervisorKeywords(Component):
         await_healthy(self.context, within)
 
     @keyword
-    def supervisor_should_see_node_as(self, node: NodeName, state: Health, within: timedelta) -> None:
+    def supervisor_should_report_node_state(self, node: NodeName, state: Health, within: timedelta) -> None:
         """Fails unless the supervisor sees the node in this state in the time ``within``.
 
         ``state`` is running, suspect, lost, recovering or quarantined.
 
-        | Supervisor Should See Node As | worker-1 | lost | within=6 s |
+        | Supervisor Should Report Node State | worker-1 | lost | within=6 s |
         """
         wait_for_value(
             f"the supervisor's view of {node}",
@@ -186,7 +186,7 @@ class SupervisorKeywords(Component):
             worker,
         )
 
-    def _signal(self, signal_number: signal.Signals) -> None:
+    def _send_signal(self, signal_number: signal.Signals) -> None:
         pid = self.get_supervisor_pid()
         process = psutil.Process(pid)  # psutil guards against reuse of the pid from here on
         if pid not in find_supervisor_pids(self.context.lab.config_path):

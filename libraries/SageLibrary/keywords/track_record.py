@@ -25,7 +25,7 @@ BUG_FOUND_STATUS = 42
 REPRODUCTION_TIMEOUT_SECONDS = 180.0
 
 
-class TrackRecordKeywords(Component):
+class KnownRayBugKeywords(Component):
     """Known Ray bugs."""
 
     @keyword

@@ -20,7 +20,7 @@ from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
 
 
-class WorkKeywords(Component):
+class WorkloadKeywords(Component):
     """Workloads under faults.
 
     A workload is a program in ``resources/workloads`` that sends requests to Ray. Every request is recorded, and
@@ -60,7 +60,7 @@ class WorkKeywords(Component):
         row = Row(Faults.parse(kind), target, lasting, during, when, options)
         skip_unless_faults_supported(self.context, row.faults)
         self._work.run_under_faults(
-            workload, should, lambda: self._work.disturb(row, workload, *should)
+            workload, should, lambda: self._work.inject_row_faults(row, workload, *should)
         ).raise_unless_passed()
 
     @keyword

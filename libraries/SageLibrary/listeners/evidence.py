@@ -20,7 +20,7 @@ from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION_METADATA_KEY, SETUP_FAILURE_PREFIX
 from sage_results.recording.rows import format_row_label
 from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
-from sage_results.recording.verdict import NOT_RUN_MESSAGE
+from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN
 from sage_results.report import baseline
 from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, write_evidence
 from sage_results.report.lanes import draw
@@ -81,7 +81,9 @@ class EvidenceListener:
             and self._context.failures
         ):
             return  # the first test has the evidence
-        if result.failed and not NOT_RUN_MESSAGE.match(result.message):  # or Ctrl-C would wait for each remaining test
+        if result.failed and not NOT_RUN_MESSAGE_PATTERN.match(
+            result.message
+        ):  # or Ctrl-C would wait for each remaining test
             self._context.failures.append(result.message)
             self._write_evidence_bundle(
                 lab, self._results_directory / get_evidence_path(result.full_name), test, result

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from SageLibrary.context import Context
 
 
-class LiveListener:
+class ProgressFileListener:
     """Rewrites the progress file whenever a test or one of its steps begins."""
 
     ROBOT_LISTENER_API_VERSION = 3

@@ -9,10 +9,10 @@ from sage_cluster import ClusterStatus, OperationResult
 from sage_cluster.coordination.membership import Membership
 from SageLibrary.managers.choice import read_last_events
 from SageLibrary.observers.operation_check import (
-    journal_mismatches,
-    local_state_mismatches,
-    node_mismatches,
-    status_mismatches,
+    find_journal_mismatches,
+    find_local_state_mismatches,
+    find_node_mismatches,
+    find_status_mismatches,
 )
 from SageLibrary.observers.process_table import Snapshot
 
@@ -91,12 +91,12 @@ class OperationVerifier:
             ]
             if any(event["event"] in EXTERNAL_CHANGE_EVENTS for event in events):
                 snapshot_before = None
-            problems += journal_mismatches(
+            problems += find_journal_mismatches(
                 result, [entry for entry in events if entry["monotonic"] >= self._start_time], seconds
             )
-            problems += local_state_mismatches(result, self._context.cluster.config, self._nodes_meant_to_run)
+            problems += find_local_state_mismatches(result, self._context.cluster.config, self._nodes_meant_to_run)
         if not injects_fault:
-            problems += node_mismatches(result, snapshot_before, self._take_snapshot())
+            problems += find_node_mismatches(result, snapshot_before, self._take_snapshot())
         self._problems += [f"after '{result.operation}' {problem}" for problem in problems]
 
     def _verify_status(self, status: ClusterStatus) -> None:
@@ -105,8 +105,8 @@ class OperationVerifier:
         A node may be changing state during the check. After a mismatch, the status is therefore queried once more, and
         only the mismatches in the new status are recorded.
         """
-        if self._snapshot is not None and not list(status_mismatches(status, self._snapshot)):
+        if self._snapshot is not None and not list(find_status_mismatches(status, self._snapshot)):
             return
-        if list(status_mismatches(status, self._take_snapshot())):
+        if list(find_status_mismatches(status, self._take_snapshot())):
             second_status = self._context.cluster.status_cluster()
-            self._problems += status_mismatches(second_status, self._take_snapshot())
+            self._problems += find_status_mismatches(second_status, self._take_snapshot())

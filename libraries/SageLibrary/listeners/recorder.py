@@ -11,7 +11,7 @@ from typing_extensions import Unpack
 
 from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.run import RecordedTest, Run
-from sage_results.recording.verdict import outcome_of
+from sage_results.recording.verdict import determine_test_outcome
 from sage_results.report.page import write
 from SageLibrary.observers.evidence import EventLogPaths
 from SageLibrary.observers.timeline import Timeline
@@ -75,7 +75,7 @@ class Recorder:
         )
         outputs = self._timeline.outputs(failed_setup_time or start_time) if status == "FAIL" else ()
         self._timeline.end_test()
-        test = RecordedTest.of(name, suite, outcome_of(status, message), message, recording)
+        test = RecordedTest.of(name, suite, determine_test_outcome(status, message), message, recording)
         test = replace(test, outputs=outputs, **location)
         self.run.tests.append(test)
         return test

@@ -17,8 +17,8 @@ from robot.utils import ErrorDetails
 from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
 from sage_results.recording.rows import add_row_labels, format_row_label
-from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, outcome_of
-from SageLibrary.blame import blame_lab
+from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, determine_test_outcome
+from SageLibrary.blame import reclassify_if_lab_failed
 from SageLibrary.listeners.operations import OperationVerifier
 from SageLibrary.tags import INJECTS_FAULT_TAG, OPERATION_TAG
 
@@ -94,7 +94,7 @@ class VerdictListener:
             self._check_for_leaks(self._context.lab, result)
             if problems := self._operations.pop_problems():
                 _add_failure(result, AssertionError("\n".join(problems)))
-        outcome = outcome_of(result.status, result.message)
+        outcome = determine_test_outcome(result.status, result.message)
         if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:
             result.tags.add(f"verdict-{outcome.value}")
 
@@ -105,7 +105,7 @@ class VerdictListener:
         """
         if result.failed and ROBOT_TIMEOUT_PATTERN.fullmatch(result.message):
             error = AssertionError(result.message)
-            result.message = _format_robot_message(blame_lab(error, self._context, self._start_time))
+            result.message = _format_robot_message(reclassify_if_lab_failed(error, self._context, self._start_time))
 
     def _check_for_leaks(self, lab: Lab, result: result.TestCase) -> None:
         try:

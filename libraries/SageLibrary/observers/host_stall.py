@@ -56,10 +56,12 @@ class StallMonitor(threading.Thread):
         """
         end_time = start_time + seconds + 2 * SAMPLE_INTERVAL_SECONDS
         return (
-            seconds - self.lost_since(start_time) + (self.lost_since(end_time) if end_time < time.monotonic() else 0.0)
+            seconds
+            - self.seconds_lost_since(start_time)
+            + (self.seconds_lost_since(end_time) if end_time < time.monotonic() else 0.0)
         )
 
-    def lost_since(self, start_time: float) -> float:
+    def seconds_lost_since(self, start_time: float) -> float:
         """Return the number of seconds lost to CPU starvation or host stalls since the monotonic ``start_time``."""
         samples = list(self._samples)
         _, initial_starved_seconds, initial_stalled_seconds = next(

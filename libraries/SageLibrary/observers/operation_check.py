@@ -44,7 +44,7 @@ STATE_CHECKS: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
 """Maps each node state to a function that checks whether the node's processes are consistent with that state."""
 
 
-def node_mismatches(
+def find_node_mismatches(
     result: OperationResult, snapshot_before: Snapshot | None, snapshot_after: Snapshot
 ) -> Iterator[str]:
     """Yield a message for each mismatch between an operation's result and the actual state of the nodes.
@@ -123,7 +123,9 @@ def _single_node_mismatches(node: NodeResult, old_state: NodeRayState | None, ra
             yield f"{node.name} was started in {node.elapsed:.3f} s, should be {MIN_START_SECONDS:g} s at least"
 
 
-def journal_mismatches(result: OperationResult, events: Sequence[Mapping[str, Any]], seconds: float) -> Iterator[str]:
+def find_journal_mismatches(
+    result: OperationResult, events: Sequence[Mapping[str, Any]], seconds: float
+) -> Iterator[str]:
     """Yield a message for each mismatch between an operation's result and its journal events.
 
     ``seconds`` is the time that has passed since the operation began.
@@ -146,7 +148,7 @@ def journal_mismatches(result: OperationResult, events: Sequence[Mapping[str, An
         yield f"it reported {result.elapsed:.1f} s, should be between {max_node_seconds:.1f} and {seconds:.1f} s"
 
 
-def status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterator[str]:
+def find_status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterator[str]:
     """Yield a message for each mismatch between the reported cluster status and the processes on the nodes."""
     for node in status.nodes:
         if node.name not in snapshot:
@@ -159,7 +161,9 @@ def status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterator[str
             yield f"the status called {node.name} {node.state.value}, but there ran {ray_state}"
 
 
-def local_state_mismatches(result: OperationResult, config: ConfigManager, initial_nodes: frozenset[str]) -> list[str]:
+def find_local_state_mismatches(
+    result: OperationResult, config: ConfigManager, initial_nodes: frozenset[str]
+) -> list[str]:
     """Compare an operation's result with the state on the local machine, and return a message for each mismatch.
 
     Three things are checked: the stored list of nodes that should be running, the supervisor processes, and leftover
@@ -209,7 +213,7 @@ def _local_state_mismatches(
         )
     if attached_pids := [pid for pid in supervisors if not _is_session_leader(pid)]:
         yield f"the supervisors that end with the terminal they were started from were {attached_pids}, should be none"
-    if leftovers := leftover_files(config.path):
+    if leftovers := find_leftover_files(config.path):
         yield f"the files left beside the configuration were {leftovers}, should be none"
 
 
@@ -228,7 +232,7 @@ def find_supervisor_pids(config_path: Path) -> list[int]:
     ]
 
 
-def leftover_files(config_path: Path) -> list[str]:
+def find_leftover_files(config_path: Path) -> list[str]:
     """Return the names of temporary files that were left next to the configuration file.
 
     A file counts if it is named after the configuration file and is not a known state or lock file.

@@ -87,7 +87,7 @@ def _query_gcs(address: str, port: int, seconds: float) -> list[dict[str, Any]]:
     ]
 
 
-def alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_SECONDS) -> frozenset[str]:
+def query_alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_SECONDS) -> frozenset[str]:
     """Return the names of the nodes that Ray reports as ALIVE.
 
     The dashboard is queried over the lab's management network. If the dashboard is disabled, the GCS is queried
@@ -102,7 +102,7 @@ def alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_
     return frozenset(names.get(str(row["node_ip"]), str(row["node_ip"])) for row in rows if row["state"] == ALIVE)
 
 
-class RayWatch(threading.Thread):
+class RayNodeMonitor(threading.Thread):
     """Polls the dashboard's public state API, and reports each change of a node's state."""
 
     def __init__(

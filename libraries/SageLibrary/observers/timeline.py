@@ -7,7 +7,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from sage_results.recording.output import Output
-from sage_results.recording.recording import STOPPED, Limits, Mark, Observation, RayObservation, Recording, collect
+from sage_results.recording.recording import (
+    STOPPED,
+    Limits,
+    Observation,
+    RayObservation,
+    Recording,
+    TimelineMarker,
+    collect,
+)
 from sage_results.recording.work import WorkloadStatistics
 from sage_results.report.lanes import draw
 
@@ -19,7 +27,7 @@ class Timeline:
 
     def __init__(self) -> None:
         self._observations: list[Observation] = []
-        self._marks: list[Mark] = []
+        self._marks: list[TimelineMarker] = []
         self.ray: list[RayObservation] = []
         """The node states that Ray reported during the whole run."""
         self.measures: dict[str, list[float]] = {}
@@ -106,7 +114,7 @@ class Timeline:
 
     def mark(self, text: str) -> None:
         """Record an event that concerns all nodes, such as the start of a test."""
-        self._marks.append(Mark(text, time.monotonic()))
+        self._marks.append(TimelineMarker(text, time.monotonic()))
 
     def recording(
         self, begin: float | None = None, journal: Path | None = None, faults: Path | None = None

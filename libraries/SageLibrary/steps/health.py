@@ -10,7 +10,7 @@ from robot.api import logger
 from sage_cluster import ClusterStatus, NodeState
 from sage_cluster.nodes.spec import head_node, worker_nodes
 from SageLibrary.context import Context
-from SageLibrary.waiting import as_text, wait_for_value, wait_until
+from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
 HEALTH_TIMEOUT = timedelta(seconds=120)
 
@@ -25,7 +25,7 @@ def query_status(context: Context) -> ClusterStatus:
         context.timeline.record(node.name, node.state.value)
     if misreported_nodes := {node.name for node in status.nodes} & {*status.unknown_nodes}:
         raise AssertionError(
-            f"the unknown nodes were {as_text(sorted(misreported_nodes))}, should be none that is configured"
+            f"the unknown nodes were {format_for_message(sorted(misreported_nodes))}, should be none that is configured"
         )
     logger.debug(json.dumps(status.to_dict(), indent=2))
     return status
@@ -85,7 +85,7 @@ def await_healthy(context: Context, timeout: timedelta = HEALTH_TIMEOUT) -> None
     status = context.cluster.status_cluster()
     if not status.healthy:
         states = {node.name: node.state.value for node in status.nodes}
-        raise AssertionError(f"the states were {as_text(states)}, should be running")
+        raise AssertionError(f"the states were {format_for_message(states)}, should be running")
 
 
 def supervisor_pid(context: Context) -> int:

@@ -16,8 +16,8 @@ from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
 from SageLibrary.application.advice import DEFAULT_KEEPALIVE_MS, KEEPALIVE_VARIABLE, LOST_ACTOR_ADVICE, RunConditions
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check
-from SageLibrary.application.components import ACTOR_KIND, Component, find_worker_running, format_short_list
-from SageLibrary.application.coverage import Coverage
+from SageLibrary.application.components import ACTOR_KIND, Component, find_worker_with_most_instances, format_short_list
+from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobRun, JobRunChecker
@@ -93,8 +93,8 @@ class SubmittedJob:
             raise ApplicationError(message)
         self._timeout = 3 * run.ended.seconds + scale_seconds(PATIENCE_SECONDS)
         self._control_run = cache(partial(self._runner.run, lambda _: None, self._timeout))
-        self._coverage = Coverage()
-        self._coverage.learn(run.placements.copies(), run.placements.seconds_on_workers(run.end))
+        self._coverage = FaultCoverage()
+        self._coverage.record_components(run.placements.copies(), run.placements.seconds_on_workers(run.end))
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
@@ -109,7 +109,7 @@ class SubmittedJob:
         uses_storage = self._runner.stage.uses_shared_directory
         return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline.seconds)
 
-    def survive(self, row: Row, should: Sequence[JobPromise]) -> str:
+    def check_survival(self, row: Row, should: Sequence[JobPromise]) -> str:
         """Run the job under the faults that ``row`` specifies, and return a summary of the result.
 
         Raises AssertionError if the job does not survive, and InfraError if the lab fails. Raises InconclusiveError if
@@ -125,7 +125,7 @@ class SubmittedJob:
             return checker.describe(self._run_and_check(row, checker, _FaultInjection(lambda _: row.target, 0.0)))
         if row.target != EACH_COMPONENT:
             return checker.describe(self._run_with_fault_on_target(row, checker))
-        if not self._baseline_run.tally.is_complete:
+        if not self._baseline_run.outcome_counts.is_complete:
             raise InfraError(
                 append_advice(
                     INCOMPLETE_RECORD_MESSAGE, f"use a supported release of Ray, or the target '{BUSIEST_WORKER}'"
@@ -166,7 +166,7 @@ class SubmittedJob:
 
     def _run_with_fault_on_target(self, row: Row, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
-        for delay in (self._baseline_run.activity.longest_stretch(self._baseline_run.end) / 3, 0.0):
+        for delay in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end) / 3, 0.0):
             servers = targeted_dependencies(self._context, row.target)
             injection = _FaultInjection(
                 partial(self._get_target_if_busy, row, make_traffic_detector(servers) if servers else lambda: True),
@@ -177,7 +177,9 @@ class SubmittedJob:
                 break
             logger.info(f"the job's work ended while the fault waited {delay:.1f} s; the next run does not wait")
         self._check_targets_were_busy(row, injection, run)
-        if (dead_actors := run.tally.unnoticed_deaths(self._baseline_run.tally)) and not checker.checks_result:
+        if (
+            dead_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
+        ) and not checker.has_result_check:
             raise InconclusiveError(
                 append_advice(
                     f"actor {format_short_list(dead_actors)} died, and no result was compared", LOST_ACTOR_ADVICE
@@ -193,7 +195,9 @@ class SubmittedJob:
         coverage = self._coverage
 
         def find_target(job: RunningJob) -> Target | None:
-            worker = find_worker_running(job.placement(component.kind), component, coverage.remaining_targets)
+            worker = find_worker_with_most_instances(
+                job.placement(component.kind), component, coverage.remaining_targets
+            )
             return Target(worker) if worker else None
 
         injection = _FaultInjection(
@@ -202,9 +206,9 @@ class SubmittedJob:
         run = self._run_and_check(row, checker, injection)
         seconds = run.placements.seconds_on_workers(run.end)
         if not injection.faults:
-            coverage.record_missed_run(component, seconds)
+            coverage.record_early_finish(component, seconds)
             return []
-        coverage.record_faulted_run(seconds, self.baseline.seconds)
+        coverage.record_moved_components(seconds, self.baseline.seconds)
         return [run]
 
     def _run_and_check(self, row: Row, checker: JobRunChecker, injection: _FaultInjection) -> JobRun:
@@ -232,7 +236,8 @@ class SubmittedJob:
                 raise WrongResultError(problem)
             self._runner.stage.check_storage_was_used(row.faults)
         self._coverage.hit -= {
-            Component(ACTOR_KIND, name) for name in run.tally.unnoticed_deaths(self._baseline_run.tally)
+            Component(ACTOR_KIND, name)
+            for name in run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         } - previously_hit_components
         return run
 

@@ -16,9 +16,9 @@ from sage_cli.waiting import Deadline
 from sage_results.recording.events import Event
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.report.log import render_links
-from SageLibrary.application.activity import Activity, ActivityWatch
+from SageLibrary.application.activity import Activity, ActivityMonitor
 from SageLibrary.application.components import HEAD_NODE_NAME, TASK_KIND, Placement, PlacementHistory
-from SageLibrary.application.gcs_watch import GcsWatch
+from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_verdict import JobRun
 from SageLibrary.application.losses import OutcomeCounts
@@ -37,7 +37,7 @@ from SageLibrary.steps.staging import (
     watch_gcs,
 )
 from SageLibrary.waiting import scale_seconds
-from SageLibrary.work.driver import WATCH_SECONDS, Driver, ProgramResult
+from SageLibrary.work.driver import STDERR_POLL_SECONDS, Driver, ProgramResult
 
 PARQUET_READ_TIMEOUT_SECONDS = 300.0
 
@@ -51,7 +51,7 @@ class RunningJob:
 
     context: Context
     driver: Driver
-    gcs: GcsWatch
+    gcs: GcsMonitor
     unrelated_pids: dict[str, set[str]]
 
     def read_process_titles(self, node: str) -> dict[str, str]:
@@ -91,13 +91,13 @@ class JobRunner:
         ensure_cluster_ready(context)
         unrelated_pids = {node.name: set(find_application_processes(node)) for node in cluster_nodes(context)}
         logger.info(f"{STEP_PREFIX}running the job")
-        activity_watch, gcs_watch = ActivityWatch(context.lab, list(unrelated_pids)), watch_gcs(context)
+        activity_watch, gcs_watch = ActivityMonitor(context.lab, list(unrelated_pids)), watch_gcs(context)
         try:
             driver = self.stage.launch(self._job.command)
             try:
                 on_started(RunningJob(context, driver, gcs_watch, unrelated_pids))
                 deadline = Deadline(seconds)
-                while not deadline.passed() and driver.watch(min(deadline.left(), WATCH_SECONDS)).is_running:
+                while not deadline.passed() and driver.watch(min(deadline.left(), STDERR_POLL_SECONDS)).is_running:
                     pass
             finally:
                 end_time, result = time.monotonic(), self._collect_results(driver)

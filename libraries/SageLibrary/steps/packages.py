@@ -16,13 +16,13 @@ from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.versions import (
-    LAB_RAY_VARIABLE,
+    LAB_RAY_VERSION_ENV_VAR,
     RAY_REQUIREMENT,
-    missing_bounds,
+    find_test_tool_dependencies,
+    get_allowed_ray_versions,
+    get_extra_serve_constraints,
     newest_matching_release,
-    ray_versions,
-    tool_only_packages,
-    without_ray_versions,
+    unpin_ray_version,
     without_test_tool,
 )
 from SageLibrary.context import Context
@@ -75,7 +75,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
             if adapted_requirements == parsed_requirements
             else [_write_requirements_file(context, adapted_requirements)]
         )
-        _resolve_and_fetch(context, [*entries, *missing_bounds(parsed_requirements, release)], platforms)
+        _resolve_and_fetch(context, [*entries, *get_extra_serve_constraints(parsed_requirements, release)], platforms)
         _deploy(context)
     except BaseException:
         context.configure_for_suite(
@@ -94,18 +94,18 @@ def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requireme
 
     If the user selected that release with SAGE_LAB_RAY, a conflicting Ray version in the requirements is ignored.
     """
-    if not release or (allowed_versions := ray_versions(requirements)).contains(release, prereleases=True):
+    if not release or (allowed_versions := get_allowed_ray_versions(requirements)).contains(release, prereleases=True):
         return requirements
-    if not os.environ.get(LAB_RAY_VARIABLE):
+    if not os.environ.get(LAB_RAY_VERSION_ENV_VAR):
         advice = (
-            f"use a container lab with {LAB_RAY_VARIABLE}={newest_matching_release(allowed_versions)}, "
+            f"use a container lab with {LAB_RAY_VERSION_ENV_VAR}={newest_matching_release(allowed_versions)}, "
             "or install that release on the machines"
         )
         raise InconclusiveError(
             append_advice(f"the application requires ray{allowed_versions}, but the lab has {release}", advice)
         )
-    logger.warn(f"{LAB_RAY_VARIABLE} overrides the application's requirement ray{allowed_versions}")
-    return without_ray_versions(requirements)
+    logger.warn(f"{LAB_RAY_VERSION_ENV_VAR} overrides the application's requirement ray{allowed_versions}")
+    return unpin_ray_version(requirements)
 
 
 def _write_requirements_file(context: Context, requirements: Requirements) -> str:
@@ -130,7 +130,7 @@ def _resolve_and_fetch(context: Context, specifiers: list[str], platforms: Seque
     """
     installed_packages = {name for platform in platforms for name, _ in platform.installed}
     for requirements, replaceable_packages in (
-        (specifiers, installed_packages & tool_only_packages()),
+        (specifiers, installed_packages & find_test_tool_dependencies()),
         ([*specifiers, RAY_REQUIREMENT], installed_packages),
     ):
         context.configure_for_suite(
@@ -149,10 +149,10 @@ def _resolve_and_fetch(context: Context, specifiers: list[str], platforms: Seque
             problem = error.what
         else:
             return
-    raise unresolvable_error(problem, platforms[0].python)
+    raise make_requirements_error(problem, platforms[0].python)
 
 
-def unresolvable_error(problem: str, python: str) -> ApplicationError:
+def make_requirements_error(problem: str, python: str) -> ApplicationError:
     """Convert the package resolver's error message to an ApplicationError that suggests a fix.
 
     If two requirements conflict, the first line names them. uv's own message does so only after a long explanation.
@@ -164,7 +164,7 @@ def unresolvable_error(problem: str, python: str) -> ApplicationError:
         advice = f"name packages that have wheels for Python {python} in requirements="
     message = f"the application's requirements cannot be installed: {problem}"
     return ApplicationError(
-        append_advice(message, advice, *[f"choose another Ray with {LAB_RAY_VARIABLE}"] * ("ray==" in problem))
+        append_advice(message, advice, *[f"choose another Ray with {LAB_RAY_VERSION_ENV_VAR}"] * ("ray==" in problem))
     )
 
 

@@ -14,14 +14,14 @@ from robot.api import SkipExecution, logger
 from sage_cli.waiting import Deadline
 from sage_lab import LabError
 from sage_lab.faults import heal_all
-from sage_results.recording.findings import SEARCH_PREFIX
+from sage_results.recording.findings import SEARCH_SUMMARY_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
-from SageLibrary.application.search import Attempt, Search
-from SageLibrary.application.search_space import FaultTargetPair, Searchable, random_rows
+from SageLibrary.application.search import Attempt, ScenarioSearch
+from SageLibrary.application.search_space import FaultTargetPair, SupportsFaultSearch, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import NoSuchNodeError
-from SageLibrary.blame import blame_lab, judged
+from SageLibrary.blame import judged, reclassify_if_lab_failed
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import skip_unless_faults_supported
 
@@ -39,7 +39,9 @@ class FaultSearch:
     specifies no fault.
     """
 
-    def __init__(self, context: Context, application: Searchable, template_row: Row, should: Sequence[object]) -> None:
+    def __init__(
+        self, context: Context, application: SupportsFaultSearch, template_row: Row, should: Sequence[object]
+    ) -> None:
         self._context, self._application, self._template_row, self._should = context, application, template_row, should
 
     def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
@@ -48,17 +50,19 @@ class FaultSearch:
         Raises WrongResultError if a fault broke the application, or InconclusiveError if the runs gave no verdict.
         """
         search, space = (
-            Search(self._run_attempt, Deadline(time_limit.total_seconds())),
+            ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds())),
             self._application.search_space(),
         )
         combinations = space.combinations(faults)
         if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
         if self._template_row.check or self._template_row.upgrade:  # their own failure must not be blamed on a fault
-            self._application.survive(replace(self._template_row, check_during=""), self._should)
+            self._application.check_survival(replace(self._template_row, check_during=""), self._should)
         rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
         try:
-            if failure := search.find(random_rows(rng, supported_pairs, space.seconds, self._template_row)):
+            if failure := search.find(
+                generate_random_scenarios(rng, supported_pairs, space.seconds, self._template_row)
+            ):
                 logger.info("shrinking and replaying the failure", also_console=True)
                 failure = search.shrink(failure)
         finally:  # also after Ctrl-C
@@ -70,7 +74,7 @@ class FaultSearch:
         coverage = _describe_coverage(search, combinations, seed)
         if failure:
             raise WrongResultError(
-                f"{failure.error}\n{SEARCH_PREFIX}{search.describe_failure_rate(failure.row)}: "
+                f"{failure.error}\n{SEARCH_SUMMARY_PREFIX}{search.describe_failure_rate(failure.row)}: "
                 f"{'    '.join(cells)}{coverage}"
             )
         if search.is_stuck:
@@ -87,17 +91,17 @@ class FaultSearch:
     def _run_attempt(self, row: Row) -> Attempt:
         start_time, attempt = time.monotonic(), Attempt(row, None)
         try:
-            self._application.survive(row, self._should)
+            self._application.check_survival(row, self._should)
         except (NoSuchNodeError, ApplicationError) as error:  # both come before the fault
             attempt = Attempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
-            attempt = Attempt(row, blame_lab(judged(error), self._context, start_time))
+            attempt = Attempt(row, reclassify_if_lab_failed(judged(error), self._context, start_time))
         heal_all(self._context.lab)
         logger.info(str(attempt), also_console=True)
         return attempt
 
 
-def _describe_coverage(search: Search, combinations: Sequence[FaultTargetPair], seed: int) -> str:
+def _describe_coverage(search: ScenarioSearch, combinations: Sequence[FaultTargetPair], seed: int) -> str:
     untested_pairs = search.untested(combinations)
     lines = [
         f"{len(search.attempts)} runs with seed {seed} tested {len(combinations) - len(untested_pairs)} of "
@@ -108,4 +112,4 @@ def _describe_coverage(search: Search, combinations: Sequence[FaultTargetPair], 
             f"not tested on {target}: "
             f"{', '.join(fault for fault, fault_target in untested_pairs if fault_target == target)}"
         )
-    return "".join(f"\n{SEARCH_PREFIX}{line}" for line in lines)
+    return "".join(f"\n{SEARCH_SUMMARY_PREFIX}{line}" for line in lines)

@@ -19,7 +19,7 @@ from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.access_log import without_successful_requests
-from SageLibrary.application.advice import LOST_ACTOR_ADVICE, RunConditions, advice_for
+from SageLibrary.application.advice import LOST_ACTOR_ADVICE, RunConditions, get_error_advice
 from SageLibrary.application.capacity import describe_congestion, describe_overload
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check
 from SageLibrary.application.components import (
@@ -27,11 +27,11 @@ from SageLibrary.application.components import (
     HEAD_NODE_NAME,
     Placement,
     PlacementHistory,
-    components_on,
-    find_worker_running,
+    find_components_on_nodes,
+    find_worker_with_most_instances,
 )
-from SageLibrary.application.coverage import Coverage
-from SageLibrary.application.gcs_watch import GcsWatch
+from SageLibrary.application.coverage import FaultCoverage
+from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.probe import Endpoint
 from SageLibrary.application.read_back import WriteVerifier
 from SageLibrary.application.request_mix import RequestMix
@@ -64,10 +64,10 @@ from SageLibrary.steps.work import WorkloadRunner
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work import history
 from SageLibrary.work.driver import Driver, ProgramProgress
-from SageLibrary.work.judge import Judgement, evaluate_history
+from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
 from SageLibrary.work.promise import Promise
-from SageLibrary.work.running import events_on_local_clock
-from SageLibrary.work.writes import DUPLICATE_NO_WRITE
+from SageLibrary.work.running import parse_node_events
+from SageLibrary.work.writes import DUPLICATE_NO_WRITE_PHRASE
 
 SERVE_DRIVER = NODE_SCRIPTS_DIRECTORY / "sage_serve_driver.py"
 REPLICA_TIMEOUT_SECONDS = 120.0
@@ -103,7 +103,7 @@ class ServedApplication:
 
     def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
-        self._context, self._service, self._mix = context, service, request_mix
+        self._context, self._service, self._request_mix = context, service, request_mix
         self._timeout = scale_seconds(timeout)
         needs_shared_directory = SHARED_DIR_VARIABLE in " ".join(service.sources.environment.values())
         self._stage = StagedApplication(context, service.sources, needs_shared_directory=needs_shared_directory)
@@ -138,13 +138,17 @@ class ServedApplication:
         if driver:
             driver.wait(scale_seconds(SHUTDOWN_TIMEOUT_SECONDS))
 
-    def survive(self, row: Row, should: Sequence[Promise]) -> str:
+    def check_survival(self, row: Row, should: Sequence[Promise]) -> str:
         """Send requests while the faults in ``row`` are injected and healed, and return a summary of the result.
 
         Raises AssertionError if the service does not survive, or InconclusiveError if the faults hit no replica.
         """
-        if self._mix.hides_duplicates and any(promise.phrase == DUPLICATE_NO_WRITE for promise in should):
-            problem = f"'{DUPLICATE_NO_WRITE}' cannot be checked: read_back= returns only the record in the response"
+        if self._request_mix.cannot_detect_duplicates and any(
+            promise.phrase == DUPLICATE_NO_WRITE_PHRASE for promise in should
+        ):
+            problem = (
+                f"'{DUPLICATE_NO_WRITE_PHRASE}' cannot be checked: read_back= returns only the record in the response"
+            )
             raise InconclusiveError(append_advice(problem, "read back a list, or a search for {{unique}}"))
         skip_unless_faults_supported(self._context, row.faults)
         targeted_dependencies(self._context, row.target)  # refuses an unknown one
@@ -155,8 +159,8 @@ class ServedApplication:
         if row.faults != NO_FAULT or upgrade:
             self._check_baseline(should)
         if row.target != EACH_COMPONENT:
-            return describe(self._mix, [self._run_fault_scenario(row, should, upgrade)])
-        coverage, judgements = Coverage(), list[Judgement]()
+            return describe(self._request_mix, [self._run_fault_scenario(row, should, upgrade)])
+        coverage, judgements = FaultCoverage(), list[WorkloadEvaluation]()
         with coverage.row():
             while not judgements or coverage.remaining_targets:
                 if (
@@ -165,14 +169,14 @@ class ServedApplication:
                     self._deploy()
                 placement = self._locate_components()
                 instance_counts = Counter({component: nodes.total() for component, nodes in placement.items()})
-                coverage.learn(
+                coverage.record_components(
                     instance_counts,
                     {candidate: math.inf for candidate, nodes in placement.items() if nodes.keys() - {HEAD_NODE_NAME}},
                 )
                 if not (component := coverage.next_target()):
                     break
-                if worker := find_worker_running(placement, component, coverage.remaining_targets):
-                    hit_components = components_on(placement, [worker])
+                if worker := find_worker_with_most_instances(placement, component, coverage.remaining_targets):
+                    hit_components = find_components_on_nodes(placement, [worker])
                     coverage.hit |= hit_components
                     advice = [LOST_ACTOR_ADVICE for candidate in hit_components if candidate.kind == ACTOR_KIND]
                     judgements.append(
@@ -184,7 +188,7 @@ class ServedApplication:
             f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
             for name in self._colocated_deployments()
         ]
-        return append_advice(describe(self._mix, judgements) + coverage.summary, *advice)
+        return append_advice(describe(self._request_mix, judgements) + coverage.summary, *advice)
 
     def _prepare_upgrade(self, version: str) -> Upgrade:
         config = self._context.cluster.config
@@ -230,16 +234,16 @@ class ServedApplication:
         logger.info(f"{STEP_PREFIX}measuring the service without faults")
         deadline = Deadline(scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
         while True:
-            traffic = TrafficGenerator(self._mix, self._choose_endpoint(), self._read_back)
+            traffic = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._read_back)
             try:
-                time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._mix.rate)))
+                time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
             finally:
                 baseline = history.build_history(traffic.end())
-            if not describe_overload(baseline, self._mix.rate) or deadline.passed():
+            if not describe_overload(baseline, self._request_mix.rate) or deadline.passed():
                 return baseline
 
     def _check_baseline(self, should: Sequence[Promise]) -> None:
-        if overload_message := describe_overload(self._baseline, self._mix.rate):
+        if overload_message := describe_overload(self._baseline, self._request_mix.rate):
             del self._baseline  # the machine may be less busy at the next row
             raise InconclusiveError(overload_message)
         judgement = evaluate_history(self._baseline)
@@ -265,7 +269,7 @@ class ServedApplication:
 
     def _run_fault_scenario(
         self, row: Row, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
-    ) -> Judgement:
+    ) -> WorkloadEvaluation:
         context = self._context
         self._await_replicas(0.0)  # for a current status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
@@ -280,13 +284,13 @@ class ServedApplication:
 
         def record_problem(problem: str) -> None:
             if problem:
-                work.record(Event(time.monotonic(), history.CHECK_FAILED, "", {"message": problem}))
+                work.record(Event(time.monotonic(), history.CHECK_FAILED_EVENT, "", {"message": problem}))
 
         def inject_faults() -> None:
             if upgrade and self._driver:
                 self._is_upgraded = True
                 work.record(upgrade.begin(self._driver))
-            work.disturb(
+            work.inject_row_faults(
                 row,
                 *should,
                 during_fault=lambda: record_problem(run_check(row.check_during, variables, DURING_FAULT_LABEL)),
@@ -295,7 +299,7 @@ class ServedApplication:
         def await_recovery() -> None:
             if upgrade and self._driver:
                 work.record(end_event := upgrade.await_end(self._driver, self._timeout))
-                if end_event.name != history.UPGRADE_ENDED:
+                if end_event.name != history.UPGRADE_ENDED_EVENT:
                     self._progress = self._driver.watch()
                     return
             work.record(self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *replica_timeouts])))
@@ -316,7 +320,7 @@ class ServedApplication:
         self._has_failed = True
         try:
             judgement = work.run_under_faults(
-                lambda: TrafficGenerator(self._mix, endpoint, self._read_back),
+                lambda: TrafficGenerator(self._request_mix, endpoint, self._read_back),
                 should,
                 inject_faults,
                 await_recovery,
@@ -331,7 +335,7 @@ class ServedApplication:
             targets
             and not advice
             and not hits_dependency
-            and (congestion_message := describe_congestion(judgement, self._mix.rate))
+            and (congestion_message := describe_congestion(judgement, self._request_mix.rate))
         ):
             raise InconclusiveError(congestion_message)
         advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not hits_dependency)
@@ -349,7 +353,7 @@ class ServedApplication:
         ensure_cluster_ready(self._context)
         self._is_upgraded = False
         logger.info(f"{STEP_PREFIX}deploying the service")
-        config = json.dumps(self._service.config_for(self._stage.uri, self._stage.environment), default=str)
+        config = json.dumps(self._service.build_serve_config(self._stage.uri, self._stage.environment), default=str)
         self._driver = self._stage.launch(
             f"python -m {SERVE_DRIVER.stem} {self._service.program}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
         )
@@ -388,13 +392,13 @@ class ServedApplication:
         def find_problem() -> str:
             problems = (
                 request.problem_of(request.send(endpoint), is_upgraded=self._is_upgraded)
-                for request in self._mix.each(rounds)
+                for request in self._request_mix.each(rounds)
             )
             return next(filter(None, problems), "")
 
         return wait_while(find_problem, Deadline(scale_seconds(seconds)), every=scale_seconds(POLL_SECONDS / 4))
 
-    def _await_replicas(self, seconds: float, gcs: GcsWatch | None = None) -> bool:
+    def _await_replicas(self, seconds: float, gcs: GcsMonitor | None = None) -> bool:
         """Wait until all replicas are running. Return whether that happened within ``seconds``.
 
         Serve is slow to notice a lost replica, so the processes on the nodes are checked in addition to Serve's status.
@@ -417,9 +421,9 @@ class ServedApplication:
 
     def _await_replica_recovery(self, seconds: float) -> Event:
         if not self._await_replicas(seconds):
-            return Event(time.monotonic(), history.REPLICAS_MISSING, "", {})
-        changed_at = events_on_local_clock(self._context.lab, "head", self._progress.output)[-1].at
-        return Event(changed_at, history.REPLICAS_RETURNED, "", {})
+            return Event(time.monotonic(), history.REPLICAS_MISSING_EVENT, "", {})
+        changed_at = parse_node_events(self._context.lab, "head", self._progress.output)[-1].at
+        return Event(changed_at, history.REPLICAS_RESTORED_EVENT, "", {})
 
     @property
     def _status(self) -> ServeStatus:
@@ -437,7 +441,8 @@ class ServedApplication:
         reason = redact(self._status.messages if self._progress.is_running else self._progress.errors)
         status = str(self._status) if self._progress.is_running else "Serve has ended"
         return append_advice(
-            "\n".join([status, *reason.strip().splitlines()[-MAX_MESSAGE_LINES:]]), *advice_for(reason, conditions)
+            "\n".join([status, *reason.strip().splitlines()[-MAX_MESSAGE_LINES:]]),
+            *get_error_advice(reason, conditions),
         )
 
     def _count_max_replicas_per_node(self, nodes: Sequence[str]) -> Counter[str]:

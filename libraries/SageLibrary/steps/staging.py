@@ -23,7 +23,7 @@ from sage_lab.providers import Machine
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import InconclusiveError, InfraError
 from SageLibrary.application.files import log_omitted_files, pack
-from SageLibrary.application.gcs_watch import GcsWatch
+from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.sources import SHARED_DIR_VARIABLE, ApplicationSources
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
@@ -52,8 +52,8 @@ def names_by_address(context: Context) -> dict[str, str]:
     return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
 
 
-def watch_gcs(context: Context, *, all_jobs: bool = False) -> GcsWatch:
-    return GcsWatch(context.lab, driver_python(context), _cluster_environ(context), all_jobs=all_jobs)
+def watch_gcs(context: Context, *, all_jobs: bool = False) -> GcsMonitor:
+    return GcsMonitor(context.lab, driver_python(context), _cluster_environ(context), all_jobs=all_jobs)
 
 
 def _cluster_environ(context: Context) -> dict[str, str]:

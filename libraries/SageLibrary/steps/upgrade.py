@@ -13,7 +13,7 @@ from SageLibrary.redaction import redact
 from SageLibrary.steps.staging import StagedApplication
 from SageLibrary.work import history
 from SageLibrary.work.driver import Driver
-from SageLibrary.work.running import events_on_local_clock
+from SageLibrary.work.running import parse_node_events
 
 MAX_MESSAGE_LINES = 12
 
@@ -28,13 +28,13 @@ class Upgrade:
         self._context, self._name = context, version.name
         staged_version = StagedApplication(context, version.sources, needs_shared_directory=False)
         # The running version's variables win, so that both versions have the same shared directory.
-        self._config = version.config_for(
+        self._config = version.build_serve_config(
             staged_version.uri, staged_version.environment | running_application.environment
         )
 
     def begin(self, driver: Driver) -> Event:
         """Start Serve's rolling update, and return an event that records when it began."""
-        start_event = Event(time.monotonic(), history.UPGRADE_BEGAN, "", {"version": self._name})
+        start_event = Event(time.monotonic(), history.UPGRADE_BEGAN_EVENT, "", {"version": self._name})
         driver.send("upgrade.json", json.dumps(self._config, default=str))
         return start_event
 
@@ -43,7 +43,7 @@ class Upgrade:
         driver.await_output(
             lambda progress: any(map(_is_upgrade_finished, parse_events(progress.output).events)), seconds
         )
-        events = events_on_local_clock(self._context.lab, "head", driver.watch().output)
+        events = parse_node_events(self._context.lab, "head", driver.watch().output)
         last_event = next(filter(_is_upgrade_finished, events), events[-1])
         status = ServeStatus(last_event.details["status"])
         if not _is_upgrade_finished(last_event):
@@ -52,10 +52,10 @@ class Upgrade:
                 "give the cluster room for the new replicas, or raise timeout="
             )
         if "refusal" not in last_event.details and not status.has_failed:
-            return Event(last_event.at, history.UPGRADE_ENDED, "", {})
+            return Event(last_event.at, history.UPGRADE_ENDED_EVENT, "", {})
         reason = redact(last_event.details.get("refusal") or status.messages).splitlines()[-MAX_MESSAGE_LINES:]
         message = "\n".join([f"the upgrade to {self._name} failed:", *reason])
-        return Event(last_event.at, history.CHECK_FAILED, "", {"message": message})
+        return Event(last_event.at, history.CHECK_FAILED_EVENT, "", {"message": message})
 
 
 def _is_upgrade_finished(event: Event) -> bool:

@@ -22,7 +22,7 @@ from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import blame_lab
+from SageLibrary.blame import reclassify_if_lab_failed
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_executed_work
 from SageLibrary.steps.dependencies import make_traffic_detector, make_unused_dependency_error, targeted_dependencies
@@ -33,7 +33,7 @@ from SageLibrary.steps.moments import TriggerWaiter
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 from SageLibrary.wheels import download_wheels
 from SageLibrary.work import history
-from SageLibrary.work.judge import Judgement, evaluate_history
+from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
 from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import RunningWorkloads
 
@@ -122,7 +122,7 @@ class WorkloadRunner:
         inject_faults: Callable[[], None],
         await_recovery: Callable[[], None] = lambda: None,
         on_requests_finished: Callable[[], None] = lambda: None,
-    ) -> Judgement:
+    ) -> WorkloadEvaluation:
         """Run a workload while faults are injected. Check its responses, and return the verdict.
 
         ``inject_faults`` is called after a warm-up, and the workload continues until the cluster has recovered.
@@ -150,7 +150,7 @@ class WorkloadRunner:
                 self._context.cluster.start_cluster()
         return judgement
 
-    def disturb(self, row: Row, *cells: object, during_fault: Callable[[], object] = lambda: None) -> None:
+    def inject_row_faults(self, row: Row, *cells: object, during_fault: Callable[[], object] = lambda: None) -> None:
         """Wait until the time given in ``row``, and then inject and heal its faults.
 
         A Robot test row that reproduces the run is recorded too. ``cells`` are extra arguments for that row, such as
@@ -159,7 +159,9 @@ class WorkloadRunner:
         with self._trigger_waiter.during(row.during, row.when) as elapsed:
             target = row.target.resolved(self._context.lab.nodes)
             trigger = Moment.after(elapsed) if row.during or row.when != Moment() else row.when
-            self.record(history.replay_event(time.monotonic(), replace(row, target=target, when=trigger).cells(*cells)))
+            self.record(
+                history.make_replay_event(time.monotonic(), replace(row, target=target, when=trigger).cells(*cells))
+            )
             if row.faults != NO_FAULT:
                 self._await_dependency_traffic(row)
             records = inject_and_heal(self._context, row.faults, target, row.lasting, row.options, during_fault)
@@ -203,10 +205,10 @@ class WorkloadRunner:
         try:
             judgement.raise_unless_passed()
         except AssertionError as error:
-            classified_error = blame_lab(error, self._context, self._start_time)
+            classified_error = reclassify_if_lab_failed(error, self._context, self._start_time)
             raise classified_error from None
 
-    def end(self, should: Sequence[Promise]) -> Judgement:
+    def end(self, should: Sequence[Promise]) -> WorkloadEvaluation:
         """Stop the workload, save its request history, and return the result of checking that history.
 
         Raises AssertionError if no workload is running.
@@ -214,7 +216,7 @@ class WorkloadRunner:
         self._extra_events += self._stop_requests()
         return self._evaluate_history(should)
 
-    def _evaluate_history(self, should: Sequence[Promise]) -> Judgement:
+    def _evaluate_history(self, should: Sequence[Promise]) -> WorkloadEvaluation:
         events = [Event(self._context.timeline.test_began, history.TEST_BEGAN_EVENT, "", {})]
         faults = self._context.timeline.recording(
             self._start_time, faults=self._context.lab.directory / EVENT_LOG_FILE_NAME
@@ -222,7 +224,7 @@ class WorkloadRunner:
         events += [history.fault_to_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.results() / "work"
         path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(path, [*events, *self._extra_events, history.promises_event(self._start_time, should)])
+        history.write(path, [*events, *self._extra_events, history.make_promises_event(self._start_time, should)])
         judgement = evaluate_history(history.read(path))
         for stats in judgement.figures:
             self._context.timeline.record_work(stats)

@@ -16,7 +16,7 @@ from sage_cluster import ClusterManager
 from sage_cluster.operations.operations import Operations
 from SageLibrary.managers.choice import read_last_events
 from SageLibrary.stress.model import Action, ClusterModel, Operation
-from SageLibrary.stress.performer import perform
+from SageLibrary.stress.performer import run_cluster_operation
 
 TIMEOUT_SECONDS = 900.0
 MAX_EVENTS = 500
@@ -71,7 +71,7 @@ class ConcurrentRound:
         process_kinds = rng.choices(list(COMMANDS_BY_ACTION), k=caller_count - len(threads))
         return cls(threads, tuple(_random_operation(kind, model, rng) for kind in process_kinds), wait)
 
-    def settle(self, model: ClusterModel, results: Sequence[CallResult], operations: Operations) -> list[str]:
+    def apply_results(self, model: ClusterModel, results: Sequence[CallResult], operations: Operations) -> list[str]:
         """Apply the successful operations to the cluster model, in the order in which they finished.
 
         The order is read from the cluster's operation journal. Return a message for each unexpected failure and for
@@ -112,7 +112,7 @@ def run_round(cluster: ClusterManager, config_path: Path, plan: ConcurrentRound)
 
 
 def _run_in_thread(cluster: ClusterManager, operation: Operation, wait: float) -> CallResult:
-    outcome = perform(cluster, operation, wait)
+    outcome = run_cluster_operation(cluster, operation, wait)
     return CallResult("thread", os.getpid(), operation, outcome.success, outcome.error)
 
 

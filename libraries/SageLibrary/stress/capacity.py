@@ -31,7 +31,7 @@ A larger cluster would mainly test the lab's own addressing and fan-out. Such si
 """
 
 
-def workers_that_fit() -> int:
+def estimate_max_workers() -> int:
     """Return how many workers fit in this machine's free memory. Raises InfraError if fewer than ten fit."""
     free_bytes = psutil.virtual_memory().available
     is_container = (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) in {CONTAINER_PROVIDER, "compose"}
@@ -48,7 +48,7 @@ def workers_that_fit() -> int:
 
 if __name__ == "__main__":
     try:
-        click.echo(workers_that_fit())
+        click.echo(estimate_max_workers())
     except InfraError as error:
         click.echo(error, err=True)
         sys.exit(EXIT_STATUS_BY_OUTCOME[Outcome.INFRA])

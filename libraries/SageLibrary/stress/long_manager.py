@@ -9,7 +9,7 @@ from typing import Self, cast
 
 from sage_cluster import ClusterManager, ConfigManager
 from SageLibrary.stress.model import Operation
-from SageLibrary.stress.performer import Outcome, perform
+from SageLibrary.stress.performer import Outcome, run_cluster_operation
 
 LOCK_WAIT_SECONDS = 180.0
 """How long the manager waits for the cluster's lock, which the supervisor holds during repairs."""
@@ -57,6 +57,6 @@ def _serve(config_path: Path, connection: Connection[Outcome, Operation]) -> Non
     manager = ClusterManager(ConfigManager(config_path), report=lambda *_: None)
     try:
         while True:
-            connection.send(perform(manager, connection.recv(), LOCK_WAIT_SECONDS))
+            connection.send(run_cluster_operation(manager, connection.recv(), LOCK_WAIT_SECONDS))
     except EOFError:
         manager.close()

@@ -21,11 +21,19 @@ class Action(StrEnum):
     KILL = "kill the raylet of"
     ADD = "add"
     REMOVE = "remove"
-    WRITE = "write into the configuration"
+    ADD_TO_CONFIG = "write into the configuration"
     CONFIGURE = "set monitor.refresh_interval to"
 
 
-WORKER_ACTIONS = (Action.START, Action.STOP, Action.RESTART, Action.KILL, Action.ADD, Action.REMOVE, Action.WRITE)
+WORKER_ACTIONS = (
+    Action.START,
+    Action.STOP,
+    Action.RESTART,
+    Action.KILL,
+    Action.ADD,
+    Action.REMOVE,
+    Action.ADD_TO_CONFIG,
+)
 
 
 @dataclass(frozen=True)
@@ -80,7 +88,7 @@ class ClusterModel:
         seconds.
         """
         worker_handlers = {
-            Action.WRITE: self._add_to_config,
+            Action.ADD_TO_CONFIG: self._add_to_config,
             Action.ADD: self._add,
             Action.REMOVE: self._remove,
             Action.START: self._start,

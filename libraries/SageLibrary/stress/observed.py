@@ -35,7 +35,9 @@ class ClusterSnapshot:
     processes: Mapping[str, Counter[str]] = field(default_factory=dict)
 
 
-def observe(lab: Lab, cluster: ClusterManager, pool: Sequence[str], alive_nodes: frozenset[str]) -> ClusterSnapshot:
+def take_cluster_snapshot(
+    lab: Lab, cluster: ClusterManager, pool: Sequence[str], alive_nodes: frozenset[str]
+) -> ClusterSnapshot:
     """Take a snapshot of the cluster's configuration, status and processes.
 
     ``alive_nodes`` holds the nodes that Ray lists as ALIVE. Raises SageError, LabError or OSError on failure.

@@ -10,7 +10,7 @@ from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterManager, OperationResult, SageError
 from sage_lab import Lab, LabError
 from SageLibrary.stress.model import Action, ClusterModel, Operation
-from SageLibrary.stress.observed import REFRESH_INTERVAL_KEY, differences, observe
+from SageLibrary.stress.observed import REFRESH_INTERVAL_KEY, differences, take_cluster_snapshot
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
 SETTLE_SECONDS = 10.0
@@ -25,7 +25,7 @@ class Outcome:
     error: str = ""
 
 
-def perform(cluster: ClusterManager, operation: Operation, wait: float = 0.0) -> Outcome:
+def run_cluster_operation(cluster: ClusterManager, operation: Operation, wait: float = 0.0) -> Outcome:
     """Run an operation, waiting up to ``wait`` seconds for the cluster lock.
 
     If the manager rejects the operation, a failed outcome is returned and no exception is raised.
@@ -37,7 +37,7 @@ def perform(cluster: ClusterManager, operation: Operation, wait: float = 0.0) ->
         Action.RESTART_ALL: lambda: cluster.restart_cluster(wait=wait),
         Action.STATUS: cluster.status_cluster,
         Action.CONFIGURE: lambda: config.set(REFRESH_INTERVAL_KEY, operation.value),
-        Action.WRITE: lambda: config.add_worker_ssh_host(worker, 22),
+        Action.ADD_TO_CONFIG: lambda: config.add_worker_ssh_host(worker, 22),
         Action.KILL: lambda: workers.simulate_failure(worker),
         Action.ADD: lambda: cluster.scale_cluster("add", worker, wait=wait),
         Action.REMOVE: lambda: cluster.scale_cluster("remove", worker, wait=wait),
@@ -68,7 +68,7 @@ class RealCluster:
         self._get_alive_nodes = get_alive_nodes
 
     def perform(self, operation: Operation) -> Outcome:
-        return perform(self._cluster, operation)
+        return run_cluster_operation(self._cluster, operation)
 
     def differences(self, model: ClusterModel) -> list[str]:
         """Wait briefly for the cluster to match the model, and return any differences that remain."""
@@ -78,6 +78,6 @@ class RealCluster:
     def _compare(self, model: ClusterModel, now: float) -> list[str]:
         try:
             alive_nodes = self._get_alive_nodes() if model.head else frozenset()
-            return differences(model, observe(self._lab, self._cluster, model.pool, alive_nodes), now)
+            return differences(model, take_cluster_snapshot(self._lab, self._cluster, model.pool, alive_nodes), now)
         except (SageError, LabError, OSError, ValueError, KeyError) as error:
             return [f"the cluster could not be looked at: {type(error).__name__}: {error}"]

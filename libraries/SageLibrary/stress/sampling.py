@@ -71,7 +71,7 @@ It must run as the cluster's user, because ``log_dir`` may start with ``~``.
 """
 
 
-def allowances(processes: Iterable[str]) -> dict[str, GrowthLimit]:
+def get_growth_limits(processes: Iterable[str]) -> dict[str, GrowthLimit]:
     """Return the growth limit of each metric, for the nodes and for the named local processes."""
     return {
         f"{metric} of the {name}": growth_limit
@@ -80,7 +80,7 @@ def allowances(processes: Iterable[str]) -> dict[str, GrowthLimit]:
     } | NODE_GROWTH_LIMITS
 
 
-def sample(lab: Lab, processes: Mapping[str, psutil.Process], log_dir: str) -> dict[str, float]:
+def sample_resource_usage(lab: Lab, processes: Mapping[str, psutil.Process], log_dir: str) -> dict[str, float]:
     """Measure the current resource use of the given processes and of all nodes.
 
     ``processes`` is keyed by name. ``log_dir`` is the directory in which the nodes keep old session logs. Raises
@@ -120,10 +120,10 @@ def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
 
 
 @dataclass(frozen=True)
-class Growth:
+class MetricTrend:
     """The trend of one metric after the warm-up.
 
-    ``rise`` is the estimated total increase, computed as slope times duration. ``allowed_rise`` is its limit.
+    ``rise`` is the estimated total increase, computed as slope times duration. ``allowed_increase`` is its limit.
     """
 
     name: str
@@ -131,16 +131,16 @@ class Growth:
     last: float
     least: float
     most: float
-    rise: float
-    allowed_rise: float
+    estimated_increase: float
+    allowed_increase: float
 
     @property
     def exceeds_limit(self) -> bool:
         """Whether the metric increased by more than the tolerance for noise."""
-        return self.rise > self.allowed_rise
+        return self.estimated_increase > self.allowed_increase
 
 
-def compute_growth(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -> list[Growth]:
+def compute_growth(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -> list[MetricTrend]:
     """Return the growth of each metric that ``growth_limits`` names, in the same order.
 
     Raises InconclusiveError if there are too few samples, and KeyError if a sample lacks a metric.
@@ -157,7 +157,7 @@ def compute_growth(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -
         values = [value for _, value in points]
         rise = estimate_slope(points) * (points[-1][0] - points[0][0])
         allowed_rise = growth_limit.of(values[0])
-        trends.append(Growth(name, values[0], values[-1], min(values), max(values), rise, allowed_rise))
+        trends.append(MetricTrend(name, values[0], values[-1], min(values), max(values), rise, allowed_rise))
     return trends
 
 

@@ -40,7 +40,7 @@ class RandomFault:
         return f"{self.kind.value} on {', '.join(self.targets)} for {self.lasting:.0f} s"
 
 
-def next_fault(rng: random.Random, workers: Sequence[str], spare: str) -> RandomFault:
+def choose_random_fault(rng: random.Random, workers: Sequence[str], spare: str) -> RandomFault:
     """Choose a random fault. It targets the head 10% of the time, and one or two workers otherwise."""
     targets = ["head"]
     faults = HEAD_FAULTS

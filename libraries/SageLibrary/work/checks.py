@@ -46,9 +46,9 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
     """
     for request in history.requests:
         answer_pairs, upgrade_note = [(request.expects, request.answer)], ""
-        if request.upgraded and request.ended >= history.upgrade_began:
-            answer_pairs.append((request.upgraded[0], request.upgraded[1]))
-            if request.asked > history.upgrade_ended:
+        if request.upgraded_answer_pair and request.ended >= history.upgrade_start_time:
+            answer_pairs.append((request.upgraded_answer_pair[0], request.upgraded_answer_pair[1]))
+            if request.asked > history.upgrade_end_time:
                 answer_pairs, upgrade_note = answer_pairs[1:], " after the upgrade"
         if request.end is RequestOutcome.ANSWERED and all(
             expected is not None and answer != expected for expected, answer in answer_pairs

@@ -17,7 +17,7 @@ from sage_results.recording.verdict import ApplicationError, InfraError
 PROCESS_CONTROL_SCRIPT = Path(__file__).parent / "on_node/driver_process.py"
 START_TIMEOUT_SECONDS = 60.0
 TIMEOUT_MARGIN_SECONDS = 30.0
-WATCH_SECONDS = 5.0
+STDERR_POLL_SECONDS = 5.0
 """The polling interval for standard error. New standard output is noticed immediately."""
 
 
@@ -113,7 +113,7 @@ class Driver:
         """
         deadline, progress = Deadline(seconds), self.watch()
         while not matches(progress) and progress.is_running and not deadline.passed():
-            progress = self.watch(min(deadline.left(), WATCH_SECONDS), len(progress.output))
+            progress = self.watch(min(deadline.left(), STDERR_POLL_SECONDS), len(progress.output))
         return matches(progress)
 
     def wait(self, seconds: float, results: Sequence[str] = ()) -> ProgramResult:

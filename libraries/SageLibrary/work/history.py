@@ -19,9 +19,9 @@ from sage_results.recording.events import Event, read_events
 from sage_results.recording.recording import Fault
 
 NODE_ACTIVITY_EVENT, WARM_UP_ENDED_EVENT, TEST_BEGAN_EVENT = "ran", "warm", "test began"
-REPLICAS_RETURNED, REPLICAS_MISSING = "replicas returned", "replicas missing"
-READ_BACK_EVENT, CHECK_FAILED = "read back", "check failed"
-UPGRADE_BEGAN, UPGRADE_ENDED = "upgrade began", "upgrade ended"
+REPLICAS_RESTORED_EVENT, REPLICAS_MISSING_EVENT = "replicas returned", "replicas missing"
+READ_BACK_EVENT, CHECK_FAILED_EVENT = "read back", "check failed"
+UPGRADE_BEGAN_EVENT, UPGRADE_ENDED_EVENT = "upgrade began", "upgrade ended"
 
 
 class RequestOutcome(StrEnum):
@@ -65,7 +65,7 @@ class Request:
     message: str = ""
     by_ray: bool = False
     executions: tuple[Execution, ...] = ()
-    upgraded: tuple[str, ...] = ()
+    upgraded_answer_pair: tuple[str, ...] = ()
     """The expected and the actual answer for the upgraded service. Empty if both versions should answer alike."""
 
     @property
@@ -75,7 +75,7 @@ class Request:
 
 
 @dataclass(frozen=True)
-class Write:
+class WriteRecord:
     """A request that stored a unique value, and the result of reading that value back.
 
     ``copies`` is the number of stored copies. If the read failed, ``copies`` is None and ``error`` gives the reason.
@@ -128,11 +128,11 @@ class History:
     warm_up_end: float | None = None
     """The time at which the warm-up period ended."""
     test_began: float | None = None
-    writes: tuple[Write, ...] = ()
+    writes: tuple[WriteRecord, ...] = ()
     failed_checks: tuple[str, ...] = ()
     """The failure messages of additional checks, such as a user's command."""
-    upgrade_began: float = math.inf
-    upgrade_ended: float = math.inf
+    upgrade_start_time: float = math.inf
+    upgrade_end_time: float = math.inf
 
     @property
     def reference_time(self) -> float:
@@ -152,12 +152,12 @@ def fault_to_event(fault: Fault) -> Event:
     return Event(fault.injected, "fault", "", {"kind": fault.kind, "targets": fault.targets, "healed": fault.healed})
 
 
-def promises_event(timestamp: float, promises: Iterable[object]) -> Event:
+def make_promises_event(timestamp: float, promises: Iterable[object]) -> Event:
     """Create a history event that lists the requirements, such as ``lose nothing``, that the workload must meet."""
     return Event(timestamp, "should", "", {"promises": [str(promise) for promise in promises]})
 
 
-def replay_event(timestamp: float, row: Iterable[object]) -> Event:
+def make_replay_event(timestamp: float, row: Iterable[object]) -> Event:
     """Create an event that stores the Robot test arguments needed to reproduce this run."""
     return Event(timestamp, "row", "", {"cells": [str(cell) for cell in row]})
 
@@ -217,17 +217,19 @@ def build_history(events: Sequence[Event]) -> History:
         services=frozenset(
             event.details["work"] for event in events if event.name == "begun" and event.details.get("is_service")
         ),
-        replicas_restored_at=math.inf if REPLICAS_MISSING in event_times else event_times.get(REPLICAS_RETURNED),
+        replicas_restored_at=math.inf
+        if REPLICAS_MISSING_EVENT in event_times
+        else event_times.get(REPLICAS_RESTORED_EVENT),
         warm_up_end=event_times.get(WARM_UP_ENDED_EVENT),
         test_began=event_times.get(TEST_BEGAN_EVENT),
         writes=tuple(
-            Write(write_request, read["unique"], read["copies"], read.get("error", ""))
+            WriteRecord(write_request, read["unique"], read["copies"], read.get("error", ""))
             for write_request in requests
             if (read := read_backs.get(write_request.id))
         ),
-        failed_checks=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED),
-        upgrade_began=event_times.get(UPGRADE_BEGAN, math.inf),
-        upgrade_ended=event_times.get(UPGRADE_ENDED, math.inf),
+        failed_checks=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
+        upgrade_start_time=event_times.get(UPGRADE_BEGAN_EVENT, math.inf),
+        upgrade_end_time=event_times.get(UPGRADE_ENDED_EVENT, math.inf),
     )
 
 

@@ -20,7 +20,7 @@ NODE_KILLING_FAULTS = {"power cut", "reboot", "reset", "kernel panic"}
 
 
 @dataclass(frozen=True)
-class Judgement:
+class WorkloadEvaluation:
     """The result of checking a workload's request history.
 
     If the run was inconclusive, ``untested`` gives the reason.
@@ -69,13 +69,13 @@ class Judgement:
         )
 
 
-def evaluate_history(history: History) -> Judgement:
+def evaluate_history(history: History) -> WorkloadEvaluation:
     """Check a request history against the built-in invariants and the requirements that the test specified."""
     workload_stats = [measure(history, work) for work in history.start_times]
     for fault in history.faults:
         if fault.kind in NODE_KILLING_FAULTS and "head" in fault.targets:
             reason = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"
-            return Judgement(history, workload_stats, [], reason)
+            return WorkloadEvaluation(history, workload_stats, [], reason)
     violations = [violation for check in INVARIANT_CHECKS for violation in check(history)]
     promises = [Promise.parse(text) for text in history.should]
     for promise in promises:
@@ -85,7 +85,7 @@ def evaluate_history(history: History) -> Judgement:
         _describe_missed_fault(history),
         *(promise.why_unverifiable(history) for promise in promises),
     ]
-    return Judgement(history, workload_stats, violations, next(filter(None, reasons), ""))
+    return WorkloadEvaluation(history, workload_stats, violations, next(filter(None, reasons), ""))
 
 
 def _describe_unanswered_workload(history: History) -> str:
@@ -107,7 +107,7 @@ def _describe_missed_fault(history: History) -> str:
         fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_FAULT_EFFECT_SECONDS)
         if not any(request.asked <= fault_end_time and request.ended >= fault.injected for request in history.requests):
             return f"no request ran while '{fault.kind}' lasted"
-        if fault.injected > history.upgrade_ended:
+        if fault.injected > history.upgrade_end_time:
             return f"the upgrade had ended before '{fault.kind}' was injected; choose an earlier moment with when="
         if not _nodes_used_by_workload(history, fault.injected) & set(fault.targets):
             return f"nothing of the work ran on {', '.join(fault.targets)} before '{fault.kind}' was injected there"

@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Self
 
 from sage_results.recording.work import WorkloadStatistics
-from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work import writes
@@ -61,8 +61,8 @@ CHECK_BY_PHRASE: dict[str, HistoryCheck] = {
     "be right": noop_check,
     "lose nothing": find_lost_requests,
     "fail as documented": find_undocumented_failures,
-    writes.LOSE_NO_WRITE: writes.find_lost_writes,
-    writes.DUPLICATE_NO_WRITE: writes.find_duplicate_writes,
+    writes.LOSE_NO_WRITE_PHRASE: writes.find_lost_writes,
+    writes.DUPLICATE_NO_WRITE_PHRASE: writes.find_duplicate_writes,
 }
 
 
@@ -87,14 +87,14 @@ class Promise:
         if phrase in CHECK_BY_PHRASE:
             return cls(phrase)
         if match := re.fullmatch(rf"{STALL_PHRASE} (.+)", phrase):
-            return cls.stall_at_most(read_time(match[1]))
+            return cls.stall_at_most(parse_timedelta(match[1]))
         if (match := re.fullmatch(rf"{ANSWER_RATE_PHRASE} {PERCENT_PATTERN} ?%", phrase)) and float(match[1]):
             return cls(f"{ANSWER_RATE_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
         if (match := re.fullmatch(rf"p{PERCENT_PATTERN} at most (.+)", phrase)) and float(match[1]):
-            percent, limit = float(match[1]), read_time(match[2])
+            percent, limit = float(match[1]), parse_timedelta(match[2])
             return cls(f"p{percent:g} at most {limit.total_seconds():g} s", percent=percent, latency=limit)
         if match := re.fullmatch(rf"{REPLICA_RECOVERY_PHRASE} (.+)", phrase):
-            limit = read_time(match[1])
+            limit = parse_timedelta(match[1])
             return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", replicas=limit)
         examples = [
             *CHECK_BY_PHRASE,

@@ -52,7 +52,7 @@ class RunningWorkloads:
     def end(self) -> list[Event]:
         """Stop sending requests, wait for the answers, and collect the events of the driver and all nodes."""
         result = self._driver.wait(scale_seconds(STOP_TIMEOUT_SECONDS))
-        driver_events = events_on_local_clock(self._lab, "head", result.output)
+        driver_events = parse_node_events(self._lab, "head", result.output)
         with ThreadPoolExecutor(max_workers=len(self._lab.nodes)) as pool:
             logs = pool.map(self._fetch_execution_log, (node.name for node in self._lab.nodes))
             node_events = [event for log in logs for event in log]
@@ -70,10 +70,10 @@ class RunningWorkloads:
         result = self._lab.run(node, ["sh", "-c", READ_LOG_SCRIPT, f"sage-work-{self._run_id}"])
         if result.returncode:
             raise InfraError(f"the diary of {node} cannot be read: {result.stderr.strip()}")
-        return [replace(event, node=node) for event in events_on_local_clock(self._lab, node, result.stdout)]
+        return [replace(event, node=node) for event in parse_node_events(self._lab, node, result.stdout)]
 
 
-def events_on_local_clock(lab: Lab, node: str, text: str) -> list[Event]:
+def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
     """Parse a node's events, and convert their timestamps to the local monotonic clock.
 
     A node that shares the local kernel needs no conversion. Events from before a node's last reboot are converted using

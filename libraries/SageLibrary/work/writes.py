@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from sage_results.recording.findings import append_advice
 from SageLibrary.work.checks import MAX_LISTED_REQUESTS, Violation
-from SageLibrary.work.history import History, Write
+from SageLibrary.work.history import History, WriteRecord
 
-LOSE_NO_WRITE, DUPLICATE_NO_WRITE = "lose no write", "duplicate no write"
-WRITE_PROMISES = (LOSE_NO_WRITE, DUPLICATE_NO_WRITE)
+LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE = "lose no write", "duplicate no write"
+WRITE_PROMISES = (LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE)
 DURABILITY_ADVICE = "acknowledge a write only after it is committed to durable storage"
 IDEMPOTENCY_ADVICE = (
     "make the write idempotent, for example with a unique key: an attempt that timed out may have succeeded"
@@ -45,7 +45,7 @@ def why_unverified(history: History) -> str:
     return next((f"cannot be checked: reading a write back ended with {error}" for error in errors), "")
 
 
-def summary(writes: Sequence[Write]) -> str:
+def summary(writes: Sequence[WriteRecord]) -> str:
     acknowledged_copy_counts = [write.copies for write in writes if write.is_acknowledged]
     unacknowledged_stored_flags = [bool(write.copies) for write in writes if not write.is_acknowledged]
     text = (
@@ -58,7 +58,7 @@ def summary(writes: Sequence[Write]) -> str:
     )
 
 
-def _format_writes(heading: str, writes: Sequence[Write], history: History) -> str:
+def _format_writes(heading: str, writes: Sequence[WriteRecord], history: History) -> str:
     """Format a list of writes for a failure message.
 
     A long list is cut to its first and last few entries, which show when the problem began and ended.
@@ -72,7 +72,7 @@ def _format_writes(heading: str, writes: Sequence[Write], history: History) -> s
     return "\n  ".join([f"{heading} under {faults}:" if faults else f"{heading}:", *lines])
 
 
-def _describe_write(write: Write, history: History) -> str:
+def _describe_write(write: WriteRecord, history: History) -> str:
     request = write.request
     if history.faults:
         reference_time, event = min(fault.injected for fault in history.faults), "the fault began"

@@ -123,7 +123,7 @@ def config_get(call: CliInvocation, key: str) -> None:
     """Print the value of a dotted key, such as head.head_port."""
     value = call.config.get(key, _MISSING_VALUE)
     if value is _MISSING_VALUE:
-        raise unknown_key_error(key)
+        raise make_unknown_key_error(key)
     print_json_or_text(value, lambda: click.echo(_format_value(value)))
 
 
@@ -138,13 +138,13 @@ def config_set(call: CliInvocation, key: str, value: str, force: bool) -> None:
     VALUE is parsed as YAML. Example: `sage-cluster config set head.head_port 6380`.
     """
     from sage_cluster.config.document import parse_value
-    from sage_cluster.coordination.explicit_edits import explicit_edit
+    from sage_cluster.coordination.explicit_edits import track_explicit_edits
 
     if not force and not is_known_key(key) and is_probable_typo(key):
-        raise unknown_key_error(key, "; --force writes it anyway")
+        raise make_unknown_key_error(key, "; --force writes it anyway")
     manager = call.config
     old_value = _get_previous_value(manager, key)
-    with explicit_edit(manager, key):
+    with track_explicit_edits(manager, key):
         manager.set(key, parse_value(key, value))
     _print_change(key, old_value, manager.get(key))
 
@@ -154,11 +154,11 @@ def config_set(call: CliInvocation, key: str, value: str, force: bool) -> None:
 @click.pass_obj
 def config_unset(call: CliInvocation, key: str) -> None:
     """Remove a key from the file, so that its default applies."""
-    from sage_cluster.coordination.explicit_edits import explicit_edit
+    from sage_cluster.coordination.explicit_edits import track_explicit_edits
 
     manager = call.config
     old_value = _get_previous_value(manager, key)
-    with explicit_edit(manager, key) as was_overridden:
+    with track_explicit_edits(manager, key) as was_overridden:
         was_in_file = manager.unset(key)
     if not was_overridden and not was_in_file:
         raise ConfigError(f"{key} is not in the file", where=str(manager.path), fix="see 'sage-cluster config list'")
@@ -206,8 +206,8 @@ def config_edit(call: CliInvocation) -> None:
 
 def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False) -> None:
     from sage_cluster.cli.resolved import print_setting_sources, print_settings, resolve_nodes
-    from sage_cluster.config.check import failover_note, setting_warnings
-    from sage_cluster.config.exposure import open_ports_warning
+    from sage_cluster.config.check import get_keepalive_advice, iter_setting_warnings
+    from sage_cluster.config.exposure import format_open_ports_warning
 
     loaded_config = manager.validate()
     if loaded_config.work.is_declared:
@@ -215,11 +215,11 @@ def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False
 
         prepare_work(manager)
     open_port_warnings = (
-        [] if loaded_config.cluster.auth_token_path else [open_ports_warning(loaded_config, manager.path)]
+        [] if loaded_config.cluster.auth_token_path else [format_open_ports_warning(loaded_config, manager.path)]
     )
-    for warning in (*setting_warnings(loaded_config), *open_port_warnings):
+    for warning in (*iter_setting_warnings(loaded_config), *open_port_warnings):
         click.echo(f"{manager.path}: warning: {warning}", err=True)
-    if note := failover_note(loaded_config):
+    if note := get_keepalive_advice(loaded_config):
         click.echo(f"{manager.path}: note: {note}", err=True)
     nodes = resolve_nodes(loaded_config, with_ssh=resolve)
     if wants_json():
@@ -272,7 +272,7 @@ def is_probable_typo(key: str) -> bool:
     )
 
 
-def unknown_key_error(key: str, extra_advice: str = "") -> ConfigError:
+def make_unknown_key_error(key: str, extra_advice: str = "") -> ConfigError:
     """Build the error for an unknown key, suggesting the closest known key."""
     import difflib
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from sage_cli.remote import PASSTHROUGH_SETTINGS, build_remote_command
+from sage_cli.remote import PASSTHROUGH_CONTEXT_SETTINGS, build_remote_command
 from sage_cluster.cli.call import CliInvocation, complete_node_name
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ def quote_ssh_value(value: str) -> str:
     return f'"{value}"' if " " in value else value
 
 
-@click.command(context_settings=PASSTHROUGH_SETTINGS)
+@click.command(context_settings=PASSTHROUGH_CONTEXT_SETTINGS)
 @click.argument("node", default="head", shell_complete=complete_node_name)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 @click.pass_obj

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sage_cli import print_table
-from sage_cluster.config.environment import VERSION_KEYS, requested_versions
+from sage_cluster.config.environment import VERSION_KEYS, get_requested_versions
 from sage_cluster.config.node_settings import merge_settings
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import SshError
@@ -47,7 +47,7 @@ def resolve_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
             **settings,
             **_resolve_directories(node, settings),
         }
-        if versions := requested_versions(config):
+        if versions := get_requested_versions(config):
             effective_settings = {
                 key: value for key, value in effective_settings.items() if key not in RAY_LOCATION_KEYS
             }

@@ -61,11 +61,11 @@ def _choose_private_key(call: CliInvocation) -> Path:
     The configured key is preferred, then the first of ssh's default keys that exists. If there is neither, return the
     path at which to create a new key.
     """
-    from sage_cluster.ssh.client_config import DEFAULT_KEYS
+    from sage_cluster.ssh.client_config import DEFAULT_KEY_FILES
 
     if configured_path := call.config.load().ssh.key_path:
         return Path(configured_path).expanduser()
-    default_paths = (Path(path).expanduser() for path in DEFAULT_KEYS)
+    default_paths = (Path(path).expanduser() for path in DEFAULT_KEY_FILES)
     return next((path for path in default_paths if path.exists()), Path(NEW_KEY_PATH).expanduser())
 
 

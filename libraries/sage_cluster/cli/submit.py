@@ -148,11 +148,11 @@ def submit(
 
 def _read_runtime_env(file: str | None, text: str | None) -> dict[str, Any]:
     from sage_cli.yaml_reader import YamlReader
-    from sage_cluster.config.ray_yaml import RayConstructor
+    from sage_cluster.config.ray_yaml import RayYamlConstructor
 
     if file and text:
         raise click.UsageError("--runtime-env and --runtime-env-json conflict; use only one")
-    content = YamlReader(constructor=RayConstructor).read(Path(file))[1] if file else json.loads(text or "{}")
+    content = YamlReader(constructor=RayYamlConstructor).read(Path(file))[1] if file else json.loads(text or "{}")
     if not isinstance(content, dict | None):
         raise click.UsageError(f"{file} is not a runtime environment; write keys such as 'env_vars:'")
     return content or {}

@@ -18,17 +18,17 @@ from pydantic.fields import FieldInfo
 
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.config.document import Document, KeyPath
-from sage_cluster.config.foreign import detect_foreign_format, import_required_error
+from sage_cluster.config.foreign import detect_foreign_format, make_import_required_error
 from sage_cluster.config.migration import migrate_config
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, RENAMED_KEYS, Config, is_loopback
 from sage_cluster.config.setup_guard import SkippedCommand, find_skipped_commands, remove_skipped_commands
 from sage_cluster.config.shell.redaction import redact_secrets
-from sage_cluster.config.unexpanded import unexpanded_variable_warnings
+from sage_cluster.config.unexpanded import iter_unexpanded_variable_warnings
 from sage_cluster.config.unread_hosts import find_unknown_keys_with_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.on_node.keepalive import is_keepalive_interval_set
-from sage_cluster.on_node.ray_arguments import gpu_problem, worker_port_problem
+from sage_cluster.on_node.ray_arguments import get_gpu_count_error, get_worker_port_warning
 
 MAX_SHOWN_VALUE_LENGTH = 80
 BOOLEAN_STRINGS = frozenset({"true", "false", "yes", "no", "on", "off"})
@@ -51,7 +51,7 @@ def check(path: Path, document: Document) -> Config:
     Raises a single ConfigError that lists all problems.
     """
     if foreign_format := detect_foreign_format(document.data):
-        raise import_required_error(path, foreign_format)
+        raise make_import_required_error(path, foreign_format)
     if problem := describe_unsupported_format(document.data):
         raise NewerFormatError(problem, where=str(path), fix=UPGRADE_ADVICE)
     data, notes = migrate_config(document.data)
@@ -70,7 +70,7 @@ def check(path: Path, document: Document) -> Config:
         _warn_once(
             path, note, f"{path}:{document.get_line_number((section, 'ray_args'))}: in {section}.ray_args, {note}"
         )
-    for text in unexpanded_variable_warnings(config):
+    for text in iter_unexpanded_variable_warnings(config):
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
     skipped_entries = find_skipped_commands(document)
@@ -80,7 +80,7 @@ def check(path: Path, document: Document) -> Config:
     return Config.model_validate(remove_skipped_commands(data, skipped_entries)) if skipped_entries else config
 
 
-def check_strictly(path: Path, document: Document, config: Config) -> None:
+def reject_ignored_entries(path: Path, document: Document, config: Config) -> None:
     """Raise ConfigError if the configuration lists hosts under an unknown key, or has unsafe setup commands.
 
     Loading the file merely warns about these entries and ignores them, so that `status` and `stop` keep working.
@@ -109,7 +109,7 @@ def _format_skipped_command(path: Path, document: Document, entry: SkippedComman
     )
 
 
-def setting_warnings(config: Config) -> Iterator[str]:
+def iter_setting_warnings(config: Config) -> Iterator[str]:
     """Yield a warning for each setting that is valid but probably a mistake. Each warning suggests a fix."""
     head = config.head
     if head.dashboard and not is_loopback(head.dashboard_host) and not config.cluster.auth_token_path:
@@ -127,13 +127,13 @@ def setting_warnings(config: Config) -> Iterator[str]:
     nodes: dict[str, NodeSettings] = {head.host: head, **workers}
     nodes_by_problem: dict[str, list[str]] = {}
     for name, node in nodes.items():
-        gpu_warning = gpu_problem(node.num_gpus, node.ray_args, node.env)
-        for problem in filter(None, (gpu_warning, worker_port_problem(node.num_cpus, node.ray_args))):
+        gpu_warning = get_gpu_count_error(node.num_gpus, node.ray_args, node.env)
+        for problem in filter(None, (gpu_warning, get_worker_port_warning(node.num_cpus, node.ray_args))):
             nodes_by_problem.setdefault(problem, []).append(name)
     yield from (f"{', '.join(names)}: {problem}" for problem, names in nodes_by_problem.items())
 
 
-def failover_note(config: Config) -> str:
+def get_keepalive_advice(config: Config) -> str:
     """Return a note that recommends setting cluster.keepalive.
 
     Return "" if the cluster has no workers, or if a keepalive interval is already set.

@@ -19,7 +19,7 @@ from sage_cluster.config.node_settings import NodeSettings, Section
 from sage_cluster.config.schema import Config, HeadConfig, RemoteConfig
 
 Key = tuple[str, ...]
-MEMBER_SECTION, GROUP_SECTION, JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION = (
+WORKER_ENTRY_SECTION, GROUP_SECTION, JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION = (
     "member",
     "worker_groups",
     "job",
@@ -31,7 +31,7 @@ WORKER_SECTIONS = ("worker", "remote", GROUP_SECTION)
 WORK_SECTIONS = (JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION)
 AUTH_TOKEN_KEY: Key = ("cluster", "auth_token_path")
 """The key that records whether the cluster requires a token. The path is not shared, because it differs by operator."""
-IS_LEARNED_KEY = "is_learned"
+FROM_CLUSTER_FLAG_KEY = "is_learned"
 """The flag for a worker whose SSH address and user were read from the cluster and are not in the local file."""
 
 _MAPPING_KEYS = ("env", "resources", "labels")
@@ -61,7 +61,7 @@ def extract_definition(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: A
         )
     values.update(
         {
-            (MEMBER_SECTION, name): _select_shared_settings(worker_entry)
+            (WORKER_ENTRY_SECTION, name): _select_shared_settings(worker_entry)
             for name, worker_entry in _collect_workers(config).items()
         }
     )
@@ -73,7 +73,7 @@ def extract_definition(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: A
     return dict(zip(values, json.loads(json.dumps(list(values.values()), default=str)), strict=True))
 
 
-def extract_work(values: Mapping[Key, Any]) -> dict[str, Any]:
+def extract_jobs_and_applications(values: Mapping[Key, Any]) -> dict[str, Any]:
     """Extract the jobs and Serve applications from a cluster's shared settings. None values are ignored."""
     jobs, applications, options = (
         {key[1]: value for key, value in values.items() if key[0] == kind and value is not None}
@@ -101,9 +101,9 @@ def apply_overrides(
             _set_nested_value(
                 data, key, f"{TOKENS_DIRECTORY}/{zlib.crc32(config.head.host.encode()):08x}" if value else None
             )
-        elif key[0] == MEMBER_SECTION and value is None:
+        elif key[0] == WORKER_ENTRY_SECTION and value is None:
             worker_entries.pop(key[1], None)
-        elif key[0] == MEMBER_SECTION and key[1] != config.head.host:
+        elif key[0] == WORKER_ENTRY_SECTION and key[1] != config.head.host:
             worker_entries[key[1]] = {
                 **_select_shared_settings(value),
                 "key_path": worker_entries.get(key[1], {}).get("key_path"),
@@ -111,7 +111,7 @@ def apply_overrides(
         elif key[1] in _SHARED_KEYS.get(key[0], ()) or (key[0] == GROUP_SECTION and key[2] in _NODE_KEYS):
             _set_nested_value(data, key, value)
     if any(key[0] in WORK_SECTIONS for key in changes):
-        data.setdefault("work", {}).update(extract_work({**file_definition, **changes}))
+        data.setdefault("work", {}).update(extract_jobs_and_applications({**file_definition, **changes}))
     data.get("ssh", {}).pop("workers", None)
     data["workers_ssh_hosts"] = []
     groups = data[GROUP_SECTION] = {name: {**group, "hosts": []} for name, group in data.get(GROUP_SECTION, {}).items()}
@@ -119,7 +119,7 @@ def apply_overrides(
         group = worker_entry.pop("group", None)
         hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
         origin_marker = (
-            {IS_LEARNED_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
+            {FROM_CLUSTER_FLAG_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
         )
         hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **origin_marker})
     return data
@@ -130,8 +130,8 @@ def describe_key(key: Key) -> str:
 
     The key of a worker, job or application becomes a phrase such as "worker node7".
     """
-    if key[0] in (MEMBER_SECTION, JOB_SECTION, APPLICATION_SECTION):
-        return f"{'worker' if key[0] == MEMBER_SECTION else key[0]} {key[1]}"
+    if key[0] in (WORKER_ENTRY_SECTION, JOB_SECTION, APPLICATION_SECTION):
+        return f"{'worker' if key[0] == WORKER_ENTRY_SECTION else key[0]} {key[1]}"
     return ".".join(key)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from sage_cli.yaml_reader import FIX_LINE_ADVICE, MAX_BYTES, YamlReader, short_tag
+from sage_cli.yaml_reader import DEFAULT_YAML_ERROR_ADVICE, MAX_BYTES, YamlReader, get_short_tag
 from sage_cluster.config.typed import YamlScalar, apply_schema_types
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 from sage_cluster.state.writing import make_file_error
@@ -73,7 +73,7 @@ def parse(path: Path, text: str, expected: str = "sections such as 'head:'") -> 
         return Document(text, {}, None, {})
     if not isinstance(root, MappingNode):
         raise ConfigError(
-            f"is a {short_tag(root)} at the top level; expected {expected}",
+            f"is a {get_short_tag(root)} at the top level; expected {expected}",
             where=f"{path}:{root.start_mark.line + 1}",
             fix="correct the file at that line",
         )
@@ -88,7 +88,7 @@ def parse_value(key: str, text: str) -> Any:  # noqa: ANN401 - any value that YA
     try:
         root, data = _YAML_READER.parse(key, text)
     except ConfigError as error:
-        if error.fix == FIX_LINE_ADVICE:
+        if error.fix == DEFAULT_YAML_ERROR_ADVICE:
             error.fix = "give a plain value, and quote it if it is a string"
         raise
     if isinstance(root, ScalarNode) and root.style is None and text[root.end_mark.index :].lstrip().startswith("#"):

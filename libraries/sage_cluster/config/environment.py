@@ -11,7 +11,7 @@ from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConfigError
 
 ENVIRONMENT_SECTION = "environment"
-SELECTION_KEY = (ENVIRONMENT_SECTION, "selection")
+ENVIRONMENT_SELECTION_KEY = (ENVIRONMENT_SECTION, "selection")
 VERSION_KEYS = (("cluster", "python_version"), ("cluster", "ray_version"))
 ENVIRONMENT_NAME_PATTERN = re.compile(r"python([0-9.]+)-ray([0-9.]+)-[0-9a-f]{6}")
 UNMANAGED_ENVIRONMENT = ""
@@ -30,7 +30,7 @@ class EnvironmentSelection(BaseModel, frozen=True):
     is_proven: bool = True
 
 
-def requested_versions(config: Config) -> tuple[str, str] | None:
+def get_requested_versions(config: Config) -> tuple[str, str] | None:
     """Return the configured Python and Ray versions, or None. Raises ConfigError if only one of the two is set."""
     python_version, ray_version = config.cluster.python_version, config.cluster.ray_version
     if bool(python_version) != bool(ray_version):

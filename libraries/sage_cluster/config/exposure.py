@@ -17,7 +17,7 @@ from sage_cluster.on_node.ray_arguments import (
 TOKENS_DIRECTORY = "~/.sage/tokens"
 
 
-def new_token_path() -> str:
+def generate_token_path() -> str:
     """Generate a random path for a new cluster's token file.
 
     The path starts with ``~/.sage``, which keeps the token out of the project's repository. ``~`` is not expanded, so
@@ -26,7 +26,7 @@ def new_token_path() -> str:
     return f"{TOKENS_DIRECTORY}/{secrets.token_hex(6)}"
 
 
-def open_ports_warning(config: Config, path: Path) -> str:
+def format_open_ports_warning(config: Config, path: Path) -> str:
     """Return a warning that lists Ray's unauthenticated ports and explains how to protect them."""
     head = config.head
     client_port = get_port_option(

@@ -46,7 +46,7 @@ def detect_foreign_format(data: Mapping[Any, Any]) -> str:
     return "skypilot" if pools and len(pools) == len(data) and not has_config_keys else ""
 
 
-def import_required_error(path: Path, kind: str) -> ConfigError:
+def make_import_required_error(path: Path, kind: str) -> ConfigError:
     """Build the error that tells the user to import another tool's file before using it as a configuration."""
     return ConfigError(
         f"is a cluster file of {FORMAT_DESCRIPTIONS[kind]}",

@@ -27,10 +27,10 @@ from sage_cluster.config.workers import (
     WorkerIdentity,
     WorkerList,
     check_no_duplicate_workers,
-    node_names,
+    choose_node_names,
     parse_worker,
     parse_workers,
-    short_name,
+    to_path_safe_name,
 )
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.ray_arguments import (
@@ -452,7 +452,7 @@ class Config(Section):
         workers: dict[WorkerIdentity, Worker] = {}
         for worker in (*self.workers, *more):
             workers.setdefault(worker.place, worker)
-        return node_names(self.head.host, workers.values())
+        return choose_node_names(self.head.host, workers.values())
 
     def name_of(self, worker: Worker, *, beside: Iterable[Worker] = ()) -> str:
         """Return the node name of a worker, which need not be configured yet.
@@ -499,4 +499,4 @@ class Config(Section):
         is_on_head_host = worker.host == self.head.host or (is_loopback(worker.host) and is_loopback(self.head.host))
         if "{name}" not in directory and not worker.temp_dir and (name != worker.host or is_on_head_host):
             directory = f"{directory.rstrip('/')}-{{name}}"
-        return directory.replace("{name}", short_name(name))
+        return directory.replace("{name}", to_path_safe_name(name))

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Union, get_args, get_origin
 
 from pydantic import BaseModel
 
-from sage_cli.scalars import as_number, as_text, is_octal_or_sexagesimal
+from sage_cli.scalars import coerce_to_number, format_yaml_scalar, is_octal_or_sexagesimal
 from sage_cluster.config.ray_yaml import ENV_VARS_KEY
 from sage_cluster.config.schema import RENAMED_KEYS, Config
 
@@ -49,9 +49,9 @@ def _resolve_scalars(data: object, expected_type: Any) -> object:  # noqa: ANN40
         return data
     if expected_type in {str, _AlwaysString} and (expected_type is _AlwaysString or not isinstance(data.value, bool)):
         # A value that round-trips to the same text keeps its type, so that `set` of the number 4 reads back as 4.
-        return data.value if as_text(data.value) == data.text else data.text
+        return data.value if format_yaml_scalar(data.value) == data.text else data.text
     if is_octal_or_sexagesimal(data.text):
-        return as_number(data.text) if expected_type in {int, float} else data.text
+        return coerce_to_number(data.text) if expected_type in {int, float} else data.text
     return data.value
 
 

@@ -10,7 +10,7 @@ from sage_cluster.config.schema import Config
 SHELL_EXPANSION = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 
 
-def unexpanded_variable_warnings(config: Config) -> Iterator[str]:
+def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
     """Yield a warning for each ``env`` variable that uses `$` or `~` on a node where ``expand_env`` is not set.
 
     The warnings do not show the variables' values.

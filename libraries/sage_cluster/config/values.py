@@ -16,7 +16,7 @@ from typing import Annotated
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from sage_cli import sizes
-from sage_cli.scalars import as_number, as_text
+from sage_cli.scalars import coerce_to_number, format_yaml_scalar
 from sage_cluster.on_node.ray_arguments import get_option_value
 
 VALID_HOST_DESCRIPTION = "a host name (letters, digits, '.', '-', '_') or an IP address"
@@ -152,7 +152,7 @@ def _number_as_text(value: object) -> object:
 
     A boolean is probably a mistake, so it is returned unchanged and fails validation later.
     """
-    return value if isinstance(value, bool) else as_text(value)
+    return value if isinstance(value, bool) else format_yaml_scalar(value)
 
 
 def _parse_size(value: object) -> object:
@@ -161,9 +161,9 @@ def _parse_size(value: object) -> object:
     return value
 
 
-COERCE_STRING_TO_NUMBER = BeforeValidator(as_number)
+COERCE_STRING_TO_NUMBER = BeforeValidator(coerce_to_number)
 COERCE_NUMBER_TO_STRING = BeforeValidator(_number_as_text)
-_COERCE_TO_STRING = BeforeValidator(as_text)
+_COERCE_TO_STRING = BeforeValidator(format_yaml_scalar)
 
 Host = Annotated[str, COERCE_NUMBER_TO_STRING, AfterValidator(check_host), Field(description=VALID_HOST_DESCRIPTION)]
 OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or null")]

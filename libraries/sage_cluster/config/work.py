@@ -10,7 +10,7 @@ from pydantic import AfterValidator, BeforeValidator, Field
 from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import Section
-from sage_cluster.config.ray_yaml import RayConstructor, stringify_dates_and_env_vars
+from sage_cluster.config.ray_yaml import RayYamlConstructor, stringify_dates_and_env_vars
 from sage_cluster.errors import ConfigError
 
 SERVE_CONFIG_DESCRIPTION = "a Serve config: a mapping with a list 'applications', each with an 'import_path'"
@@ -36,7 +36,7 @@ def read_serve_config(config_path: Path, name: str) -> object:
     path = config_path.resolve().parent / Path(name).expanduser()
     fix = "let work.serve name a file such as 'serve build' writes"
     try:
-        _, content = YamlReader(ConfigError, RayConstructor).read(path)
+        _, content = YamlReader(ConfigError, RayYamlConstructor).read(path)
     except OSError as error:
         raise ConfigError(f"the Serve config cannot be read: {error.strerror}", where=str(path), fix=fix) from error
     try:

@@ -137,7 +137,7 @@ def check_no_duplicate_workers(workers: tuple[Worker, ...]) -> tuple[Worker, ...
     return workers
 
 
-def short_name(name: str) -> str:
+def to_path_safe_name(name: str) -> str:
     """Make a node name safe for use in a directory name.
 
     Special characters become hyphens. A name longer than MAX_SHORT_NAME_LENGTH is replaced by its checksum.
@@ -146,7 +146,7 @@ def short_name(name: str) -> str:
     return safe_name if len(safe_name) <= MAX_SHORT_NAME_LENGTH else f"{zlib.crc32(name.encode()):08x}"
 
 
-def node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:
+def choose_node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:
     """Choose a node name for each worker. Return a mapping from (host, port, configured name) to node name.
 
     A worker without a configured name is named after its host. If that name is already taken, "host:port" is used.

@@ -117,9 +117,9 @@ class Coordinator:
             yield
             if operation.applies_edits and not self.is_refused:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
-                    self.define(proposal.build_delete_update())
+                    self.update_shared_config(proposal.build_delete_update())
                     if not (comparison := self.config.compare()).has_origin:
-                        self.define({ORIGIN_KEY: list(comparison.edits())})
+                        self.update_shared_config({ORIGIN_KEY: list(comparison.edits())})
             self._save_unfinished_list_on_release(
                 initial_unfinished_json if self.is_refused else encode_without_operation(self.intent, operation)
             )
@@ -143,7 +143,7 @@ class Coordinator:
                     lease.config,
                     [with_cluster_membership(node, lease.config.head.host) for node in proposal.get_edited_workers()],
                 )
-                self.define(proposed_values)
+                self.update_shared_config(proposed_values)
         self.mark_operation_unfinished({})
 
     def mark_operation_unfinished(self, decisions: Mapping[str, str]) -> None:
@@ -152,7 +152,7 @@ class Coordinator:
         ``decisions`` holds further keys and values to write to the cluster's shared state in the same atomic update.
         """
         if (lease := self._lease) and lease.operation.arguments:
-            self.decide(
+            self.record_decisions(
                 {
                     **decisions,
                     UNFINISHED_OPERATIONS_KEY: encode_with_operation(self.intent, lease.operation, lease.clock),
@@ -190,7 +190,7 @@ class Coordinator:
                 fix="see 'sage-cluster status', then try again",
             )
 
-    def version_to_start(self, node: str) -> list[int]:
+    def get_start_request_version(self, node: str) -> list[int]:
         if self._lease is None:
             return []
         return (
@@ -199,11 +199,11 @@ class Coordinator:
             else [self._lease.clock, next(self._step_counter)]
         )
 
-    def version_to_stop(self, node: str) -> list[int]:
+    def get_stop_request_version(self, node: str) -> list[int]:
         intent = self.intent
         return list(intent.get_node_entry(node)[:2]) if intent.is_stopped(node) else []
 
-    def decide(self, values: Mapping[str, str], *, at_once: bool = False) -> bool:
+    def record_decisions(self, values: Mapping[str, str], *, at_once: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
 
         The decisions are sent to the cluster by the end of the operation, or immediately if ``at_once`` is true.
@@ -219,7 +219,7 @@ class Coordinator:
             self._renew(lease)
         return at_once and lease.is_stored and not self._lease_loss_reason
 
-    def define(self, values: Mapping[Key, object]) -> None:
+    def update_shared_config(self, values: Mapping[Key, object]) -> None:
         """Record changes to the cluster's shared configuration. A value of None removes its key.
 
         Does nothing during a repair.
@@ -243,7 +243,7 @@ class Coordinator:
         Call this method after the edits have taken effect.
         """
         if not self.is_repairing:
-            self.define(self.config.compare().edits(select))
+            self.update_shared_config(self.config.compare().edits(select))
 
     def refresh(self, witnesses: Sequence[RayNode] | None = None) -> None:
         """Fetch the cluster's shared configuration from the given nodes, or from all nodes that store it."""
@@ -269,7 +269,9 @@ class Coordinator:
         Does nothing during a repair, because a repair only enforces earlier decisions.
         """
         if not self.is_repairing:
-            self.decide({f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, at_once=value == INTENT_STOPPED)
+            self.record_decisions(
+                {f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, at_once=value == INTENT_STOPPED
+            )
 
     def check_head(self) -> None:
         """Raise ConfigError if the head has moved away from the configured host.

@@ -12,7 +12,7 @@ from sage_cluster.errors import ConfigError
 
 
 @contextmanager
-def explicit_edit(file: ConfigManager, dotted_key: str) -> Iterator[list[Key]]:
+def track_explicit_edits(file: ConfigManager, dotted_key: str) -> Iterator[list[Key]]:
     """Mark ``dotted_key`` and every key changed in the block as deliberately edited.
 
     The local values of these keys then override those recorded on the cluster. Yields a list that is filled with the

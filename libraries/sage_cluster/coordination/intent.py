@@ -20,7 +20,7 @@ from sage_cluster.on_node.intent import (
     INTENT_RUN,
     INTENT_STOPPED,
     NODE_KEY_PREFIX,
-    compute_entries_tag,
+    compute_entries_checksum,
     get_node_entry,
     merge_entries,
     parse_entries,
@@ -98,7 +98,7 @@ class Intent:
 
     @cached_property
     def tag(self) -> str:
-        return compute_entries_tag(self.entries)
+        return compute_entries_checksum(self.entries)
 
     @property
     def clock(self) -> int:
@@ -159,7 +159,7 @@ class EntryCache:
                 self._unsaved_entries[cluster] = merge_entries(self._unsaved_entries.get(cluster, {}), entries)
             self._change_count += 1
 
-    def ensure_epoch(self, cluster: str, clock: int) -> None:
+    def ensure_creation_time(self, cluster: str, clock: int) -> None:
         """Store the creation time of the cluster's shared state, unless it is already stored.
 
         The time of the oldest entry is used, or ``clock`` if there are no entries.

@@ -32,7 +32,7 @@ from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.intent import EPOCH_KEY, merge_entries, pack_entries
 from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
 from sage_cluster.operation import Operation
-from sage_cluster.state.holder import current_holder, get_process_start_time
+from sage_cluster.state.holder import get_process_start_time, make_holder_for_this_process
 
 OPERATION_LEASE_NAME = "operation"
 SUPERVISOR_LEASE_NAME = "supervisor"
@@ -100,7 +100,7 @@ class Lease:
             "controller": get_controller_id(shared_config.path),
             "machine": get_machine_id(),
             "user": get_user_name(),
-            **current_holder(operation),
+            **make_holder_for_this_process(operation),
         }
         self.clock = 0
         """A logical timestamp, based on wall-clock time. Taking the lease advances it past all earlier timestamps."""
@@ -241,8 +241,8 @@ class Lease:
         self._synchronised_witnesses |= self._witnesses_with_outcome("taken", "kept")
         # A silent witness may have the only copy of the record, which a new epoch would discard.
         if all(node.name in self._synchronised_witnesses for node in witnesses):
-            self._cache.ensure_epoch(cluster, self.clock)
-            self._shared_config.copy.ensure_epoch(cluster, self._cache.read(cluster).version(EPOCH_KEY)[0])
+            self._cache.ensure_creation_time(cluster, self.clock)
+            self._shared_config.copy.ensure_creation_time(cluster, self._cache.read(cluster).version(EPOCH_KEY)[0])
         with suppress(ConfigError):  # the lease does not depend on the file
             self._shared_config.save_baseline(self._cache.read(cluster))
 

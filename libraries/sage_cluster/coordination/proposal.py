@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from sage_cluster.config.definition import MEMBER_SECTION, Key
+from sage_cluster.config.definition import WORKER_ENTRY_SECTION, Key
 from sage_cluster.coordination.lease import get_author
 from sage_cluster.coordination.shared_config import PROPOSAL_SECTION, SharedConfig
 from sage_cluster.nodes.spec import RayNode, worker_nodes
@@ -70,4 +70,4 @@ class Proposal:
     def get_edited_workers(self) -> list[RayNode]:
         """Return the workers that were added or changed in the local configuration file."""
         edits = self._shared_config.compare().edits()
-        return [node for node in worker_nodes(self._shared_config.load()) if (MEMBER_SECTION, node.name) in edits]
+        return [node for node in worker_nodes(self._shared_config.load()) if (WORKER_ENTRY_SECTION, node.name) in edits]

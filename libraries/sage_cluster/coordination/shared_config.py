@@ -17,8 +17,8 @@ from pydantic import ValidationError
 
 from sage_cluster.config import environment
 from sage_cluster.config.definition import (
-    MEMBER_SECTION,
     WORK_SECTIONS,
+    WORKER_ENTRY_SECTION,
     Key,
     apply_overrides,
     describe_key,
@@ -182,11 +182,11 @@ class SharedConfig:
         if not self.copy.read(
             _baseline_cache_key(comparison.config.head.host)
         ).entries and intent.should_replace_settings(comparison.file_mtime_ms):
-            self.claim(comparison.recorded_settings)
+            self.mark_edited(comparison.recorded_settings)
         else:
             self._save_base_digests(comparison.base_digests)
 
-    def claim(self, keys: Iterable[Key]) -> None:
+    def mark_edited(self, keys: Iterable[Key]) -> None:
         """Mark the keys as deliberately edited, so that the local file overrides the values recorded on the cluster."""
         recorded_entries = self.compare().recorded_settings
         self._save_base_digests({key: recorded_entries[key].history[-1] for key in keys if key in recorded_entries})
@@ -196,7 +196,7 @@ class SharedConfig:
 
         This works even if the configuration file has never been compared with the cluster's settings.
         """
-        self.claim(keys)
+        self.mark_edited(keys)
         comparison, clock = self.compare(), time.time_ns() // 1_000_000
         edits = {json.dumps(key): (clock, 0, digest(comparison.file_settings.get(key)), "") for key in keys}
         self.copy.add(_edits_cache_key(comparison.config.head.host), edits)
@@ -255,7 +255,7 @@ class SharedConfig:
             self.copy.add(name, {json.dumps(key): (clock, 0, value, "") for key, value in digests.items()})
 
     def _with_environment(self, comparison: ConfigComparison) -> ConfigComparison:
-        if recorded_selection := comparison.environments.get(environment.SELECTION_KEY):
+        if recorded_selection := comparison.environments.get(environment.ENVIRONMENT_SELECTION_KEY):
             with suppress(ValidationError):
                 comparison.selection = environment.EnvironmentSelection.model_validate(recorded_selection)
         if (
@@ -316,7 +316,7 @@ class SharedConfig:
                 comparison.uncertain_keys.append(key)
             elif file_digest != base_digest and (key in comparison.newer_settings or file_digest == entry.history[-1]):
                 comparison.base_digests[key] = file_digest
-        members = {key: value for key, value in comparison.newer_settings.items() if key[0] == MEMBER_SECTION}
+        members = {key: value for key, value in comparison.newer_settings.items() if key[0] == WORKER_ENTRY_SECTION}
         # After a conflict, a stop still has to reach every member.
         for changes in filter(None, (comparison.newer_settings | comparison.adopted_edits, members)):
             try:

@@ -15,9 +15,9 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment.source_tree import (
     SourceTree,
     UploadOptions,
+    make_upload_too_large_error,
     select_upload_files,
     summarize_omitted_paths,
-    upload_too_large_error,
 )
 from sage_cluster.errors import DeploymentError
 
@@ -75,7 +75,7 @@ def pack_archive(
             f"the directory cannot be packed: {error}", where=str(source), fix="correct the path, or exclude that file"
         ) from error
     if buffer.tell() > MAX_ARCHIVE_BYTES:
-        raise upload_too_large_error(tree.root, tree.files, f"{MAX_ARCHIVE_BYTES >> 20} MiB after compression")
+        raise make_upload_too_large_error(tree.root, tree.files, f"{MAX_ARCHIVE_BYTES >> 20} MiB after compression")
     return Archive(buffer.getvalue(), summarize_omitted_paths(tree.left_out))
 
 

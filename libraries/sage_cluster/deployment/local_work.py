@@ -16,7 +16,7 @@ from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX, PathReference, f
 
 
 @dataclass
-class PackedWork:
+class PackedWorkloads:
     """The settings of jobs and Serve applications, together with the zipped directories that they need.
 
     ``declared`` holds the settings. They refer to each directory by URI, and list packages instead of naming a
@@ -27,7 +27,9 @@ class PackedWork:
     archives: dict[tuple[Path, str, bool], Archive] = field(default_factory=dict)
 
 
-def pack_work(config: ConfigManager, local_work: dict[str, Any], declared_work: dict[str, Any]) -> PackedWork:
+def pack_workload_files(
+    config: ConfigManager, local_work: dict[str, Any], declared_work: dict[str, Any]
+) -> PackedWorkloads:
     """Pack the local files that jobs and Serve applications refer to.
 
     ``declared_work`` lists the jobs and applications to run, and may include settings read from remote nodes. Those
@@ -36,7 +38,7 @@ def pack_work(config: ConfigManager, local_work: dict[str, Any], declared_work: 
 
     Raises ConfigError or DeploymentError.
     """
-    packed_work, local_references = PackedWork(deepcopy(declared_work)), find_path_references(local_work)
+    packed_work, local_references = PackedWorkloads(deepcopy(declared_work)), find_path_references(local_work)
     for key, reference in find_path_references(packed_work.declared).items():
         local_reference = local_references.get(key)
         if not (local_reference and local_reference.is_local and local_reference.value == reference.value):

@@ -45,7 +45,7 @@ class Package:
     def size(self) -> int:
         return sum(file.size for file in self.files)
 
-    def with_text(self, path: str, text: str) -> Package:
+    def with_text_file(self, path: str, text: str) -> Package:
         """Return a copy of this package with one text file added. The package's name does not change."""
         return replace(self, files=(*self.files, PackageFile.of(path, text.encode())))
 

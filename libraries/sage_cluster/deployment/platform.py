@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 
 from sage_cluster.errors import DeploymentError, NodeError
-from sage_cluster.on_node.protocol import Facts
+from sage_cluster.on_node.protocol import PythonFacts
 
 MIN_GLIBC_MINOR = 5  # manylinux1, see https://peps.python.org/pep-0600/
 UV_GLIBC_MINORS = (17, 28, *range(31, 41))
@@ -30,7 +30,7 @@ class NodePlatform:
     installed: tuple[tuple[str, str], ...]
 
     @classmethod
-    def of(cls, facts: Facts) -> NodePlatform:
+    def of(cls, facts: PythonFacts) -> NodePlatform:
         """Create a platform from the Python and system details that a node has reported."""
         installed_versions = {normalize_name(name): version for name, version in facts["installed"]}
         return cls(

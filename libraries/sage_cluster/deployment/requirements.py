@@ -40,7 +40,7 @@ class Requirements:
         return [Requirement(specifier).name for specifier in self.specifiers]
 
 
-def ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
+def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
     """Return extra version constraints for Ray Serve's dependencies. Some Ray releases fail to declare them."""
     return ("protobuf<7",) if Version(ray_version) < Version("2.56.1") else ()
 

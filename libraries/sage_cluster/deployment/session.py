@@ -23,7 +23,7 @@ from sage_cluster.on_node.protocol import (
     DeployMessage,
     DeployResponse,
     DeploySpec,
-    Facts,
+    PythonFacts,
     RollbackSpec,
 )
 from sage_cluster.ssh.pool import SshPool
@@ -50,7 +50,7 @@ class NodeDeployer:
     def __init__(self, pool: SshPool) -> None:
         self._pool = pool
 
-    def facts(self, node: RayNode) -> Facts:
+    def facts(self, node: RayNode) -> PythonFacts:
         """Return details of the Python installation that Ray uses on a node."""
         with self.begin(node, keep=0, timeout=QUERY_TIMEOUT_SECONDS, dry_run=True) as session:
             return session.facts()
@@ -132,7 +132,7 @@ class NodeSession(Generic[ResponseT]):
         self._node = node
         self.reset_timeout(timeout)
         self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)
-        self._facts: Facts | None = None
+        self._facts: PythonFacts | None = None
         self._missing_digests: list[str] | None = None
         self._needs_manifest = False
         self._ready = False
@@ -170,7 +170,7 @@ class NodeSession(Generic[ResponseT]):
         if len(self._send_buffer) >= BATCH_BYTES:
             self.flush()
 
-    def facts(self) -> Facts:
+    def facts(self) -> PythonFacts:
         """Wait for the node to report details of its Python installation, and return them."""
         while self._facts is None:
             self._read_messages()

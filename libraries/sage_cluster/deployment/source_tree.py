@@ -26,7 +26,7 @@ from sage_cluster.deployment.never_packaged import (
 from sage_cluster.errors import DeploymentError
 
 GIT_IGNORED_REASON = "ignored by git"
-DENIED_REASON = "secret, cache or data"
+DENYLISTED_REASON = "secret, cache or data"
 EXCLUDED_REASON = "excluded by deploy.exclude"
 EXTERNAL_LINK_REASON = "a link to what is not in the package, or not a regular file"
 PRIVATE_KEY_REASON = "contains a private key"
@@ -135,13 +135,13 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     files -= external_symlinks
     if options.max_bytes and sum((root / name).stat().st_size for name in files) > options.max_bytes:
         setting = f" ({options.size_limit_setting})" if options.size_limit_setting else ""
-        raise upload_too_large_error(root, files, _format_mib(options.max_bytes) + setting)
+        raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + setting)
     omission_reasons |= {name: scanner.check_for_secrets(name) for name in files}
     left_out = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
     return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(left_out))
 
 
-def upload_too_large_error(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
+def make_upload_too_large_error(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
     """Build the error for an upload that exceeds the size limit. The error lists the largest files and directories."""
     sizes = {name: (root / name).stat().st_size for name in files}
     largest_paths = ", ".join(f"{name} ({_format_mib(size)})" for name, size in _find_largest_paths(sizes))
@@ -278,7 +278,7 @@ class _TreeScanner:
             return CLUSTER_FILE_REASON
         is_unwanted_data = not (self._options.include_data_files or pattern) and is_data_path(name)
         if is_unwanted_data or self._is_denylisted(name):
-            return DENIED_REASON
+            return DENYLISTED_REASON
         return HOME_DOTFILE_REASON if path.parent == self._home and path.name.startswith(".") else ""
 
     def _is_denylisted(self, name: str) -> bool:

@@ -11,11 +11,11 @@ from pathlib import Path
 from sage_cluster.config.environment import (
     ENVIRONMENT_NAME_PATTERN,
     ENVIRONMENT_SECTION,
-    SELECTION_KEY,
+    ENVIRONMENT_SELECTION_KEY,
     UNMANAGED_ENVIRONMENT,
     EnvironmentSelection,
+    get_requested_versions,
     has_requested_versions,
-    requested_versions,
 )
 from sage_cluster.context import ClusterContext
 from sage_cluster.environment.lock import EnvironmentLock, Platform
@@ -45,7 +45,7 @@ class Installer:
 
     def select(self, selection: EnvironmentSelection) -> None:
         """Save the choice of environment, so that all later node starts and repairs use it."""
-        self._context.coordinator.define({SELECTION_KEY: selection.model_dump()})
+        self._context.coordinator.update_shared_config({ENVIRONMENT_SELECTION_KEY: selection.model_dump()})
         self._context.coordinator.publish()
 
     def is_head_running(self) -> bool:
@@ -59,7 +59,7 @@ class Installer:
         If the cluster has no such environment, resolve the packages for a new one.
         """
         config = self._context.config.load()
-        if not (versions := requested_versions(config)):
+        if not (versions := get_requested_versions(config)):
             return UNMANAGED_ENVIRONMENT
         for name in (self.selection.current, self.selection.previous or "", *(key[1] for key in self._locks)):
             if has_requested_versions(name, config):
@@ -111,7 +111,7 @@ class Installer:
 
     def drop_unused_locks(self) -> None:
         names_in_use = self.selection.current, self.selection.previous
-        self._context.coordinator.define({key: None for key in self._locks if key[1] not in names_in_use})
+        self._context.coordinator.update_shared_config({key: None for key in self._locks if key[1] not in names_in_use})
 
     @cached_property
     def _packages(self) -> PackageCache:
@@ -149,4 +149,4 @@ class Installer:
         return lock
 
     def _save_lock(self, name: str, platform: Platform, lock: EnvironmentLock) -> None:
-        self._context.coordinator.define({(ENVIRONMENT_SECTION, name, str(platform)): lock.model_dump()})
+        self._context.coordinator.update_shared_config({(ENVIRONMENT_SECTION, name, str(platform)): lock.model_dump()})

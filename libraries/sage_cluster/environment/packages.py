@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from sage_cluster.config.schema import DeployConfig
-from sage_cluster.deployment.requirements import Requirements, ray_serve_constraints
+from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints
 from sage_cluster.deployment.resolver import resolve_requirements
 from sage_cluster.deployment.tools import run_tool
 from sage_cluster.deployment.wheel_cache import WheelCache
@@ -63,7 +63,7 @@ class PackageCache:
         )
         target, requirements = (
             platform.with_python(python_version),
-            Requirements((f"ray[default]=={ray}.*",), ray_serve_constraints(ray)),
+            Requirements((f"ray[default]=={ray}.*",), get_ray_serve_constraints(ray)),
         )
         pins = resolve_requirements(
             requirements, target, self._offline_dir, f"find Ray {ray} for Python {python_version}", INSTALLATION_ADVICE
@@ -72,7 +72,8 @@ class PackageCache:
             self._report(f"fetching {len(pins)} wheels")
             self._wheels.download(pins, target, temp_dir)
             wheels = {
-                path.name: file_digest(path.replace(self._directory / path.name)) for path in sorted(temp_dir.iterdir())
+                path.name: compute_file_digest(path.replace(self._directory / path.name))
+                for path in sorted(temp_dir.iterdir())
             }
             ray_version = next(name.split("-")[1] for name in wheels if name.startswith("ray-"))
             lock = EnvironmentLock(python=python_version, ray=ray_version, conda=conda_packages, wheels=wheels)
@@ -89,7 +90,7 @@ class PackageCache:
             missing_files = {
                 name: locked_digest
                 for name, locked_digest in lock.files.items()
-                if file_digest(self._directory / name) != locked_digest
+                if compute_file_digest(self._directory / name) != locked_digest
             }
             if missing_files:
                 self._fetch_missing_files(lock, platform, missing_files, temp_dir)
@@ -100,7 +101,7 @@ class PackageCache:
                 _run_conda_helper(f"unpack {archive.name}", "extract", str(archive), str(temp_dir))
                 installer.parent.mkdir(parents=True, exist_ok=True)
                 (temp_dir / "bin" / INSTALLER_NAME).replace(installer)
-        return {installer: file_digest(installer), **files}
+        return {installer: compute_file_digest(installer), **files}
 
     def _fetch_missing_files(
         self, lock: EnvironmentLock, platform: Platform, missing_files: dict[str, str], temp_dir: Path
@@ -118,7 +119,7 @@ class PackageCache:
         }
         self._wheels.download(pins, platform.with_python(lock.python), temp_dir)
         for name, digest in missing_files.items():
-            if file_digest(temp_dir / name) != digest:
+            if compute_file_digest(temp_dir / name) != digest:
                 raise DeploymentError(
                     "the package does not have its locked SHA-256; nothing was sent",
                     where=name,
@@ -138,7 +139,7 @@ class PackageCache:
             ) from error
 
 
-def file_digest(path: Path) -> str:
+def compute_file_digest(path: Path) -> str:
     """Return a file's SHA-256, or "" if the file does not exist."""
     with suppress(FileNotFoundError), path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()

@@ -63,20 +63,20 @@ PROBE_IDLE_TIMEOUT_SECONDS = 3.0
 """Idle timeout of the Python process that a node keeps running for repeated probes."""
 
 
-class Versions(Protocol):
+class RequestVersionSource(Protocol):
     """A source of logical timestamps for start and stop requests, so that a node can tell which is newer."""
 
     @property
     def is_repairing(self) -> bool:
         """Whether the current cluster operation is an automatic repair by the supervisor."""
 
-    def version_to_start(self, node: str) -> list[int]:
+    def get_start_request_version(self, node: str) -> list[int]:
         """Return the logical timestamp to send with a request to start ``node``.
 
         Return an empty list if called outside a cluster operation.
         """
 
-    def version_to_stop(self, node: str) -> list[int]:
+    def get_stop_request_version(self, node: str) -> list[int]:
         """Return the logical timestamp to send with a request to stop ``node``.
 
         Return an empty list if the stop is only temporary, as in a restart.
@@ -116,7 +116,7 @@ class RayNodes:
     Methods raise SshError if SSH fails, or NodeError if the node reports an error.
     """
 
-    def __init__(self, pool: SshPool, versions: Versions) -> None:
+    def __init__(self, pool: SshPool, versions: RequestVersionSource) -> None:
         self._pool = pool
         self._versions = versions
 
@@ -130,7 +130,7 @@ class RayNodes:
     ) -> protocol.StartResponse:
         """Start Ray within ``timeout`` seconds, unless it is already running.
 
-        Pass the result of `hold_start` as ``prepared_start`` to resume a start that is already waiting on the node.
+        Pass the result of `prepare_worker_start` as ``prepared_start`` to resume a start that waits on the node.
         """
         spec = self._build_start_spec(node, request, timeout)
         if prepared_start and _try_send(
@@ -139,7 +139,7 @@ class RayNodes:
             return prepared_start.answer(_get_total_start_timeout(spec))
         return self._call_with_env(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
 
-    def hold_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.StartResponse]:
+    def prepare_worker_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.StartResponse]:
         """Prepare to start Ray on a worker, and leave the remote process waiting until `start` is called.
 
         ``timeout`` applies separately to the wait and to the start.
@@ -178,7 +178,11 @@ class RayNodes:
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
         """Stop Ray on the node, with SIGKILL after ``grace`` seconds. Raises NodeError if a process survives."""
-        spec: protocol.StopSpec = {**node.spec, "grace": grace, "version": self._versions.version_to_stop(node.name)}
+        spec: protocol.StopSpec = {
+            **node.spec,
+            "grace": grace,
+            "version": self._versions.get_stop_request_version(node.name),
+        }
         answer = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
         if answer["remaining"]:
             raise NodeError(
@@ -199,7 +203,7 @@ class RayNodes:
                 "silence": PROBE_IDLE_TIMEOUT_SECONDS,
             }
             argv = build_command_line(node.spec["pythons"], probe_repeatedly, repeated_probe_spec, "")
-            if line := self._pool.ask_again(node.target, argv, REPEATED_PROBE_MARKER):
+            if line := self._pool.query_persistent_command(node.target, argv, REPEATED_PROBE_MARKER):
                 answer = line.partition(REPEATED_PROBE_MARKER)[2]
                 log.debug("%s: probe answered again: %s", node.name, make_excerpt(answer))
                 return parse_answer(probe, answer, node.name)
@@ -366,7 +370,7 @@ class RayNodes:
             "token_fallback": node.auth_fallback,
             "fingerprint": fingerprint(node),
             "stage_frame": "",
-            "version": self._versions.version_to_start(node.name),
+            "version": self._versions.get_start_request_version(node.name),
         }
         # A supervisor runs the health check itself, because it ignores a check that fails on the head or on most nodes.
         if "health_check" in spec and self._versions.is_repairing:

@@ -69,7 +69,7 @@ def parse_answer(command: Callable[[Spec], Answer], text: str, node_name: str) -
     the JSON does not match the function's return type.
     """
     return_type = getattr(protocol, command.__annotations__["return"])
-    answer = validate_answer(protocol.Problem | return_type, text, node_name)
+    answer = validate_answer(protocol.ErrorResponse | return_type, text, node_name)
     if "kind" in answer:
         if answer["kind"] == RayStartFailedError.__name__:
             fix = answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"

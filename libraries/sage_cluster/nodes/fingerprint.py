@@ -30,7 +30,7 @@ def fingerprint(node: RayNode) -> str:
     return ",".join(f"{key}:{digest:x}" for key, digest in digests.items())
 
 
-def changed_settings(node: RayNode, start_fingerprint: str) -> list[str]:
+def find_changed_settings(node: RayNode, start_fingerprint: str) -> list[str]:
     """Return the names of the settings that have changed since Ray was started on the node."""
     old_digests, new_digests = (
         dict(part.partition(":")[::2] for part in text.split(",")) for text in (start_fingerprint, fingerprint(node))
@@ -38,6 +38,6 @@ def changed_settings(node: RayNode, start_fingerprint: str) -> list[str]:
     return [key for key, digest in new_digests.items() if old_digests.get(key, digest) != digest]
 
 
-def runs_as_configured(node: RayNode, start_result: StartResponse) -> bool:
+def uses_current_settings(node: RayNode, start_result: StartResponse) -> bool:
     """Return whether ``start_result`` shows that Ray is running with the node's current settings."""
-    return not changed_settings(node, start_result.get("fingerprint", ""))
+    return not find_changed_settings(node, start_result.get("fingerprint", ""))

@@ -13,7 +13,7 @@ from sage_cluster.nodes.answers import find_answer, new_nonce, parse_answer
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node import private_input
-from sage_cluster.ssh.connection import READY_SECONDS
+from sage_cluster.ssh.connection import FIRST_OUTPUT_TIMEOUT_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.waiting import Deadline
 
@@ -35,7 +35,13 @@ class PromptedCall(Generic[Answer]):
         argv = build_command_line(
             node.spec["pythons"], command, {**spec, private_input.ENV_PROMPT_KEY: prompt}, self._nonce
         )
-        argv_with_timeout = ["timeout", "--foreground", "--kill-after=2", f"{timeout + READY_SECONDS:g}", *argv]
+        argv_with_timeout = [
+            "timeout",
+            "--foreground",
+            "--kill-after=2",
+            f"{timeout + FIRST_OUTPUT_TIMEOUT_SECONDS:g}",
+            *argv,
+        ]
         self._stream = pool.stream(node.target, argv_with_timeout, prompt)
 
     def send(self, lines: str) -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from sage_cluster.config.definition import IS_LEARNED_KEY
+from sage_cluster.config.definition import FROM_CLUSTER_FLAG_KEY
 from sage_cluster.config.node_settings import HealthCheck, NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
-from sage_cluster.config.workers import short_name
+from sage_cluster.config.workers import to_path_safe_name
 from sage_cluster.on_node.conda import CONDA_PREFIXES
 from sage_cluster.on_node.protocol import NodeSpec, Role
 from sage_cluster.ssh.target import Target
@@ -44,7 +44,7 @@ class RayNode:
 
 def head_node(config: Config) -> RayNode:
     head = config.head
-    directory = head.temp_dir.replace("{name}", short_name(head.host))
+    directory = head.temp_dir.replace("{name}", to_path_safe_name(head.host))
     return _build_node(config, "head", head.host, (head.host, head.ssh_port), head, directory)
 
 
@@ -85,7 +85,7 @@ def worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
     return [_build_worker_node(config, worker, names[worker.place]) for worker in config.workers[:limit]]
 
 
-def named_worker_nodes(config: Config, names: Iterable[str]) -> list[RayNode]:
+def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
     """Return the named workers in the given order, without building the others. Raises KeyError for an unknown name."""
     workers = {config.names_by_place[worker.place]: worker for worker in config.workers}
     return [_build_worker_node(config, workers[name], name) for name in names]
@@ -94,7 +94,7 @@ def named_worker_nodes(config: Config, names: Iterable[str]) -> list[RayNode]:
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
     ssh_address, directory = (worker.host, worker.port), config.worker_directory(worker)
     node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), directory)
-    if IS_LEARNED_KEY in (worker.model_extra or ()):
+    if FROM_CLUSTER_FLAG_KEY in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node
 
@@ -114,7 +114,7 @@ def _build_node(
         "temp_dir": temp_dir,
         "former_temp_dir": _get_legacy_temp_dir(role, name, ssh_address, settings),
         "log_dir": f"{settings.log_dir}/{name}",  # homes may be shared
-        "sage_home": (settings.sage_home or DEFAULT_SAGE_HOME).replace("{name}", short_name(name)),
+        "sage_home": (settings.sage_home or DEFAULT_SAGE_HOME).replace("{name}", to_path_safe_name(name)),
         "ray_command": settings.ray_command or "",
         "python_path": settings.python_path or "",
         "conda_env": settings.conda_env or "",

@@ -46,8 +46,8 @@ def build_statuses(answers: ProbeResults) -> tuple[NodeStatus, tuple[NodeStatus,
     rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
     indexed_rows = NodeTableIndex(rows)
     return (
-        head_status(head, head_probe),
-        tuple(node_status(node, probe, indexed_rows) for node, probe in answers[1:]),
+        build_head_status(head, head_probe),
+        tuple(build_node_status(node, probe, indexed_rows) for node, probe in answers[1:]),
         rows,
     )
 
@@ -63,13 +63,13 @@ class NodeTableIndex:
         self.alive_by_name = {row["node_name"]: row for row in reversed(rows) if row["state"] == "ALIVE"}
 
 
-def head_status(head: RayNode, probe: Probe | SageError) -> NodeStatus:
+def build_head_status(head: RayNode, probe: Probe | SageError) -> NodeStatus:
     """Build the head's status from its probe, which also contains Ray's node table."""
     rows = [] if isinstance(probe, SageError) else probe.get("nodes", [])
-    return node_status(head, probe, NodeTableIndex(rows))
+    return build_node_status(head, probe, NodeTableIndex(rows))
 
 
-def node_status(node: RayNode, probe: Probe | SageError, rows: NodeTableIndex) -> NodeStatus:
+def build_node_status(node: RayNode, probe: Probe | SageError, rows: NodeTableIndex) -> NodeStatus:
     """Build a node's status from its probe and Ray's node table.
 
     The raylet is looked up by node id, so that it is not confused with the node's earlier, dead entries.

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.ray_arguments import get_port_option
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec
@@ -34,7 +34,7 @@ def choose_node_address(spec: StartSpec) -> str:
     return address
 
 
-def address_warnings(spec: StartSpec, address: str) -> list[str]:
+def get_address_warnings(spec: StartSpec, address: str) -> list[str]:
     """Return a warning if the head's host name resolves to an IP address other than ``address``."""
     host_address = (
         _resolve_routable_address(spec["head_host"]) if spec["role"] == "head" and not spec["bind_host"] else ""
@@ -50,7 +50,7 @@ def address_warnings(spec: StartSpec, address: str) -> list[str]:
 def check_route_to_head(spec: StartSpec) -> None:
     """Raise StartError if this worker cannot connect to the head's GCS or to the head's raylet."""
     gcs_address = ports.join_host_port(spec["head_host"], spec["head_port"])
-    if problem := ports.connection_problem(spec["head_host"], spec["head_port"], ports.CONNECT_SECONDS):
+    if problem := ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS):
         raise _make_unreachable_error(gcs_address, problem)
     problem = ports.diagnose_connection(spec["head_raylet"], _find_source_address(spec)) if spec["head_raylet"] else ""
     if problem:
@@ -63,16 +63,16 @@ def check_route_to_planned_head(spec: StartSpec) -> None:
     A refused connection counts as success, because it proves that there is a route.
     """
     gcs_address = ports.join_host_port(spec["head_host"], spec["head_port"])
-    if spec["head_network"] != network_id() and is_local(spec["head_host"]):
+    if spec["head_network"] != get_network_namespace_id() and is_local(spec["head_host"]):
         raise _make_unreachable_error(
             gcs_address, "this node has that address itself, as with a container bridge or the loopback"
         )
-    problem = ports.connection_problem(spec["head_host"], spec["head_port"], ports.CONNECT_SECONDS)
+    problem = ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS)
     if problem not in ("", os.strerror(errno.ECONNREFUSED)):
         raise _make_unreachable_error(gcs_address, problem)
 
 
-def network_id() -> str:
+def get_network_namespace_id() -> str:
     """Return an id for this machine's network namespace, or "" if it cannot be read.
 
     Two nodes with the same id share their network interfaces.
@@ -98,10 +98,10 @@ def routes_to_this_machine(spec: StartSpec, address: str) -> bool:
     port = get_port_option(spec["ray_args"], "--node-manager-port")  # NAT may forward only fixed ports
     try:
         with socket.create_server(("", port), family=_get_address_family(address)) as server:
-            problem = ports.connection_problem(address, server.getsockname()[1], SELF_CONNECT_TIMEOUT_SECONDS)
+            problem = ports.get_connection_error(address, server.getsockname()[1], SELF_CONNECT_TIMEOUT_SECONDS)
             return not problem and bool(select.select([server], [], [], SELF_CONNECT_TIMEOUT_SECONDS)[0])
     except (OSError, OverflowError):  # before a restart, the running raylet has that port
-        return any(process.address == address for process in session_processes(spec["temp_dir"]))
+        return any(process.address == address for process in find_session_processes(spec["temp_dir"]))
 
 
 def _get_address_family(address: str) -> socket.AddressFamily:

@@ -17,7 +17,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.ports import listening_ports, port_owner
+from sage_cluster.on_node.ports import describe_port_owner, find_listening_ports
 from sage_cluster.on_node.ray_arguments import (
     AGENT_PORT_OPTION,
     ALL_PORT_OPTIONS,
@@ -46,7 +46,7 @@ CANDIDATE_PORTS = range(20000, 32768)
 DASHBOARD_AGENT_PORT_FILE, RUNTIME_ENV_AGENT_PORT_FILE = "dashboard_agent_listen_port", "runtime_env_agent_port"
 
 
-def is_affected(ray_version: str) -> bool:
+def needs_port_file_workaround(ray_version: str) -> bool:
     """Return whether this Ray version's raylet aborts when its agent processes start too slowly.
 
     Returns False for newer versions on which this module's workaround has not been tested.
@@ -54,7 +54,9 @@ def is_affected(ray_version: str) -> bool:
     return FIRST_AFFECTED_VERSION <= parse_major_minor(ray_version) <= LAST_AFFECTED_VERSION
 
 
-def with_fixed_ports(spec: NodeSpec, arguments: Sequence[str], stopping_pids: Collection[int] = ()) -> list[str]:
+def add_agent_port_arguments(
+    spec: NodeSpec, arguments: Sequence[str], stopping_pids: Collection[int] = ()
+) -> list[str]:
     """Return the `ray start` arguments, extended with port numbers for Ray's agent processes.
 
     Ports that are already set are kept. A node gets the same ports at each start, as long as they are free. If too few
@@ -124,12 +126,12 @@ def _iter_free_ports(spec: NodeSpec, arguments: Sequence[str], stopping_pids: Co
     reserved_ports |= {
         int(port) for port in re.findall(r"\d+", get_option_value(arguments, WORKER_PORT_LIST_OPTION) or "")
     }
-    freed_ports = listening_ports(set(stopping_pids)) if stopping_pids else {}
+    freed_ports = find_listening_ports(set(stopping_pids)) if stopping_pids else {}
     offset = zlib.crc32(f"{spec['name']} {spec['temp_dir']}".encode()) % len(CANDIDATE_PORTS)
     for port in (*CANDIDATE_PORTS[offset:], *CANDIDATE_PORTS[:offset]):
         if (
             port not in reserved_ports
             and not min_worker_port <= port <= max_worker_port
-            and (port in freed_ports or not port_owner(port))
+            and (port in freed_ports or not describe_port_owner(port))
         ):
             yield port

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cgroups
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
-from sage_cluster.on_node.conditions import SHARED_MEMORY_DIR, disk_space
+from sage_cluster.on_node.conditions import SHARED_MEMORY_DIR, get_disk_space
 from sage_cluster.on_node.environment import RayEnvironment, run
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.launcher import launcher_prefix
+from sage_cluster.on_node.launcher import get_launcher_prefix
 from sage_cluster.on_node.ray_arguments import get_option_value
 from sage_cluster.on_node.versions import why_option_unsupported
 
@@ -81,7 +81,7 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
     """
     if _has_only_safe_arguments(spec):
         return
-    python = launcher_prefix(environment, environment.environ)[:1]
+    python = get_launcher_prefix(environment, environment.environ)[:1]
     if not python:  # a wrapper may change the arguments
         return
     argv = [
@@ -104,7 +104,7 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
 
 def _has_only_safe_arguments(spec: StartSpec) -> bool:
     max_safe_object_store_bytes = min(
-        DEFAULT_OBJECT_STORE_FRACTION * cgroups.memory()[1], disk_space(SHARED_MEMORY_DIR)[1]
+        DEFAULT_OBJECT_STORE_FRACTION * cgroups.get_memory_limits()[1], get_disk_space(SHARED_MEMORY_DIR)[1]
     )
     resources_need_check = (
         spec["num_gpus"] or spec["resources"] or (spec["object_store_memory"] or 0) > max_safe_object_store_bytes

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import state_files
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -47,13 +47,13 @@ def receive_token() -> str:
     return token
 
 
-def usable_token(environment: RayEnvironment, temp_dir: str, token: str) -> str:
+def get_token_if_supported(environment: RayEnvironment, temp_dir: str, token: str) -> str:
     """Return ``token``, or "" if the installed Ray is known not to support token authentication."""
     from sage_cluster.on_node.versions import why_option_unsupported
 
     is_unsupported = (
         token
-        and not stored_token(temp_dir)
+        and not read_stored_token(temp_dir)
         and why_option_unsupported(environment, AUTH_MODE_VARIABLE).endswith(" has not")
     )
     return "" if is_unsupported else token
@@ -83,7 +83,7 @@ def check_raylet_token(temp_dir: str, environ: Sequence[str], token: str) -> Non
 
     ``environ`` holds the raylet's environment variables. An empty ``token`` means that authentication should be off.
     """
-    if (f"{AUTH_MODE_VARIABLE}=token" in environ) is not bool(token) or token != stored_token(temp_dir):
+    if (f"{AUTH_MODE_VARIABLE}=token" in environ) is not bool(token) or token != read_stored_token(temp_dir):
         raise TokenError(
             f"Ray runs here with another authentication than configured ({AUTH_SETTING}); "
             "remove this controller's token file, so that the next command fetches the head's; or restart the cluster"
@@ -101,7 +101,7 @@ def store_token(temp_dir: str, token: str) -> None:
         os.symlink(path, f"{temp_dir}/{TOKEN_FILE_NAME}")
 
 
-def stored_token(temp_dir: str) -> str:
+def read_stored_token(temp_dir: str) -> str:
     """Return the authentication token that is saved on this node, or "" if there is none."""
     try:
         with open(state_files.find(temp_dir, TOKEN_FILE_NAME)) as file:
@@ -115,18 +115,18 @@ def remove_token(temp_dir: str) -> None:
     state_files.remove(temp_dir, TOKEN_FILE_NAME)
 
 
-def ray_environ(temp_dir: str) -> dict[str, str]:
+def get_auth_environ(temp_dir: str) -> dict[str, str]:
     """Return the environment variables that configure Ray's token authentication on this node.
 
     If no token is saved, the variables disable authentication explicitly. Otherwise a head could pick up a token that
     an earlier `ray.init()` left in `~/.ray`, and no worker could join.
     """
-    if not stored_token(temp_dir):
+    if not read_stored_token(temp_dir):
         return dict(AUTH_DISABLED_ENVIRON)
     return {**build_token_environ(temp_dir), "RAY_AUTH_TOKEN_PATH": state_files.find(temp_dir, TOKEN_FILE_NAME)}
 
 
-def driver_advice(temp_dir: str, ray_version: str) -> str:
+def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
     """Return a hint about the authentication variables to set before calling `ray.init()` on this node.
 
     Returns "" if none are needed. That is also assumed if the node has no token and its Ray version is unknown.
@@ -135,7 +135,7 @@ def driver_advice(temp_dir: str, ray_version: str) -> str:
 
     from sage_cluster.on_node.versions import parse_major_minor
 
-    if stored_token(temp_dir):
+    if read_stored_token(temp_dir):
         assignments = f"{AUTH_MODE_VARIABLE}=token RAY_AUTH_TOKEN_PATH={shlex.quote(f'{temp_dir}/{TOKEN_FILE_NAME}')}"
     elif parse_major_minor(ray_version) >= FIRST_VERSION_WITH_DEFAULT_AUTH:
         assignments = f"{AUTH_MODE_VARIABLE}=disabled"
@@ -149,9 +149,9 @@ def client_environ(spec: NodeSpec) -> Variables:
 
     Raises TokenError if the head was stopped, because stopping it removes the token.
     """
-    if not stored_token(spec["temp_dir"]) and not session_processes(spec["temp_dir"]):
+    if not read_stored_token(spec["temp_dir"]) and not find_session_processes(spec["temp_dir"]):
         raise TokenError("the head was stopped, and its token removed; start the head")
-    return {"variables": ray_environ(spec["temp_dir"])}
+    return {"variables": get_auth_environ(spec["temp_dir"])}
 
 
 def build_token_environ(temp_dir: str) -> dict[str, str]:

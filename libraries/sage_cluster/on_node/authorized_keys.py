@@ -10,7 +10,7 @@ from sage_cluster.on_node.cluster_files import replace_private_file
 from sage_cluster.on_node.errors import CannotError
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import ChangeResponse, KeySpec
+    from sage_cluster.on_node.protocol import AuthorizedKeysSpec, ChangeResponse
 
 AUTHORIZED_KEYS_PATH = "~/.ssh/authorized_keys"
 SSH_KEY_OPTIONS = "restrict,pty"
@@ -21,7 +21,7 @@ class KeysError(CannotError):
     """The file of authorised SSH keys cannot be changed on this node."""
 
 
-def authorize(spec: KeySpec) -> ChangeResponse:
+def authorize(spec: AuthorizedKeysSpec) -> ChangeResponse:
     """Add and remove public keys in this user's authorized_keys file.
 
     ``spec["key"]`` is added unless it is empty. Any other key is removed if its comment is listed in

@@ -9,7 +9,7 @@ CGROUP_ROOT = "/sys/fs/cgroup"
 PROC_CGROUP_PATH = "/proc/self/cgroup"
 
 
-def cpus() -> tuple[float, int]:
+def get_cpu_limits() -> tuple[float, int]:
     """Return the number of CPUs that this process can use, and the number that Ray detects.
 
     The two can differ, because Ray reads only the topmost visible cgroup.
@@ -28,7 +28,7 @@ def cpus() -> tuple[float, int]:
     return min(len(os.sched_getaffinity(0)), *quotas), int(min(quotas[0], cpuset_size))
 
 
-def memory() -> tuple[int, int]:
+def get_memory_limits() -> tuple[int, int]:
     """Return the amount of memory that this process can use and the amount that Ray detects, both in bytes."""
     total_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     limits = []
@@ -38,7 +38,7 @@ def memory() -> tuple[int, int]:
     return min(limits), limits[0]
 
 
-def oom_kills() -> int:
+def count_oom_kills() -> int:
     """Return the number of processes that the OOM killer has killed.
 
     Inside a container, the count covers that container. Otherwise it covers the whole machine.

@@ -26,7 +26,7 @@ class NewerRecordError(CannotError):
     """A cluster data file on this node was written by a newer sage-cluster-lab. The file was not changed."""
 
 
-def directory_of(spec: NodeSpec) -> str:
+def get_cluster_data_dir(spec: NodeSpec) -> str:
     """Return the directory in which this node stores data about its cluster. The directory may not exist yet."""
     untyped_spec: Any = spec
     node_directory = state_files.get_state_directory(untyped_spec.get(CONFIGURED_TEMP_DIR_KEY, spec["temp_dir"]))
@@ -38,7 +38,7 @@ def read(spec: NodeSpec, name: str) -> dict[str, Any]:
 
     Returns an empty dict if the file is missing or damaged. Raises NewerRecordError if the file has a newer format.
     """
-    path = f"{directory_of(spec)}/{name}.json"
+    path = f"{get_cluster_data_dir(spec)}/{name}.json"
     try:
         with open(path, encoding="utf-8") as file:
             content = json.load(file)
@@ -61,7 +61,7 @@ def write(spec: NodeSpec, name: str, content: dict[str, Any], *, durable: bool =
 
 def make_directory(spec: NodeSpec) -> str:
     """Create this node's cluster data directory with mode 0700, and return its path. Raises OSError."""
-    directory = directory_of(spec)
+    directory = get_cluster_data_dir(spec)
     os.makedirs(directory, mode=0o700, exist_ok=True)
     return directory
 
@@ -80,10 +80,10 @@ def replace_private_file(path: str, text: str, *, durable: bool = True) -> None:
         if os.path.lexists(temp_path):
             os.unlink(temp_path)
     if durable:
-        sync(os.path.dirname(path))
+        sync_directory(os.path.dirname(path))
 
 
-def sync(directory: str) -> None:
+def sync_directory(directory: str) -> None:
     """Flush a directory's entries to disk with fsync. Raises OSError."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
@@ -95,7 +95,7 @@ def sync(directory: str) -> None:
 def list_names_with_prefix(spec: NodeSpec, prefix: str) -> list[str]:
     """List the file names in the cluster data directory that start with ``prefix``. The prefix is stripped."""
     try:
-        names = os.listdir(directory_of(spec))
+        names = os.listdir(get_cluster_data_dir(spec))
     except OSError:
         return []
     return [name[len(prefix) :] for name in names if name.startswith(prefix)]

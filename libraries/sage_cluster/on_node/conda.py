@@ -21,7 +21,7 @@ CONDA_SCRIPT = "etc/profile.d/conda.sh"
 QUERY_TIMEOUT_SECONDS = 30.0
 
 
-def locate(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
+def find_conda_env(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
     """Find a conda environment, and return its directory and the path of conda's activation script.
 
     The script is None if no matching conda is installed. Common locations are searched first, because that needs no

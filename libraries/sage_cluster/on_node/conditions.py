@@ -6,8 +6,8 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.cgroups import oom_kills
-from sage_cluster.on_node.log_limits import large_log_warnings
+from sage_cluster.on_node.cgroups import count_oom_kills
+from sage_cluster.on_node.log_limits import get_log_size_warnings
 from sage_cluster.on_node.ray_arguments import get_option_value
 from sage_cluster.on_node.sessions import create_private_file, is_owned_by_user
 
@@ -48,7 +48,7 @@ def _is_missing(path: str) -> bool:
     return False
 
 
-def disk_space(directory: str) -> tuple[int, int]:
+def get_disk_space(directory: str) -> tuple[int, int]:
     """Return the free and total bytes of the file system that holds ``directory``. The directory need not exist."""
     disk_stats = _stat_file_system(directory)
     return (
@@ -64,7 +64,7 @@ def _stat_file_system(directory: str) -> os.statvfs_result | None:
     return None
 
 
-def noexec_warnings(temp_dir: str) -> list[str]:
+def get_noexec_warnings(temp_dir: str) -> list[str]:
     """Return a warning if ``temp_dir`` is mounted noexec, which breaks native code in Ray's runtime environments."""
     if not (disk_stats := _stat_file_system(temp_dir)) or not disk_stats.f_flag & os.ST_NOEXEC:
         return []
@@ -83,11 +83,11 @@ def record_oom_kills(temp_dir: str, count: int) -> None:
         create_private_file(f"{temp_dir}/{OOM_KILL_COUNT_FILE}", str(count))
 
 
-def oom_warnings(temp_dir: str) -> list[str]:
+def get_oom_warnings(temp_dir: str) -> list[str]:
     """Return a warning if the OOM killer has killed a process since Ray started on this node."""
     if is_owned_by_user(path := f"{temp_dir}/{OOM_KILL_COUNT_FILE}"):
         with suppress(OSError, ValueError), open(path) as file:
-            if (kill_count := oom_kills() - int(file.read())) > 0:
+            if (kill_count := count_oom_kills() - int(file.read())) > 0:
                 return [
                     f"this node ran out of memory since Ray started "
                     f"(OOM kills: {kill_count}; dmesg names the processes); "
@@ -103,7 +103,7 @@ def get_storage_warnings(spec: NodeSpec, raylet: Process | None) -> list[str]:
     """
     warnings = []
     directory = raylet.options.get("--temp-dir", spec["temp_dir"]) if raylet else spec["temp_dir"]
-    free_bytes, total_bytes = disk_space(directory)
+    free_bytes, total_bytes = get_disk_space(directory)
     if total_bytes and free_bytes < max(MIN_FREE_BYTES, MIN_FREE_FRACTION * total_bytes):
         warnings.append(
             f"the disk of temp_dir {directory} is nearly full: "
@@ -111,10 +111,10 @@ def get_storage_warnings(spec: NodeSpec, raylet: Process | None) -> list[str]:
             "free, and Ray cannot spill objects or write logs for long; make room"
         )
     if raylet and (log_dir := raylet.options.get("--log-dir")):
-        warnings += large_log_warnings(
+        warnings += get_log_size_warnings(
             log_dir, spec["log_limits"]["max_bytes"] if "log_limits" in spec else None, total_bytes
         )
-    shared_memory_space = disk_space(SHARED_MEMORY_DIR)
+    shared_memory_space = get_disk_space(SHARED_MEMORY_DIR)
     if raylet:
         is_on_disk = raylet.options.get("--plasma-directory", SHARED_MEMORY_DIR) != SHARED_MEMORY_DIR
     else:

@@ -12,13 +12,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from sage_cluster.on_node.addresses import is_local
-from sage_cluster.on_node.ports import connection_problem
+from sage_cluster.on_node.ports import get_connection_error
 from sage_cluster.on_node.sessions import is_owned_by_user
 
 CONNECT_TIMEOUT_SECONDS = 1.0
 
 
-def address_file() -> Path:
+def get_address_file_path() -> Path:
     return Path(os.environ.get("RAY_TMPDIR") or os.environ.get("TMPDIR") or "/tmp", "ray", "ray_current_cluster")  # noqa: S108 - Ray's choice
 
 
@@ -28,7 +28,7 @@ def write_address_file(address: str) -> list[str]:
     The file is left unchanged if it points to another GCS that is still running. Returns a list with one warning in
     that case, or if the file cannot be written.
     """
-    path, stored_address = address_file(), _read_address()
+    path, stored_address = get_address_file_path(), _read_address()
     advice = f"ray.init() here needs RAY_ADDRESS={address}"
     if stored_address == address:
         return []
@@ -59,20 +59,24 @@ def remove_address_file(port: int) -> None:
     Otherwise `ray.init()` would wait for that GCS. A file that belongs to another user is not removed.
     """
     stored_address = _read_address()
-    if is_owned_by_user(address_file()) and stored_address.endswith(f":{port}") and not _is_listening(stored_address):
+    if (
+        is_owned_by_user(get_address_file_path())
+        and stored_address.endswith(f":{port}")
+        and not _is_listening(stored_address)
+    ):
         with suppress(OSError):
-            address_file().unlink()
+            get_address_file_path().unlink()
 
 
 def _read_address() -> str:
     with suppress(OSError, ValueError):
-        if address_file().is_file():  # Another user could have put a named pipe there, which would block.
-            return address_file().read_text()[:300].strip()
+        if get_address_file_path().is_file():  # Another user could have put a named pipe there, which would block.
+            return get_address_file_path().read_text()[:300].strip()
     return ""
 
 
 def _is_listening(address: str) -> bool:
     host, _, port = address.rpartition(":")
     with suppress(ValueError, OverflowError):
-        return bool(host) and not connection_problem(host.strip("[]"), int(port), CONNECT_TIMEOUT_SECONDS)
+        return bool(host) and not get_connection_error(host.strip("[]"), int(port), CONNECT_TIMEOUT_SECONDS)
     return False

@@ -13,7 +13,12 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import conda
 from sage_cluster.on_node.conda import CONDA_PREFIXES
-from sage_cluster.on_node.login_shell import SHELL_STATE_VARIABLE, EnvironmentNotFoundError, login_environ, shell_state
+from sage_cluster.on_node.login_shell import (
+    SHELL_STATE_VARIABLE,
+    EnvironmentNotFoundError,
+    build_shell_state_prefix,
+    login_environ,
+)
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
@@ -51,7 +56,7 @@ class RayEnvironment:
         self.ray = ray
         self.python = python
         self.activate = activate
-        self.shell_state = shell_state(environ)
+        self.shell_state = build_shell_state_prefix(environ)
         self.environ = {name: value for name, value in environ.items() if name != SHELL_STATE_VARIABLE}
 
 
@@ -155,7 +160,7 @@ def _get_network_variables(spec: NodeSpec) -> dict[str, str]:
 
 
 def _find_conda_environment(ray_command: str, name: str, environ: Mapping[str, str], path: str) -> RayEnvironment:
-    env_dir, script = conda.locate(name, environ)
+    env_dir, script = conda.find_conda_env(name, environ)
     ray = str(_find_executable(ray_command or str(env_dir / "bin/ray"), path))
     environ = {**environ, "CONDA_PREFIX": str(env_dir)}
     if script:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.sessions import is_owned_by_user, session_processes
+from sage_cluster.on_node.sessions import find_session_processes, is_owned_by_user
 
 if TYPE_CHECKING:
     from typing import Any, TypeVar
@@ -42,7 +42,7 @@ def _choose_temp_dir(spec: NodeSpec) -> str:
         or os.path.lexists(f"{spec['temp_dir']}/session_latest")
     ):
         return spec["temp_dir"]
-    raylet = next((process for process in session_processes(former_dir) if process.role == "raylet"), None)
+    raylet = next((process for process in find_session_processes(former_dir) if process.role == "raylet"), None)
     if raylet and not any(
         matches_node_name(text.partition("=")[2], spec) for text in raylet.argv if "--node-name=" in text
     ):

@@ -34,7 +34,7 @@ def remove_storage(temp_dir: str) -> bool:
     return True
 
 
-def storage_environ(temp_dir: str, environment: RayEnvironment) -> dict[str, str]:
+def build_gcs_storage_environ(temp_dir: str, environment: RayEnvironment) -> dict[str, str]:
     """Return the environment variables that make the GCS store its tables on disk.
 
     Raises StorageNotSupportedError if the installed Ray cannot do that.

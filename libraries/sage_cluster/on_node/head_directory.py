@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node import preflight
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.session_files import link_session
-from sage_cluster.on_node.versions import VersionMismatchError, parse_major_minor, ray_versions
+from sage_cluster.on_node.versions import VersionMismatchError, parse_major_minor, query_ray_versions
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:
@@ -38,23 +38,23 @@ def get_inherited_temp_dir(spec: StartSpec, environment: RayEnvironment) -> str:
     if not directory or os.path.normpath(directory) == os.path.normpath(spec["temp_dir"]):
         return ""
     try:
-        version = (spec["head_versions"] or ray_versions(environment))["ray"]
+        version = (spec["head_versions"] or query_ray_versions(environment))["ray"]
     except VersionMismatchError:
         return ""  # cluster.version_check is off; the session is linked once its raylet runs
     return directory if () < parse_major_minor(version) < FIRST_VERSION_WITH_WORKER_TEMP_DIR else ""
 
 
-def check(directory: str) -> None:
+def check_inherited_temp_dir(directory: str) -> None:
     """Raise StartError if this user cannot create or use ``directory`` on this worker. Nothing is changed.
 
     ``directory`` is the path of the head's ``temp_dir``, which Ray before 2.55 also uses on workers.
     """
     with _add_error_context(directory):
-        preflight.check_planned_directory(directory)
+        preflight.check_directory_creatable(directory)
 
 
 @contextmanager
-def linked_session(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
+def link_and_lock_session(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
     """Create a Ray session directory under ``directory``, and lock it while a worker starts.
 
     A symlink to the session is put in the worker's ``temp_dir``. Does nothing if ``directory`` is empty. Raises
@@ -77,7 +77,7 @@ def linked_session(directory: str, spec: StartSpec, deadline: float) -> Iterator
     finally:
         os.close(descriptor)
         with suppress(OSError):
-            preflight.restrict_directory(directory)
+            preflight.restrict_directory_permissions(directory)
 
 
 def _try_lock(descriptor: int) -> bool:

@@ -11,10 +11,10 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.deploy.environ import deployed_environ
+from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 from sage_cluster.on_node.login_shell import EnvironmentNotFoundError, open_scratch_file
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -32,7 +32,7 @@ def check_health(spec: NodeSpec) -> CheckResult:
         failure = f"the health check cannot run: {error}"
     return {
         "failure": failure,
-        "has_raylet": any(process.role == "raylet" for process in session_processes(spec["temp_dir"])),
+        "has_raylet": any(process.role == "raylet" for process in find_session_processes(spec["temp_dir"])),
     }
 
 
@@ -59,7 +59,7 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
         "-c",
         check_settings["command"],
     ]
-    problem, output = _run_command(argv, environ | deployed_environ(spec["sage_home"], environ), deadline)
+    problem, output = _run_command(argv, environ | build_release_environ(spec["sage_home"], environ), deadline)
     return problem and _format_failure(f"the health check {problem}", output)
 
 

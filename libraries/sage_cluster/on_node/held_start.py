@@ -15,7 +15,7 @@ from sage_cluster.on_node.launcher import Launcher
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.node_lock import with_lock_unless_stopped
 from sage_cluster.on_node.resources import raise_file_limit
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import build_ray_environ, start_node
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def held_start(spec: StartSpec) -> StartResponse:
     raise_file_limit()
     launcher = None
     with suppress(CannotError):  # start_node() reports the same error later.
-        if not session_processes(spec["temp_dir"]):
+        if not find_session_processes(spec["temp_dir"]):
             environment = environment_of(spec)
             auth_environ = (
                 build_token_environ(spec["temp_dir"]) if spec["token_authentication"] else AUTH_DISABLED_ENVIRON

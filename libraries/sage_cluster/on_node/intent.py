@@ -70,7 +70,7 @@ def get_node_entry(entries: Mapping[str, Entry], node: str) -> Entry:
     return max(entries.get(f"{NODE_KEY_PREFIX}{node}", EMPTY_ENTRY), entries.get(ALL_NODES_KEY, EMPTY_ENTRY))
 
 
-def compute_entries_tag(entries: Mapping[str, Entry]) -> str:
+def compute_entries_checksum(entries: Mapping[str, Entry]) -> str:
     """Return a checksum for detecting whether two copies of ``entries`` differ, or "" if there are no entries.
 
     The checksum covers only keys and versions, so it reveals nothing about the values.

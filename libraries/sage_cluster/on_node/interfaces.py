@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import addresses, ports
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -33,7 +33,7 @@ def build_network_variables(address: str) -> dict[str, str]:
     return {ADDRESS_VARIABLE: address, INTERFACE_VARIABLE: find_interface(address)}
 
 
-def gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
+def get_gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the environment variable that makes the Gloo library use Ray's network interface.
 
     The result is empty unless Gloo would otherwise bind to the loopback interface. That happens on Debian, for example,
@@ -54,7 +54,7 @@ def find_ray_address(spec: NodeSpec) -> str:
     is the address that a new raylet would get.
     """
     if "ssh_address" not in spec:
-        for process in session_processes(spec["temp_dir"]):
+        for process in find_session_processes(spec["temp_dir"]):
             if process.role == "raylet":
                 return process.address
     ssh_address = "".join(os.environ.get("SSH_CONNECTION", "").split()[2:3]) or "127.0.0.1"

@@ -15,7 +15,7 @@ from sage_cluster.on_node import cluster_files
 from sage_cluster.on_node.job_runs import get_job_identity, get_job_success_key, read_failures, submit, write_failures
 from sage_cluster.on_node.record import read_succeeded_job_keys
 from sage_cluster.on_node.rest_api import MAX_MESSAGE_CHARACTERS, RestApi, get_run_number, shorten_ray_message
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.work import WORK_FILE_NAME, lock_work_file
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
 
     Returns the failed jobs that were not resubmitted. Raises WorkError.
     """
-    raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
+    raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     failed_jobs: list[FailedJob] = []
     with lock_work_file(spec) as stored_work:
         if raylet is None or stored_work.get("applied_on") != raylet.node_id:
@@ -106,4 +106,4 @@ def _is_driver_running(spec: JobsSpec, run: dict[str, Any]) -> bool:
 
     The shell can outlive the job, because Ray marks a job as failed as soon as the job's supervisor actor dies.
     """
-    return any(run["entrypoint"] in process.argv for process in session_processes(spec["temp_dir"]))
+    return any(run["entrypoint"] in process.argv for process in find_session_processes(spec["temp_dir"]))

@@ -47,7 +47,7 @@ def submit(spec: NodeSpec, ray_api: RestApi, name: str, job: dict[str, Any], las
     identity = get_job_identity(name, job)
     # The job itself records its success: the head may die before anybody has asked Ray.
     marker_path = shlex.quote(
-        f"{cluster_files.directory_of(spec)}/{FINISHED_JOB_FILE_PREFIX}{get_job_success_key(name, job)}"
+        f"{cluster_files.get_cluster_data_dir(spec)}/{FINISHED_JOB_FILE_PREFIX}{get_job_success_key(name, job)}"
     )
     # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
     submission_id = f"{identity}-{ray_api.head_id}-{last_run_number + 1}"

@@ -19,7 +19,7 @@ SCAN_TIMEOUT_SECONDS = 0.2
 """The time limit for measuring a session's logs during a status query. There can be millions of log files."""
 
 
-def large_log_warnings(directory: str, max_bytes: int | None, disk_bytes: int) -> list[str]:
+def get_log_size_warnings(directory: str, max_bytes: int | None, disk_bytes: int) -> list[str]:
     """Return a warning if the logs in ``directory`` are too large.
 
     The limit is ``max_bytes`` or a quarter of the disk, whichever is smaller. ``max_bytes`` defaults to 1 GB.

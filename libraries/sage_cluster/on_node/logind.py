@@ -11,7 +11,7 @@ from pathlib import Path
 from sage_cluster.on_node.environment import run
 
 SEATS_DIRECTORY = Path("/run/systemd/seats")
-OWN_GROUPS = Path("/proc/self/cgroup")
+PROC_CGROUP_PATH = Path("/proc/self/cgroup")
 LINGER_DIR = Path("/var/lib/systemd/linger")
 QUERY_COMMAND = (
     "busctl",
@@ -25,7 +25,7 @@ QUERY_TIMEOUT_SECONDS = 5.0
 FIRST_REGULAR_UID = 1000
 
 
-def logout_warnings() -> list[str]:
+def get_logout_warnings() -> list[str]:
     """Return a warning if systemd-logind would kill Ray or delete its shared memory at logout.
 
     Returns an empty list if logind is not running or does not answer.
@@ -35,7 +35,7 @@ def logout_warnings() -> list[str]:
     try:
         user = pwd.getpwuid(os.geteuid())
         property_values = run([*QUERY_COMMAND, *LOGIND_PROPERTIES], {}, QUERY_TIMEOUT_SECONDS).stdout.splitlines()
-        is_in_session = bool(re.search(r"/session-\w+\.scope", OWN_GROUPS.read_text()))
+        is_in_session = bool(re.search(r"/session-\w+\.scope", PROC_CGROUP_PATH.read_text()))
         is_lingering = (LINGER_DIR / user.pw_name).exists()
     except (OSError, KeyError, subprocess.TimeoutExpired):
         return []

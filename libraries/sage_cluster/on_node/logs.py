@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.session_files import SESSION_NAME_GLOB, list_session_log_dirs, list_unarchived_logs
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import LogSpec, LogText
@@ -24,7 +24,7 @@ class LogNotFoundError(CannotError):
 def read_log(spec: LogSpec) -> LogText:
     """Return the last lines of a log file from this node's newest Ray session. Raises LogNotFoundError."""
     temp_dir, log_name = spec["temp_dir"], spec["log"]
-    for raylet in (process for process in session_processes(temp_dir) if process.external_session):
+    for raylet in (process for process in find_session_processes(temp_dir) if process.external_session):
         temp_dir = os.path.dirname(raylet.external_session)
         if log_name == RAYLET_LOG:  # Ray adds a number to this name if several nodes share a session.
             log_name = os.path.basename(raylet.options.get("--stdout-filepath", log_name))

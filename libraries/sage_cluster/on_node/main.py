@@ -28,9 +28,9 @@ def handle_request(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: AN
         if private_input.ENV_PROMPT_KEY in spec:
             spec["env"] = private_input.receive_env(spec[private_input.ENV_PROMPT_KEY])
         if spec.get("needs_mark"):
-            from sage_cluster.on_node.member_mark import check
+            from sage_cluster.on_node.member_mark import check_membership
 
-            check(spec)
+            check_membership(spec)
         if "next_cluster" in spec and spec["role"] == "worker":
             from sage_cluster.on_node.member_mark import write_member_marker
 

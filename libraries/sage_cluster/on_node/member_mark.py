@@ -36,12 +36,12 @@ def write_member_marker(spec: NodeSpec) -> None:
         os.close(os.open(f"{directory}/{MARKER_FILE_NAME}", os.O_WRONLY | os.O_CREAT, 0o600))
 
 
-def check(spec: NodeSpec) -> None:
+def check_membership(spec: NodeSpec) -> None:
     """Raise NotAMemberError unless this machine has the cluster's membership marker file.
 
     A marker that was created with a different ``temp_dir`` is also accepted.
     """
-    state_dir, directory_name = os.path.split(cluster_files.directory_of(spec))
+    state_dir, directory_name = os.path.split(cluster_files.get_cluster_data_dir(spec))
     suffix = directory_name[directory_name.rindex("-cluster-") :]
     with suppress(OSError):
         if any(

@@ -25,8 +25,8 @@ from sage_cluster.on_node import stop_mark
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import (
     ProcessStat,
-    all_processes,
     get_process_uid,
+    list_all_processes,
     read_process,
     send_signals,
     wait_for_exit,
@@ -128,7 +128,7 @@ def _find_other_holders(lock_name: str) -> list[ProcessStat]:
     """
     holder_by_pid = {
         process.pid: process
-        for process in all_processes()
+        for process in list_all_processes()
         if process.command == lock_name and process.pid != os.getpid()
     }
     return [
@@ -161,7 +161,7 @@ def is_used_by_another_node(temp_dir: str, node: str) -> bool:
     return any(
         process.command[:DIRECTORY_PREFIX_LENGTH] == lock_name[:DIRECTORY_PREFIX_LENGTH]
         and process.command != lock_name
-        for process in all_processes()
+        for process in list_all_processes()
     )
 
 
@@ -170,7 +170,7 @@ def has_other_local_nodes(stopping_pids: Collection[int] = ()) -> bool:
 
     The processes in ``stopping_pids`` are ignored.
     """
-    other_processes = (process for process in all_processes() if process.pid not in {os.getpid(), *stopping_pids})
+    other_processes = (process for process in list_all_processes() if process.pid not in {os.getpid(), *stopping_pids})
     return any(
         _get_network_namespace(process.pid) == _get_network_namespace(os.getpid())
         for process in other_processes

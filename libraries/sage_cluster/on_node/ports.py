@@ -7,7 +7,7 @@ import os
 import socket
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.processes import all_processes, open_files, read_proc_strings
+from sage_cluster.on_node.processes import list_all_processes, list_open_files, read_proc_strings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayletEndpoint, RayletIdentity
     from sage_cluster.on_node.sessions import Process
 
-    Socket = tuple[int, str, bool]
+    ListeningSocket = tuple[int, str, bool]
 
 TCP_LISTEN_STATE = "0A"
 LOOPBACK_HEX_SUFFIXES = ("7F", "00000000000000000000000001000000")
 """Loopback addresses in the kernel's little-endian tables: 127.0.0.0/8, also within IPv6, and ::1."""
 DEFAULT_ROUTE_PROBE_ADDRESS = "192.0.2.1"
 """An address reserved for documentation (RFC 5737). No host has it, so it selects the default route."""
-CONNECT_SECONDS = 3.0
+CONNECT_TIMEOUT_SECONDS = 3.0
 
 
 def resolve(host: str) -> str:
@@ -60,7 +60,7 @@ def diagnose_connection(raylet: RayletEndpoint, source: str) -> str:
     """
     address, worker_port = raylet["address"], raylet["worker_port"]
     for port in filter(None, (*raylet["ports"], worker_port)):
-        problem = connection_problem(address, port, CONNECT_SECONDS)
+        problem = get_connection_error(address, port, CONNECT_TIMEOUT_SECONDS)
         if problem == os.strerror(errno.ENETUNREACH):
             return (
                 f"Ray's packets do not pass from {source} to {address}, as there is no route; add one, or set the "
@@ -95,7 +95,7 @@ def find_unreachable_raylets(raylets: Sequence[RayletEndpoint], source: str) -> 
     return problems
 
 
-def connection_problem(address: str, port: int, timeout: float) -> str:
+def get_connection_error(address: str, port: int, timeout: float) -> str:
     """Try to connect to a TCP port within ``timeout`` seconds. Return the reason for a failure, or an empty string."""
     try:
         with socket.create_connection((address, port), timeout):
@@ -104,7 +104,7 @@ def connection_problem(address: str, port: int, timeout: float) -> str:
         return error.strerror or str(error)
 
 
-def port_owner(port: int) -> str:
+def describe_port_owner(port: int) -> str:
     """Return a description of the process that uses a TCP port, or "" if the port is free.
 
     Raises PermissionError if this user is not allowed to bind the port.
@@ -120,8 +120,8 @@ def port_owner(port: int) -> str:
     return ""
 
 
-def listening_ports(
-    pids: Iterable[int], *, routable_only: bool = False, sockets: Sequence[Socket] = ()
+def find_listening_ports(
+    pids: Iterable[int], *, routable_only: bool = False, sockets: Sequence[ListeningSocket] = ()
 ) -> dict[int, int]:
     """Return a ``{port: pid}`` dict of the TCP ports on which the given processes listen.
 
@@ -141,7 +141,7 @@ def listening_ports(
     return pid_by_port
 
 
-def get_raylet_identity(raylet: Process, sockets: Sequence[Socket] = ()) -> RayletIdentity:
+def get_raylet_identity(raylet: Process, sockets: Sequence[ListeningSocket] = ()) -> RayletIdentity:
     """Return a raylet's node id, session name, addresses and externally reachable ports.
 
     Pass a result of `read_listening_sockets` as ``sockets`` to avoid reading the socket table again.
@@ -151,20 +151,20 @@ def get_raylet_identity(raylet: Process, sockets: Sequence[Socket] = ()) -> Rayl
         "session": raylet.session,
         "address": raylet.address,
         "gcs_address": raylet.gcs_address,
-        "ports": sorted(listening_ports({raylet.pid}, routable_only=True, sockets=sockets)),
+        "ports": sorted(find_listening_ports({raylet.pid}, routable_only=True, sockets=sockets)),
     }
 
 
 def _describe_listener(port: int) -> str:
     inodes = {inode for number, inode, _ in read_listening_sockets() if number == port}
-    for process in all_processes():
+    for process in list_all_processes():
         if not inodes.isdisjoint(_get_socket_inodes(process.pid)):
             argv = read_proc_strings(process.pid, "cmdline")
             return f"process {process.pid} ({' '.join(argv)[:80]})"
     return ""
 
 
-def read_listening_sockets() -> list[Socket]:
+def read_listening_sockets() -> list[ListeningSocket]:
     """Return a ``(port, inode, is_loopback)`` tuple for each listening TCP socket."""
     sockets = []
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
@@ -181,4 +181,4 @@ def read_listening_sockets() -> list[Socket]:
 
 
 def _get_socket_inodes(pid: int) -> set[str]:
-    return {file[8:-1] for file in open_files(pid) if file.startswith("socket:[")}
+    return {file[8:-1] for file in list_open_files(pid) if file.startswith("socket:[")}

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
-from sage_cluster.on_node.authentication import check_environment, check_raylet_token, usable_token
+from sage_cluster.on_node.authentication import check_environment, check_raylet_token, get_token_if_supported
 from sage_cluster.on_node.conditions import has_missing_session_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import matches_node_name
-from sage_cluster.on_node.gcs_storage import storage_environ
+from sage_cluster.on_node.gcs_storage import build_gcs_storage_environ
 from sage_cluster.on_node.health_check import run_health_check
 from sage_cluster.on_node.node_lock import is_used_by_another_node
 from sage_cluster.on_node.processes import get_process_uid, get_variable
@@ -30,7 +30,7 @@ from sage_cluster.on_node.ray_arguments import (
     get_port_option,
 )
 from sage_cluster.on_node.resources import check_resources
-from sage_cluster.on_node.session_files import session_directories
+from sage_cluster.on_node.session_files import list_session_directories
 from sage_cluster.on_node.sessions import (
     HEAD_HOST_VARIABLE,
     Process,
@@ -86,7 +86,7 @@ def check_start(spec: StartSpec, token: str, launcher_pid: int = 0) -> Preflight
     _refuse_shared_directory(spec, running_processes)
     raylet = _find_healthy_raylet(spec, running_processes)
     if spec.get("token_fallback"):
-        token = usable_token(environment, temp_dir, token)
+        token = get_token_if_supported(environment, temp_dir, token)
     if raylet:
         check_raylet_token(temp_dir, raylet.environ, token)
         return PreflightResult(raylet, running_processes, environment, {}, {})
@@ -103,11 +103,13 @@ def check_start(spec: StartSpec, token: str, launcher_pid: int = 0) -> Preflight
     check_environment(environment, {**os.environ, **environment.environ}, token)
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)
-    storage_variables = storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
+    storage_variables = (
+        build_gcs_storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
+    )
     return PreflightResult(None, running_processes, environment, storage_variables, versions, token)
 
 
-def other_ray_warnings(spec: StartSpec) -> list[str]:
+def get_other_cluster_warnings(spec: StartSpec) -> list[str]:
     """Return a warning for each raylet that this user runs on this machine for a different cluster."""
     return [
         f"another Ray of this user runs here (raylet {process.pid}, head {process.gcs_address}), so two clusters "
@@ -125,14 +127,14 @@ def make_directory(temp_dir: str) -> None:
     try:
         Path(temp_dir).mkdir(parents=True, exist_ok=True)
         _check_owner(temp_dir)
-        restrict_directory(temp_dir)
+        restrict_directory_permissions(temp_dir)
     except OSError as error:
         raise StartError(
             f"temp_dir {temp_dir} cannot be written: {error.strerror}; fix that, or change temp_dir"
         ) from error
 
 
-def check_planned_directory(temp_dir: str) -> None:
+def check_directory_creatable(temp_dir: str) -> None:
     """Check the owner, permissions and free space of ``temp_dir`` without creating it. Raises StartError."""
     ancestors = (Path(temp_dir), *Path(temp_dir).parents)
     existing_path = next(path for path in ancestors if os.path.exists(path))  # Path.exists() raises on EACCES
@@ -146,7 +148,7 @@ def check_planned_directory(temp_dir: str) -> None:
         raise StartError(f"temp_dir {temp_dir} cannot be written: {reason}; fix that, or change temp_dir")
     if existing_path == Path(temp_dir):  # which may end in a slash
         _check_owner(temp_dir)
-        if not session_directories(temp_dir):
+        if not list_session_directories(temp_dir):
             check_directory(temp_dir)
     else:
         _check_space(temp_dir, str(existing_path))
@@ -173,7 +175,7 @@ def _check_owner(temp_dir: str) -> None:
         )
 
 
-def restrict_directory(temp_dir: str) -> None:
+def restrict_directory_permissions(temp_dir: str) -> None:
     """Remove other users' write access to ``temp_dir``.
 
     Ray makes the directory world-writable, which would let anyone replace a session directory in it.
@@ -221,7 +223,9 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
         for option in ALL_PORT_OPTIONS
     )
     required_ports = {key: port for key, port in option_ports if port}
-    freed_ports = ports.listening_ports(process.pid for process in stopping_processes) if stopping_processes else {}
+    freed_ports = (
+        ports.find_listening_ports(process.pid for process in stopping_processes) if stopping_processes else {}
+    )
     if spec["role"] == "head":
         required_ports["head.head_port"] = spec["head_port"]
         if spec["dashboard"]:
@@ -240,7 +244,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
                 )
     for key, port in required_ports.items():
         try:
-            holder = "" if port in freed_ports else ports.port_owner(port)
+            holder = "" if port in freed_ports else ports.describe_port_owner(port)
         except PermissionError as error:
             raise StartError(f"port {port} ({key}) is for root alone; configure one from 1024") from error
         if holder:
@@ -250,7 +254,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
 def _is_port_free(port: int) -> bool:
     """Return whether Ray could bind the port. A port that needs root privileges counts as taken."""
     try:
-        return not ports.port_owner(port)
+        return not ports.describe_port_owner(port)
     except PermissionError:
         return False
 
@@ -300,7 +304,7 @@ def _refuse_other_cluster(spec: StartSpec, running_processes: list[Process]) -> 
         host, _, port = raylet.gcs_address.rpartition(":")
         if (spec["role"] == "head" and raylet.is_on_head) or raylet.session == spec["session"]:
             continue
-        if not ports.connection_problem(host.strip("[]"), int(port), ports.CONNECT_SECONDS):
+        if not ports.get_connection_error(host.strip("[]"), int(port), ports.CONNECT_TIMEOUT_SECONDS):
             raise StartError(
                 f"Ray runs here in {spec['temp_dir']} for another cluster, whose head is {raylet.gcs_address}; "
                 "give this cluster a temp_dir of its own, or stop that one first"

@@ -13,10 +13,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.conditions import disk_space, get_storage_warnings, oom_warnings
+from sage_cluster.on_node.conditions import get_disk_space, get_oom_warnings, get_storage_warnings
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request, send
-from sage_cluster.on_node.ports import get_raylet_identity, listening_ports, read_listening_sockets
+from sage_cluster.on_node.ports import find_listening_ports, get_raylet_identity, read_listening_sockets
 from sage_cluster.on_node.processes import get_variable
 from sage_cluster.on_node.raylet_health import raylet_health
 from sage_cluster.on_node.sessions import FINGERPRINT_VARIABLE, check_no_foreign_ray, find_processes
@@ -54,10 +54,10 @@ def probe(spec: ProbeSpec) -> Probe:
         "temp_dir": temp_dir,
         "gcs_running": gcs is not None,
         "health": "hung" if gcs and gcs.state == "T" else raylet_health(temp_dir, raylet),
-        "ports": sorted(listening_ports([process.pid for process in processes], sockets=sockets)),
+        "ports": sorted(find_listening_ports([process.pid for process in processes], sockets=sockets)),
         "load": os.getloadavg()[0],
-        "free_bytes": disk_space(temp_dir)[0],
-        "warnings": (get_storage_warnings(spec, raylet) if raylet else []) + oom_warnings(temp_dir),
+        "free_bytes": get_disk_space(temp_dir)[0],
+        "warnings": (get_storage_warnings(spec, raylet) if raylet else []) + get_oom_warnings(temp_dir),
         "clock": time.time(),
     }
 
@@ -105,9 +105,9 @@ def _read_cluster_status(spec: NodeSpec, head_raylet: Process | None) -> Optiona
             if record := read_record(spec):
                 fields["record"] = record
         if head_raylet and spec["dashboard"] and "work.json" in files:
-            from sage_cluster.on_node.work import work_rows
+            from sage_cluster.on_node.work import get_work_status_rows
 
-            fields["work"] = work_rows(spec, head_raylet)
+            fields["work"] = get_work_status_rows(spec, head_raylet)
     return fields
 
 
@@ -115,6 +115,8 @@ def _get_versions(spec: ProbeSpec, raylet: Process | None) -> OptionalProbeField
     if not spec["versions"]:
         return {}
     from sage_cluster.on_node.environment import environment_of
-    from sage_cluster.on_node.versions import ray_versions, versions_from_environ
+    from sage_cluster.on_node.versions import query_ray_versions, versions_from_environ
 
-    return {"versions": versions_from_environ(raylet.environ if raylet else ()) or ray_versions(environment_of(spec))}
+    return {
+        "versions": versions_from_environ(raylet.environ if raylet else ()) or query_ray_versions(environment_of(spec))
+    }

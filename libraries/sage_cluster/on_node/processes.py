@@ -32,7 +32,7 @@ class ProcessStat:
         self.command = command
 
 
-def all_processes() -> list[ProcessStat]:
+def list_all_processes() -> list[ProcessStat]:
     """Return all processes on this machine except zombies."""
     processes = (read_process(int(name)) for name in os.listdir("/proc") if name.isdigit())
     return [process for process in processes if process and process.state not in "ZX"]
@@ -72,7 +72,7 @@ def get_variable(environ: Iterable[str], name: str) -> str:
     return next((entry.partition("=")[2] for entry in environ if entry.startswith(f"{name}=")), "")
 
 
-def open_files(pid: int) -> list[str]:
+def list_open_files(pid: int) -> list[str]:
     """Return the targets of a process's file descriptors, such as paths and sockets.
 
     The result is empty if the descriptors cannot be read.

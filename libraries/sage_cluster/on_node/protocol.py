@@ -414,7 +414,7 @@ class Record(TypedDict):
     problem: NotRequired[str]
 
 
-class KeySpec(NodeSpec):
+class AuthorizedKeysSpec(NodeSpec):
     """A request to change a node's authorized SSH keys.
 
     ``key`` is a public key to add, or "". ``revoke`` lists the comments of the keys to remove.
@@ -651,7 +651,7 @@ class LogText(TypedDict):
     files: FailFastList[str]
 
 
-class Problem(TypedDict):
+class ErrorResponse(TypedDict):
     """An error response: why the request failed, and the name of the node's error class."""
 
     problem: str
@@ -718,7 +718,7 @@ class DeployHeartbeatMessage(TypedDict):
     heartbeat: bool
 
 
-class Facts(TypedDict):
+class PythonFacts(TypedDict):
     """The version and platform of the Python that runs Ray on a node.
 
     ``installed`` lists the name and version of each installed package.
@@ -735,7 +735,7 @@ class Facts(TypedDict):
 class PlatformFacts(TypedDict):
     """The message in which a node describes its platform, so that the controller can build a matching package."""
 
-    facts: Facts
+    facts: PythonFacts
 
 
 DeployMessage = PlatformFacts | ManifestRequest | MissingFiles | ReleaseReadyMessage | DeployHeartbeatMessage

@@ -15,7 +15,7 @@ WORKER_PORT_RANGE_DEFAULTS = {"--min-worker-port": 10002, "--max-worker-port": 1
 WORKER_PORT_LIST_OPTION = "--worker-port-list"
 
 
-def first_worker_port(arguments: Sequence[str]) -> int:
+def get_first_worker_port(arguments: Sequence[str]) -> int:
     """Return the first port that these `ray start` arguments assign to worker processes.
 
     Returns 0 if the workers may use any port.
@@ -55,7 +55,7 @@ def get_resource_amount(configured_amount: int | None, arguments: Sequence[str],
     return int(text) if text.isdecimal() else configured_amount
 
 
-def gpu_problem(num_gpus: int | None, arguments: Sequence[str], environ: Mapping[str, str]) -> str:
+def get_gpu_count_error(num_gpus: int | None, arguments: Sequence[str], environ: Mapping[str, str]) -> str:
     """Return an error message if more GPUs are requested than CUDA_VISIBLE_DEVICES lists, and "" otherwise.
 
     Ray refuses to start in that case.
@@ -74,7 +74,7 @@ def gpu_problem(num_gpus: int | None, arguments: Sequence[str], environ: Mapping
     )
 
 
-def worker_port_problem(num_cpus: int | None, arguments: Sequence[str]) -> str:
+def get_worker_port_warning(num_cpus: int | None, arguments: Sequence[str]) -> str:
     """Return a warning if the arguments allow too few worker ports, and "" otherwise.
 
     Ray needs one port for each CPU's worker process, plus one for a driver.

@@ -8,13 +8,13 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.authentication import ray_environ, stored_token
+from sage_cluster.on_node.authentication import get_auth_environ, read_stored_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_nodes import list_nodes, unregister_node
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import find_unreachable_raylets, join_host_port
 from sage_cluster.on_node.processes import wait_for_exit
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:
@@ -128,7 +128,7 @@ def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
     host, port, attempt_timeout = dashboard_host(spec, address), spec["dashboard_port"], _get_attempt_timeout(spec)
     url = f"http://{join_host_port(host, port)}"
     try:
-        version = json.loads(http_get(host, port, "/api/version", attempt_timeout, stored_token(spec["temp_dir"])))
+        version = json.loads(http_get(host, port, "/api/version", attempt_timeout, read_stored_token(spec["temp_dir"])))
         return {"url": url, "ray_version": version["ray_version"], "session": version["session_name"]}
     except DASHBOARD_ERRORS as error:
         return {"url": url, "problem": f"{type(error).__name__}: {error}"}
@@ -169,7 +169,7 @@ def report_dead_raylets(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
 def await_raylet_end(spec: SpecWithTimeout) -> RayletExitResponse:
     """Wait up to ``timeout`` seconds for the raylet to exit. A drained raylet exits once its work is done."""
     deadline = time.monotonic() + spec["timeout"]
-    raylets = [process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"]
+    raylets = [process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"]
     return {"ended": wait_for_exit(raylets, deadline)}
 
 
@@ -178,7 +178,7 @@ def _unregister_nodes(spec: StartSpec, node_ids: Sequence[str]) -> None:
     with suppress(OSError, ValueError):
         for node_id in node_ids:
             unregister_node(
-                host, port, attempt_timeout, stored_token(spec["temp_dir"]), node_id=node_id, reason=DEATH_REASON
+                host, port, attempt_timeout, read_stored_token(spec["temp_dir"]), node_id=node_id, reason=DEATH_REASON
             )
         return
     _run_in_ray_python(
@@ -199,7 +199,7 @@ def _query_nodes(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
     # The head needs its Ray installation to drain workers. Report a wrong ray_command now, before a worker joins.
     environment_of(spec)
     try:
-        return list_nodes(address, spec["head_port"], _get_attempt_timeout(spec), stored_token(spec["temp_dir"]))
+        return list_nodes(address, spec["head_port"], _get_attempt_timeout(spec), read_stored_token(spec["temp_dir"]))
     except socket.timeout as error:  # not yet a TimeoutError in Python 3.9
         raise RayDoesNotAnswerError(f"{problem}; GCS: no answer within {_get_attempt_timeout(spec):.0f} s") from error
     except (OSError, ValueError):
@@ -227,7 +227,7 @@ def _get_attempt_timeout(spec: NodeSpec) -> float:
 
 
 def _query_state_api(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
-    host, token = dashboard_host(spec, address), stored_token(spec["temp_dir"])
+    host, token = dashboard_host(spec, address), read_stored_token(spec["temp_dir"])
     response = http_get(host, spec["dashboard_port"], STATE_API_PATH, _get_attempt_timeout(spec), token)
     rows = json.loads(response)["data"]["result"]["result"]
     return [
@@ -253,7 +253,7 @@ def _read_ray_environ(temp_dir: str) -> dict[str, str]:
 
     The SAGE_CLUSTER_* variables are left out, because a process that has them would be mistaken for part of Ray.
     """
-    server = next((process for process in session_processes(temp_dir) if process.role in ("raylet", "gcs")), None)
+    server = next((process for process in find_session_processes(temp_dir) if process.role in ("raylet", "gcs")), None)
     entries = (entry.partition("=") for entry in (server.environ if server else ()))
     return {name: value for name, _, value in entries if name and not name.startswith("SAGE_CLUSTER_")}
 
@@ -265,7 +265,7 @@ def _run_in_ray_python(spec: NodeSpec, seconds: float, program: str, *arguments:
 
     environment = environment_of(spec)
     try:
-        environ = {**environment.environ, **_read_ray_environ(spec["temp_dir"]), **ray_environ(spec["temp_dir"])}
+        environ = {**environment.environ, **_read_ray_environ(spec["temp_dir"]), **get_auth_environ(spec["temp_dir"])}
         result = run([environment.python, "-c", program, *arguments], environ, seconds)
     except subprocess.TimeoutExpired as error:
         raise RayDoesNotAnswerError(f"no answer within {error.timeout:.0f} s") from error

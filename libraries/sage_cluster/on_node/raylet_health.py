@@ -6,8 +6,8 @@ import socket
 
 from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING, has_missing_session_files
 from sage_cluster.on_node.http_get import http_get
-from sage_cluster.on_node.ports import listening_ports
-from sage_cluster.on_node.sessions import Process, session_processes
+from sage_cluster.on_node.ports import find_listening_ports
+from sage_cluster.on_node.sessions import Process, find_session_processes
 
 HEALTH_TIMEOUT_SECONDS = 2.0
 HEALTH_CHECK_METHOD = "/grpc.health.v1.Health/Check"
@@ -36,7 +36,9 @@ def _query_agent_health(temp_dir: str, raylet: Process) -> str:
         http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_TIMEOUT_SECONDS)
     except (TimeoutError, socket.timeout):  # these differ in Python 3.9
         # The agent blocks while it starts a job, which on a slow machine outlasts the supervisor's limit.
-        is_suspended = any(process.role == "agent" and process.state == "T" for process in session_processes(temp_dir))
+        is_suspended = any(
+            process.role == "agent" and process.state == "T" for process in find_session_processes(temp_dir)
+        )
         return "ok" if not is_suspended and _is_responsive(raylet) else "hung"
     except ValueError:
         return "hung"
@@ -49,7 +51,7 @@ def _is_responsive(raylet: Process) -> bool:
     """Return whether the raylet responds to the same gRPC health check that the GCS uses."""
     from sage_cluster.on_node.grpc_call import call
 
-    ports = listening_ports({raylet.pid})
+    ports = find_listening_ports({raylet.pid})
     for port in ports:
         try:
             call(raylet.address, port, HEALTH_CHECK_METHOD, b"", HEALTH_TIMEOUT_SECONDS)

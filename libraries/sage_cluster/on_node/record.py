@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files, intent, stop_mark
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from typing import Any
@@ -67,7 +67,7 @@ def exchange(spec: StateSyncSpec) -> Record:
                 cluster_files.write(spec, LEASES_FILE_NAME, leases, durable=False)
             record = _attach_shared_config(spec, _build_record(entries, leases), spec["definition_tag"])
     except OSError as error:
-        problem = f"{cluster_files.directory_of(spec)} cannot be written: {error.strerror}"
+        problem = f"{cluster_files.get_cluster_data_dir(spec)} cannot be written: {error.strerror}"
         return {
             **_attach_shared_config(spec, _build_record(_load_intent(spec), {}), spec["definition_tag"]),
             "problem": problem,
@@ -97,7 +97,7 @@ def _attach_shared_config(spec: NodeSpec, record: Record, known_tag: str | None)
     is added too.
     """
     definition = _read_entries(spec, DEFINITION_KEY)
-    record["definition_tag"] = tag = intent.compute_entries_tag(definition)
+    record["definition_tag"] = tag = intent.compute_entries_checksum(definition)
     if known_tag not in (None, tag):
         record["definition"] = intent.pack_entries(definition)
     return record
@@ -183,7 +183,7 @@ def _has_missed_stop(spec: NodeSpec, entries: intent.Entries) -> bool:
         or any(version >= [clock, step] for version in stop_mark.list_stop_versions(spec))
     ):
         return False
-    return any(process.role == "gcs" for process in session_processes(spec["temp_dir"]))
+    return any(process.role == "gcs" for process in find_session_processes(spec["temp_dir"]))
 
 
 def _read_boot_id() -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cgroups
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.ray_arguments import get_resource_amount, gpu_problem, worker_port_problem
+from sage_cluster.on_node.ray_arguments import get_gpu_count_error, get_resource_amount, get_worker_port_warning
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.environment import RayEnvironment
@@ -41,19 +41,19 @@ def check_resources(spec: StartSpec, environment: RayEnvironment) -> None:
         raise StartError(
             f"object_store_memory is {size} bytes, and Ray needs {MIN_OBJECT_STORE_BYTES}; set 75 MiB or more"
         )
-    problem = gpu_problem(spec["num_gpus"], spec["ray_args"], {**os.environ, **environment.environ})
+    problem = get_gpu_count_error(spec["num_gpus"], spec["ray_args"], {**os.environ, **environment.environ})
     # Conda's activation may change CUDA_VISIBLE_DEVICES, and AMD GPUs use another variable. Leave those cases to Ray.
     if problem and not environment.activate and not os.path.exists(f"{DEVICE_DIR}/kfd"):
         raise StartError(problem)
 
 
-def resource_warnings(spec: StartSpec) -> list[str]:
+def get_resource_warnings(spec: StartSpec) -> list[str]:
     """Return warnings if Ray would advertise more CPUs, GPUs or memory than its tasks can use on this node."""
-    usable_cpus, detected_cpus = cgroups.cpus()
+    usable_cpus, detected_cpus = cgroups.get_cpu_limits()
     configured_cpus = get_resource_amount(spec["num_cpus"], spec["ray_args"], "--num-cpus")
     ray_cpu_count = detected_cpus if configured_cpus is None else configured_cpus
     warnings = [
-        worker_port_problem(ray_cpu_count, spec["ray_args"]),
+        get_worker_port_warning(ray_cpu_count, spec["ray_args"]),
         _get_memory_warning(spec),
         _get_gpu_warning(spec),
     ]
@@ -71,7 +71,7 @@ def resource_warnings(spec: StartSpec) -> list[str]:
 
 
 def _get_memory_warning(spec: StartSpec) -> str:
-    usable_bytes, detected_bytes = cgroups.memory()
+    usable_bytes, detected_bytes = cgroups.get_memory_limits()
     task_memory_bytes = get_resource_amount(spec["memory"], spec["ray_args"], "--memory")
     object_store_bytes = get_resource_amount(spec["object_store_memory"], spec["ray_args"], "--object-store-memory")
     advertised_bytes = detected_bytes if task_memory_bytes is None else task_memory_bytes + (object_store_bytes or 0)

@@ -6,7 +6,7 @@ import json
 from http.client import HTTPConnection, HTTPException
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.authentication import stored_token
+from sage_cluster.on_node.authentication import read_stored_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.http_get import HTTP_OK, USER_AGENT
 from sage_cluster.on_node.ray_view import dashboard_host
@@ -39,7 +39,7 @@ class RestApi:
         self._endpoint = dashboard_host(spec, raylet.address), spec["dashboard_port"]
         self._timeout = timeout
         self._headers = {"User-Agent": USER_AGENT, "Content-Type": "application/json"}
-        if token := stored_token(spec["temp_dir"]):
+        if token := read_stored_token(spec["temp_dir"]):
             self._headers["Authorization"] = f"Bearer {token}"
 
     def call(self, method: str, path: str, content: object = None) -> Any:  # noqa: ANN401 - Ray's JSON

@@ -35,7 +35,7 @@ NODE_MARKERS_DIR = "sage_cluster_nodes"
 """The subdirectory of a shared session that has a marker file for each node whose logs are not saved yet."""
 
 
-def session_directories(temp_dir: str) -> list[Path]:
+def list_session_directories(temp_dir: str) -> list[Path]:
     """Return this user's Ray session directories in ``temp_dir``. Symlinks are not followed."""
     return _find_owned_directories(temp_dir, SESSION_NAME_GLOB)
 
@@ -44,7 +44,9 @@ def list_session_log_dirs(temp_dir: str) -> list[Path]:
     """Return the log directories of this user's Ray sessions in ``temp_dir``, newest last."""
     links = [Path(link) for link, target in find_session_symlinks(temp_dir).items() if _is_own_directory(Path(target))]
     return [
-        session / "logs" for session in sorted(session_directories(temp_dir) + links) if (session / "logs").is_dir()
+        session / "logs"
+        for session in sorted(list_session_directories(temp_dir) + links)
+        if (session / "logs").is_dir()
     ]
 
 
@@ -105,7 +107,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
     removed_names = [
         Path(link).name for link, session in links if _unlink_session(Path(link), Path(session), bool(log_dir))
     ]
-    for directory in session_directories(temp_dir):
+    for directory in list_session_directories(temp_dir):
         if log_dir and (directory / "logs").is_dir():
             with suppress(OSError):  # The disk may have become read-only. The next start reports that.
                 shutil.move(
@@ -120,7 +122,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
         with suppress(OSError):
             os.utime(logs)  # their age counts from now
     if log_dir and limits:  # before the move, which could fill the disk of log_dir
-        log_directories = [*session_directories(os.path.expanduser(log_dir)), *list_unarchived_logs(temp_dir)]
+        log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_logs(temp_dir)]
         log_limits.prune(log_directories, limits["max_bytes"], limits["max_days"])
     if log_dir:
         _archive_logs(temp_dir, Path(log_dir).expanduser(), keep_count)
@@ -236,7 +238,7 @@ def _archive_logs(temp_dir: str, log_dir: Path, keep_count: int) -> None:
             except OSError:
                 shutil.rmtree(destination, ignore_errors=True)
                 raise
-    for saved_log_dirs in (session_directories(str(log_dir)), list_unarchived_logs(temp_dir)):
+    for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_logs(temp_dir)):
         for old_logs in saved_log_dirs[: max(0, len(saved_log_dirs) - keep_count)]:
             shutil.rmtree(old_logs, ignore_errors=True)
 

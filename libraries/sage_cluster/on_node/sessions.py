@@ -26,10 +26,10 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import (
     ProcessStat,
-    all_processes,
     get_process_uid,
     get_variable,
-    open_files,
+    list_all_processes,
+    list_open_files,
     read_proc_strings,
 )
 
@@ -94,7 +94,7 @@ class Process(ProcessStat):
             self.session = _find_session_name([path], os.path.dirname(path))
             self.external_session = path if self.session else ""
         if self.role == "agent" and not self.session:
-            self.session = _find_session_name(open_files(self.pid), os.path.realpath(temp_dir))
+            self.session = _find_session_name(list_open_files(self.pid), os.path.realpath(temp_dir))
         self.node_id = options.get("--node-id", "")
         self.address = options.get("--node-ip-address", "")
         self.gcs_address = options.get("--gcs-address", "")
@@ -107,7 +107,7 @@ class Process(ProcessStat):
         return self.gcs_address.rpartition(":")[0].strip("[]") == self.address
 
 
-def session_processes(temp_dir: str) -> list[Process]:
+def find_session_processes(temp_dir: str) -> list[Process]:
     """Return all processes of this user's Ray sessions in ``temp_dir``. The raylet and the GCS come first."""
     return find_processes(temp_dir)[0]
 
@@ -219,7 +219,7 @@ def create_private_file(path: str, text: str) -> None:
 
 def list_readable_processes(temp_dir: str) -> list[Process]:
     """Return every process whose command line can be read, including processes that are unrelated to Ray."""
-    command_lines = ((process, read_proc_strings(process.pid, "cmdline")) for process in all_processes())
+    command_lines = ((process, read_proc_strings(process.pid, "cmdline")) for process in list_all_processes())
     return [Process(process, argv, temp_dir) for process, argv in command_lines if argv]
 
 
@@ -259,7 +259,7 @@ def _find_orphaned_agents(process_by_pid: dict[int, Process], temp_dir: str) -> 
     return [
         process
         for process in orphans
-        if prefixes and any(path.startswith(prefixes) for path in open_files(process.pid))
+        if prefixes and any(path.startswith(prefixes) for path in list_open_files(process.pid))
     ]
 
 

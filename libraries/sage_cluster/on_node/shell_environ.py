@@ -7,8 +7,8 @@ import re
 import shlex
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.authentication import ray_environ
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.authentication import get_auth_environ
+from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, Variables
@@ -29,10 +29,10 @@ def export_environ(spec: NodeSpec) -> Variables:
 
     The return value is sent to the controller, so it deliberately omits them. Raises EnvironmentNotFoundError.
     """
-    raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
+    raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet:
         environ = dict(entry.split("=", 1) for entry in raylet.environ if "=" in entry)
-        environ |= {**ray_environ(spec["temp_dir"]), "RAY_ADDRESS": raylet.gcs_address}
+        environ |= {**get_auth_environ(spec["temp_dir"]), "RAY_ADDRESS": raylet.gcs_address}
         if environ.get("LD_PRELOAD", "").endswith("/ray/core/libjemalloc.so"):  # Ray adds it for the raylet only
             del environ["LD_PRELOAD"]
     else:
@@ -45,10 +45,10 @@ def export_environ(spec: NodeSpec) -> Variables:
 
 
 def _build_configured_environ(spec: NodeSpec) -> dict[str, str]:
-    from sage_cluster.on_node.deploy.environ import deployed_environ
+    from sage_cluster.on_node.deploy.environ import build_release_environ
     from sage_cluster.on_node.environment import environment_of
 
     environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}
     environ["PATH"] = f"{os.path.dirname(environment.ray)}:{environ.get('PATH', os.defpath)}"
-    return environ | deployed_environ(spec["sage_home"], environ)
+    return environ | build_release_environ(spec["sage_home"], environ)

@@ -28,25 +28,25 @@ from sage_cluster.on_node import (
 from sage_cluster.on_node.argument_check import check_arguments
 from sage_cluster.on_node.authentication import (
     DRY_RUN_PLACEHOLDER,
-    driver_advice,
-    ray_environ,
+    get_auth_environ,
+    get_driver_auth_hint,
+    read_stored_token,
     receive_token,
     remove_token,
     store_token,
-    stored_token,
 )
-from sage_cluster.on_node.conditions import get_storage_warnings, noexec_warnings, record_oom_kills
-from sage_cluster.on_node.deploy.environ import deployed_environ
+from sage_cluster.on_node.conditions import get_noexec_warnings, get_storage_warnings, record_oom_kills
+from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.gcs_storage import RECONNECT_TIMEOUT_ENVIRON, make_storage_directory, remove_storage
-from sage_cluster.on_node.interfaces import build_network_variables, gloo_variables
+from sage_cluster.on_node.interfaces import build_network_variables, get_gloo_variables
 from sage_cluster.on_node.keepalive import build_keepalive_arguments
-from sage_cluster.on_node.launcher import Launcher, launcher_prefix
-from sage_cluster.on_node.logind import logout_warnings
+from sage_cluster.on_node.launcher import Launcher, get_launcher_prefix
+from sage_cluster.on_node.logind import get_logout_warnings
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.node_lock import has_other_local_nodes, with_lock_unless_stopped
-from sage_cluster.on_node.ports import get_raylet_identity, join_host_port, listening_ports, port_owner
+from sage_cluster.on_node.ports import describe_port_owner, find_listening_ports, get_raylet_identity, join_host_port
 from sage_cluster.on_node.processes import ProcessHandle, get_variable, is_alive, read_proc_strings
 from sage_cluster.on_node.ray_arguments import (
     AGENT_PORT_OPTION,
@@ -55,7 +55,7 @@ from sage_cluster.on_node.ray_arguments import (
     WORKER_PORT_RANGE_DEFAULTS,
 )
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_dead_raylets
-from sage_cluster.on_node.resources import raise_file_limit, resource_warnings
+from sage_cluster.on_node.resources import get_resource_warnings, raise_file_limit
 from sage_cluster.on_node.session_files import link_external_sessions, list_session_log_dirs, remove_sessions
 from sage_cluster.on_node.sessions import (
     FINGERPRINT_VARIABLE,
@@ -63,8 +63,8 @@ from sage_cluster.on_node.sessions import (
     TEMP_DIR_VARIABLE,
     Process,
     describe_processes,
+    find_session_processes,
     find_session_symlinks,
-    session_processes,
 )
 from sage_cluster.on_node.start_advice import REJECTED_SETTING_PATTERN, get_start_failure_advice
 from sage_cluster.on_node.stop import force_stop
@@ -127,7 +127,7 @@ class RayStartFailedError(StartError):
 
     def __init__(self, message: str, oom_kills_before: int) -> None:
         super().__init__(message)
-        self.advice = get_start_failure_advice(message, cgroups.oom_kills() - oom_kills_before)
+        self.advice = get_start_failure_advice(message, cgroups.count_oom_kills() - oom_kills_before)
 
 
 @with_lock_unless_stopped
@@ -145,7 +145,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
 
     def is_finished(response: Dashboard) -> bool:
         return "problem" not in response or all(
-            process.role != "dashboard" for process in session_processes(spec["temp_dir"])
+            process.role != "dashboard" for process in find_session_processes(spec["temp_dir"])
         )
 
     # `ray start` normally waits for the dashboard. If the GCS's tables are reused, Ray 2.60 finds the previous
@@ -157,7 +157,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
         *result.get("warnings", ()),
         *default_address.write_address_file(join_host_port(address, spec["head_port"])),
     ]
-    has_token = bool(stored_token(spec["temp_dir"]))
+    has_token = bool(read_stored_token(spec["temp_dir"]))
     versions = versions_from_environ(read_proc_strings(result["raylet_pid"], "environ"))
     return {
         **result,
@@ -165,7 +165,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
         "nodes": nodes,
         "dashboard": dashboard,
         "has_token": has_token,
-        "driver_advice": driver_advice(spec["temp_dir"], versions.get("ray", "")),
+        "driver_advice": get_driver_auth_hint(spec["temp_dir"], versions.get("ray", "")),
     }
 
 
@@ -204,7 +204,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
             **identity,
         }
     if head_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
-        head_directory.check(head_dir)
+        head_directory.check_inherited_temp_dir(head_dir)
     preflight.make_directory(temp_dir)
     cleanup_notes = describe_processes(preflight_result.running_processes)
     if preflight_result.running_processes:
@@ -220,16 +220,16 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     command = _build_command(spec, preflight_result, address)
     # A raylet at a different address is still alive, on the machine that had this node's name before.
     dead_node_ids = [node_id for node_id, node_address in spec["counts_on"].items() if node_address == address]
-    oom_kills = cgroups.oom_kills()
-    session_lock = head_directory.linked_session(head_dir, spec, time.monotonic() + spec["timeout"])
+    oom_kills = cgroups.count_oom_kills()
+    session_lock = head_directory.link_and_lock_session(head_dir, spec, time.monotonic() + spec["timeout"])
     with session_lock, ThreadPoolExecutor(max_workers=1) as executor:
         store_token(temp_dir, preflight_result.token)
         make_storage_directory(preflight_result.storage_variables)
         report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
         _run_ray_start(command, preflight_result, spec, launcher, address)
     cleanup_notes += report_future.result()
-    preflight.restrict_directory(temp_dir)
-    for process in session_processes(temp_dir):
+    preflight.restrict_directory_permissions(temp_dir)
+    for process in find_session_processes(temp_dir):
         if process.role == "raylet":
             link_external_sessions(temp_dir, [process])
             record_oom_kills(temp_dir, oom_kills)
@@ -260,13 +260,13 @@ def plan_start(spec: StartSpec) -> StartPlan:
     """
     token = receive_token() if spec["token_authentication"] else ""
     if token == DRY_RUN_PLACEHOLDER:
-        token = stored_token(spec["temp_dir"]) or token
+        token = read_stored_token(spec["temp_dir"]) or token
     preflight_result = preflight.check_start(spec, token)
     if preflight_result.raylet:
         return {"already_running": True, "address": preflight_result.raylet.address, "ends": [], "command": []}
-    preflight.check_planned_directory(spec["temp_dir"])
+    preflight.check_directory_creatable(spec["temp_dir"])
     if head_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
-        head_directory.check(head_dir)
+        head_directory.check_inherited_temp_dir(head_dir)
     if spec["head_raylet"]:
         addresses.check_route_to_head(spec)
     elif spec.get("head_network"):
@@ -285,7 +285,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
         "command": command,
         "versions": preflight_result.versions,
         "warnings": _collect_warnings(spec, address, None),
-        "network": addresses.network_id(),
+        "network": addresses.get_network_namespace_id(),
         "clock": time.time(),
     }
 
@@ -293,15 +293,15 @@ def plan_start(spec: StartSpec) -> StartPlan:
 def _collect_warnings(spec: StartSpec, address: str, raylet: Process | None) -> list[str]:
     return [
         *get_storage_warnings(spec, raylet),
-        *noexec_warnings(spec["temp_dir"]),
-        *logout_warnings(),
-        *resource_warnings(spec),
-        *addresses.address_warnings(spec, address),
-        *preflight.other_ray_warnings(spec),
+        *get_noexec_warnings(spec["temp_dir"]),
+        *get_logout_warnings(),
+        *get_resource_warnings(spec),
+        *addresses.get_address_warnings(spec, address),
+        *preflight.get_other_cluster_warnings(spec),
     ]
 
 
-def ray_start_command(spec: NodeSpec, environment: RayEnvironment, address: str) -> list[str]:
+def build_ray_start_argv(spec: NodeSpec, environment: RayEnvironment, address: str) -> list[str]:
     command = [environment.ray, "start", f"--node-ip-address={address}", f"--temp-dir={spec['temp_dir']}"]
     command += [f"--node-name={spec['name']}", "--disable-usage-stats"]
     if spec["role"] == "head":
@@ -339,11 +339,11 @@ def _build_command(
     spec: StartSpec, preflight_result: preflight.PreflightResult, address: str, stopping_pids: Collection[int] = ()
 ) -> list[str]:
     command = [
-        *ray_start_command(spec, preflight_result.environment, address),
+        *build_ray_start_argv(spec, preflight_result.environment, address),
         *_get_free_port_arguments(spec, stopping_pids),
     ]
     return (
-        agent_ports.with_fixed_ports(spec, command, stopping_pids)
+        agent_ports.add_agent_port_arguments(spec, command, stopping_pids)
         if _waits_for_port_files(spec, preflight_result)
         else command
     )
@@ -355,7 +355,7 @@ def _waits_for_port_files(spec: StartSpec, preflight_result: preflight.Preflight
     A worker is assumed to have the head's version. Returns False if version checks are off, because the version is then
     unknown.
     """
-    return agent_ports.is_affected((preflight_result.versions or spec["head_versions"]).get("ray", ""))
+    return agent_ports.needs_port_file_workaround((preflight_result.versions or spec["head_versions"]).get("ray", ""))
 
 
 def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = ()) -> list[str]:
@@ -366,7 +366,7 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
     """
     port = DEFAULT_PORT_BY_OPTION[AGENT_PORT_OPTION]
     if not has_other_local_nodes(stopping_pids) and (
-        port in listening_ports(set(stopping_pids)) or not port_owner(port)
+        port in find_listening_ports(set(stopping_pids)) or not describe_port_owner(port)
     ):
         return []
     options = {AGENT_PORT_OPTION: (AGENT_PORT_OPTION,), WORKER_PORT_LIST_OPTION: tuple(WORKER_PORT_RANGE_DEFAULTS)}
@@ -394,7 +394,7 @@ def build_ray_environ(spec: StartSpec, environment: RayEnvironment, overrides: M
         FINGERPRINT_VARIABLE: spec.get("fingerprint", ""),
         "RAY_USAGE_STATS_ENABLED": "0",
     }
-    return environ | deployed_environ(spec["sage_home"], environ)
+    return environ | build_release_environ(spec["sage_home"], environ)
 
 
 def _run_ray_start(
@@ -406,7 +406,7 @@ def _run_ray_start(
 ) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
     has_port_files = _waits_for_port_files(spec, preflight_result)
-    oom_kills = cgroups.oom_kills()
+    oom_kills = cgroups.count_oom_kills()
 
     def on_raylet_started(raylet: Process) -> None:
         if has_port_files:
@@ -418,11 +418,11 @@ def _run_ray_start(
         {
             **preflight_result.storage_variables,
             **versions_to_environ(preflight_result.versions),
-            **ray_environ(temp_dir),
+            **get_auth_environ(temp_dir),
         },
     )
     environ |= build_network_variables(address)
-    environ |= gloo_variables(environ)
+    environ |= get_gloo_variables(environ)
     existing_logs = (
         _find_server_logs(temp_dir) if find_session_symlinks(temp_dir) else {}
     )  # of other nodes on this machine
@@ -457,7 +457,7 @@ def _run_ray_start(
 def _spawn_ray_start(
     command: list[str], environment: RayEnvironment, environ: Mapping[str, str], output: IO[bytes]
 ) -> subprocess.Popen[bytes]:
-    argv = [*environment.shell_state, *environment.activate, *launcher_prefix(environment, environ), *command]
+    argv = [*environment.shell_state, *environment.activate, *get_launcher_prefix(environment, environ), *command]
     try:
         return subprocess.Popen(
             argv, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, start_new_session=True
@@ -478,7 +478,7 @@ def _await_agents(temp_dir: str, deadline: float) -> str:
 
     Jobs and runtime environments do not work until the agents are ready.
     """
-    raylets = [process for process in session_processes(temp_dir) if process.role == "raylet"]
+    raylets = [process for process in find_session_processes(temp_dir) if process.role == "raylet"]
 
     def is_finished() -> bool:
         return all(agent_ports.agents_are_ready(temp_dir, raylet) or not is_alive(raylet) for raylet in raylets)
@@ -514,7 +514,7 @@ def _await_ray_start(
             if started_roles - live_roles:
                 servers |= {
                     candidate.role: candidate
-                    for candidate in session_processes(temp_dir)
+                    for candidate in find_session_processes(temp_dir)
                     if candidate.role in LOG_NAME_BY_SERVER_ROLE
                 }
                 live_roles = {role for role, server in servers.items() if is_alive(server)}

@@ -26,7 +26,8 @@ def get_start_failure_advice(output: str, oom_kills: int) -> str:
     """
     if oom_kills:
         return (
-            f"the OOM killer ended a process during the start, with {cgroups.memory()[0] / 1e6:.0f} MB allowed here: "
+            f"the OOM killer ended a process during the start, "
+            f"with {cgroups.get_memory_limits()[0] / 1e6:.0f} MB allowed here: "
             "free or add memory, lower num_cpus, or set head.dashboard to false"
         )
     if advice := get_system_limit_advice(output):
@@ -42,7 +43,7 @@ def get_system_limit_advice(output: str) -> str:
 
 
 def _get_timeout_advice() -> str:
-    usable_cpus, load, total_cpus = cgroups.cpus()[0], os.getloadavg()[0], os.cpu_count() or 1
+    usable_cpus, load, total_cpus = cgroups.get_cpu_limits()[0], os.getloadavg()[0], os.cpu_count() or 1
     if usable_cpus < 1:
         return f"a cgroup limits this node to {usable_cpus:g} CPUs: raise that limit, or cluster.start_timeout"
     if load > total_cpus + 1:

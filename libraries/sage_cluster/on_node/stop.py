@@ -14,7 +14,7 @@ from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
 from sage_cluster.on_node.node_lock import with_node_lock
-from sage_cluster.on_node.ports import CONNECT_SECONDS, connection_problem, is_routable, resolve
+from sage_cluster.on_node.ports import CONNECT_TIMEOUT_SECONDS, get_connection_error, is_routable, resolve
 from sage_cluster.on_node.processes import ProcessStat, get_variable, send_signals, wait_for_exit
 from sage_cluster.on_node.ray_arguments import get_option_value
 from sage_cluster.on_node.session_files import link_external_sessions, list_unarchived_logs, remove_sessions
@@ -24,7 +24,7 @@ from sage_cluster.on_node.sessions import (
     check_no_foreign_ray,
     describe_processes,
     find_processes,
-    session_processes,
+    find_session_processes,
 )
 
 if TYPE_CHECKING:
@@ -51,12 +51,12 @@ def stop(spec: StopSpec) -> StopResponse:
     """
     temp_dir = spec["temp_dir"]
     deadline = time.monotonic() + float(spec["grace"])
-    initial_processes = session_processes(temp_dir)
+    initial_processes = find_session_processes(temp_dir)
     _refuse_other_cluster(initial_processes, spec)
     stop_mark.write_stop_marker(spec)
     if "next_cluster" in spec:  # the stored work would be outdated if this machine became the head again
         with suppress(OSError):
-            os.unlink(f"{cluster_files.directory_of(spec)}/work.json")
+            os.unlink(f"{cluster_files.get_cluster_data_dir(spec)}/work.json")
     link_external_sessions(temp_dir, initial_processes)
     orphaned_raylet_pids = {
         process.pid for process in initial_processes if process.role == "raylet" and _gcs_is_gone(process)
@@ -75,8 +75,8 @@ def stop(spec: StopSpec) -> StopResponse:
             send_signals(process, signal.SIGKILL)
     # The GCS ends last: the raylet unregisters there, and the autoscaler's monitor hangs when it is gone.
     _terminate([process for process in initial_processes if process.role == "raylet"], deadline)
-    _terminate([process for process in session_processes(temp_dir) if process.role != "gcs"], deadline)
-    _terminate(session_processes(temp_dir), min(deadline, time.monotonic() + GCS_GRACE_SECONDS))
+    _terminate([process for process in find_session_processes(temp_dir) if process.role != "gcs"], deadline)
+    _terminate(find_session_processes(temp_dir), min(deadline, time.monotonic() + GCS_GRACE_SECONDS))
     killed_pids = force_stop(temp_dir)
     survivors, other_user_processes = find_processes(temp_dir)
     remaining_pids = [process.pid for process in survivors]
@@ -128,7 +128,7 @@ def force_stop(temp_dir: str) -> list[int]:
     killed_pids: set[int] = set()
     deadline = time.monotonic() + KILL_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
-        survivors = session_processes(temp_dir)
+        survivors = find_session_processes(temp_dir)
         if not survivors:
             break
         for process in survivors:
@@ -155,7 +155,7 @@ def _refuse_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> None:
 
 def _gcs_is_gone(raylet: Process) -> bool:
     host, _, port = raylet.gcs_address.rpartition(":")
-    return bool(host and connection_problem(host.strip("[]"), int(port), CONNECT_SECONDS))
+    return bool(host and get_connection_error(host.strip("[]"), int(port), CONNECT_TIMEOUT_SECONDS))
 
 
 def _may_be_same_host(host: str, other_host: str) -> bool:

@@ -43,7 +43,7 @@ def write_stop_marker(spec: NodeSpec) -> None:
             os.close(os.open(_get_marker_path(spec, version), os.O_WRONLY | os.O_CREAT, 0o600))
             for old_version in old_versions:
                 os.unlink(_get_marker_path(spec, old_version))
-            cluster_files.sync(directory)
+            cluster_files.sync_directory(directory)
 
 
 def check_not_stopped(spec: NodeSpec) -> None:
@@ -57,4 +57,4 @@ def check_not_stopped(spec: NodeSpec) -> None:
 
 
 def _get_marker_path(spec: NodeSpec, version: list[int]) -> str:
-    return f"{cluster_files.directory_of(spec)}/{MARKER_FILE_PREFIX}{version[0]}-{version[1]}"
+    return f"{cluster_files.get_cluster_data_dir(spec)}/{MARKER_FILE_PREFIX}{version[0]}-{version[1]}"

@@ -31,7 +31,7 @@ def prepare_home(spec: ServiceSpec) -> Service:
     This first checks that systemd can run the supervisor. The result contains the public key; the private key never
     leaves this node. Raises SupervisorHomeError or SystemdError.
     """
-    systemd.prepare()
+    systemd.ensure_services_start_at_boot()
     directory = _get_supervisor_directory(spec)
     try:
         cluster_files.make_directory(spec)
@@ -100,4 +100,4 @@ def remove_service(spec: ServiceSpec) -> ChangeResponse:
 
 
 def _get_supervisor_directory(spec: ServiceSpec) -> str:
-    return f"{cluster_files.directory_of(spec)}/supervisor"
+    return f"{cluster_files.get_cluster_data_dir(spec)}/supervisor"

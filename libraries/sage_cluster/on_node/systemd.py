@@ -43,7 +43,7 @@ class SystemdError(CannotError):
     """The supervisor's service could not be set up or removed here; the message says why."""
 
 
-def prepare() -> None:
+def ensure_services_start_at_boot() -> None:
     """Ensure that this user's services can start at boot. Raises SystemdError, whose message gives the fix."""
     if not os.path.isdir(SYSTEMD_RUNTIME_DIR):
         raise SystemdError("systemd does not run here; let your init system run 'sage-cluster supervise --service'")

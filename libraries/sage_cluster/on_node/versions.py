@@ -56,11 +56,11 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
     """
     if spec["role"] == "worker":
         if spec["head_versions"]:
-            _check_versions_match(ray_versions(environment), spec["head_versions"], "the head has", environment)
+            _check_versions_match(query_ray_versions(environment), spec["head_versions"], "the head has", environment)
         return {}
     if not spec["version_check"]:
         return {}
-    versions = ray_versions(environment)
+    versions = query_ray_versions(environment)
     if Path(environment.python).parent != Path(environment.ray).parent:
         python_versions = _query_versions(environment.python, PYTHON_AND_RAY_VERSION_PROGRAM, environment.environ)
         _check_versions_match(versions, python_versions, f"{environment.python} has", environment)
@@ -83,7 +83,7 @@ def versions_to_environ(versions: Versions) -> dict[str, str]:
     return {VERSIONS_VARIABLE: f"{versions['ray']} {versions['python']}"} if versions else {}
 
 
-def ray_versions(environment: RayEnvironment) -> Versions:
+def query_ray_versions(environment: RayEnvironment) -> Versions:
     """Return the Ray and Python versions that the `ray` executable uses.
 
     The interpreter in the executable's shebang line is asked first, because that is fast. The fallback is `ray

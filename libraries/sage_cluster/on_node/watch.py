@@ -23,14 +23,14 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import state_files
-from sage_cluster.on_node.cgroups import oom_kills
+from sage_cluster.on_node.cgroups import count_oom_kills
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import resolve_temp_dir
 from sage_cluster.on_node.main import send
 from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, query_ray
 from sage_cluster.on_node.raylet_health import raylet_health
-from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process, session_processes
+from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process, find_session_processes
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Heartbeat, ProcessExitMessage, RayNodeInfo, WatchMessage, WatchSpec
@@ -47,7 +47,7 @@ STDIN_FD = 0
 NO_PROCESS_ERRNOS = {errno.ESRCH, errno.ENOENT, errno.EINVAL}
 
 
-class Watch:
+class RayProcessMonitor:
     """Monitors the Ray processes of one node and reports on them to the controller.
 
     Monitoring ends when standard input closes, or when no input arrives for too long.
@@ -58,7 +58,7 @@ class Watch:
         self._poller = select.poll()
         self._known: dict[int, Process] = {}
         """The watched processes, keyed by pidfd or, without one, by negated pid."""
-        self._recent_oom_counts = [oom_kills()] * OOM_HISTORY_LENGTH
+        self._recent_oom_counts = [count_oom_kills()] * OOM_HISTORY_LENGTH
         self._health = "none"
         self._nodes: list[RayNodeInfo] | None = None
 
@@ -74,7 +74,7 @@ class Watch:
             now = time.monotonic()
             if now >= next_heartbeat:
                 self._send({"heartbeat": self._state()})
-                self._recent_oom_counts = [*self._recent_oom_counts[1:], oom_kills()]
+                self._recent_oom_counts = [*self._recent_oom_counts[1:], count_oom_kills()]
                 next_heartbeat = now + self._spec["heartbeat_interval"]
             for descriptor, _ in self._poller.poll(min(POLL_SECONDS, next_heartbeat - now) * 1000):
                 if descriptor == STDIN_FD:
@@ -111,7 +111,7 @@ class Watch:
             return
         self._spec = resolve_temp_dir(self._spec)  # a node may come back in the other directory
         pids = {process.pid for process in self._known.values()}
-        for process in session_processes(self._spec["temp_dir"]):
+        for process in find_session_processes(self._spec["temp_dir"]):
             if process.role in WATCHED_ROLES and process.pid not in pids:
                 try:
                     handle = ProcessHandle(process.pid)
@@ -134,7 +134,7 @@ class Watch:
             self._poller.unregister(descriptor)
             os.close(descriptor)
         message: ProcessExitMessage = {"ended": process.role, "pid": process.pid}
-        if oom_kills() > self._recent_oom_counts[0]:
+        if count_oom_kills() > self._recent_oom_counts[0]:
             message["after_oom_kill"] = True
         self._send(message)
 
@@ -218,4 +218,4 @@ class Watch:
 
 
 def watch(spec: WatchSpec) -> None:
-    Watch(spec).run()
+    RayProcessMonitor(spec).run()

@@ -24,7 +24,7 @@ from sage_cluster.on_node.rest_api import (
     shorten_ray_message,
 )
 from sage_cluster.on_node.serve_options import find_changes_needing_restart
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.waiting import wait_until
 from sage_cluster.on_node.work_packages import publish_packages, remove_unused_packages, reuse_uploads
 
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, WorkSpec, WorkState, WorkStatusRow
     from sage_cluster.on_node.sessions import Process
 
-    Work = dict[str, Any]
+    WorkConfig = dict[str, Any]
 
 WORK_FILE_NAME = "work"
 RECORDED_WORK_KEY = "recorded"
@@ -54,7 +54,7 @@ def apply_work(spec: WorkSpec) -> WorkState:
 
     If ``spec["restores"]`` is true, as it is after a repair of the head, the function returns without waiting.
     """
-    raylet = next((process for process in session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
+    raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet is None:
         raise WorkError("the head does not run, so the declared work was not started; start the head")
     ray_api, declared_work = RestApi(spec, raylet, spec["timeout"]), json.loads(spec["env"][WORK_FILE_NAME])
@@ -111,9 +111,9 @@ def apply_work(spec: WorkSpec) -> WorkState:
 def _replace_work_or_revert(
     spec: WorkSpec,
     ray_api: RestApi,
-    declared_work: Work,
-    previous_work: Work | None,
-    last_good_work: Work | None,
+    declared_work: WorkConfig,
+    previous_work: WorkConfig | None,
+    last_good_work: WorkConfig | None,
     *,
     is_previous_work_running: bool,
 ) -> list[str]:
@@ -145,7 +145,11 @@ def _replace_work_or_revert(
 
 
 def _replace_work(
-    spec: WorkSpec, ray_api: RestApi, declared_work: Work, current_work: Work | None, last_good_work: Work | None = None
+    spec: WorkSpec,
+    ray_api: RestApi,
+    declared_work: WorkConfig,
+    current_work: WorkConfig | None,
+    last_good_work: WorkConfig | None = None,
 ) -> list[str]:
     """Replace the running jobs and Serve applications with those in ``declared_work``.
 
@@ -171,7 +175,9 @@ def _check_options(ray_api: RestApi, serve_config: dict[str, Any], previous_work
         )
 
 
-def _wait_until_settled(spec: WorkSpec, ray_api: RestApi, declared_work: Work, runs: list[str]) -> list[WorkStatusRow]:
+def _wait_until_settled(
+    spec: WorkSpec, ray_api: RestApi, declared_work: WorkConfig, runs: list[str]
+) -> list[WorkStatusRow]:
     def is_settled(rows: list[WorkStatusRow]) -> bool:
         return all(row["state"] not in TRANSITIONAL_STATES for row in rows)
 
@@ -182,7 +188,7 @@ def _wait_until_settled(spec: WorkSpec, ray_api: RestApi, declared_work: Work, r
 
 
 def _find_failed_change(
-    ray_api: RestApi, rows: list[WorkStatusRow], runs: list[str], declared_work: Work, last_good_work: Work
+    ray_api: RestApi, rows: list[WorkStatusRow], runs: list[str], declared_work: WorkConfig, last_good_work: WorkConfig
 ) -> WorkStatusRow | None:
     """Return the status of a new or changed job or application that Ray could not start, or None.
 
@@ -212,11 +218,12 @@ def lock_work_file(spec: NodeSpec) -> Iterator[dict[str, Any]]:
             yield cluster_files.read(spec, WORK_FILE_NAME)
     except OSError as error:
         raise WorkError(
-            f"the declared work cannot be kept in {cluster_files.directory_of(spec)}: {error.strerror}; make room there"
+            f"the declared work cannot be kept in {cluster_files.get_cluster_data_dir(spec)}: {error.strerror}; "
+            "make room there"
         ) from error
 
 
-def work_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]:
+def get_work_status_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]:
     """Return the status of each configured job and Serve application. Raises WorkError.
 
     If nothing has been submitted to this head, Ray is not queried. That saves the dashboard from importing Ray Serve.
@@ -303,7 +310,11 @@ def _build_status_row(kind: str, name: str, state: str, message: str | None) -> 
 
 
 def _save_work(
-    spec: NodeSpec, ray_api: RestApi, declared_work: Work, runs: list[str], last_good_work: Work | None = None
+    spec: NodeSpec,
+    ray_api: RestApi,
+    declared_work: WorkConfig,
+    runs: list[str],
+    last_good_work: WorkConfig | None = None,
 ) -> None:
     """Save the configuration of the jobs and Serve applications that Ray has accepted.
 

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files, grpc_call
-from sage_cluster.on_node.authentication import stored_token
+from sage_cluster.on_node.authentication import read_stored_token
 from sage_cluster.on_node.rest_api import PACKAGES_API_PATH, RestApi, WorkError
 from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX, find_path_references
 
@@ -44,7 +44,7 @@ def store_package(spec: PackageSpec) -> StoredPackage:
                         file.flush()
                         os.fsync(file.fileno())
                         os.replace(f"{path}.part", path)
-                        cluster_files.sync(directory)
+                        cluster_files.sync_directory(directory)
     except OSError as error:
         raise WorkError(f"the working directory cannot be stored as {path}: {error.strerror}; make room") from error
     return {"is_complete": os.path.exists(path)}
@@ -91,7 +91,7 @@ def remove_unused_packages(spec: NodeSpec, address: str, *active_declarations: d
             os.unlink(_get_package_path(spec, name))
             request, token = (
                 grpc_call.encode_field(1, (PACKAGE_URI_PREFIX + name).encode()),
-                stored_token(spec["temp_dir"]),
+                read_stored_token(spec["temp_dir"]),
             )
             grpc_call.call(address, spec["head_port"], GCS_DELETE_METHOD, request, spec["answer_timeout"], token)
 
@@ -101,4 +101,4 @@ def _get_package_names(work: dict[str, Any]) -> set[str]:
 
 
 def _get_package_path(spec: NodeSpec, name: str) -> str:
-    return f"{cluster_files.directory_of(spec)}/{PACKAGE_FILE_PREFIX}{name}"
+    return f"{cluster_files.get_cluster_data_dir(spec)}/{PACKAGE_FILE_PREFIX}{name}"

@@ -18,7 +18,7 @@ from typing_extensions import TypedDict  # pydantic needs it before Python 3.12
 from sage_cli.formats import FORMAT_VERSION_ENTRY, FORMAT_VERSION_KEY, describe_unsupported_format
 from sage_cluster.compat import CallableJournal
 from sage_cluster.state.holder import current_timestamp
-from sage_cluster.state.lock import Lock, LockTimeoutError, open_private
+from sage_cluster.state.lock import Lock, LockTimeoutError, open_private_file
 from sage_cluster.state.paths import StatePaths
 
 MAX_JOURNAL_BYTES = 5_000_000
@@ -131,7 +131,7 @@ class Journal(CallableJournal):
                 self._rotate()
             except LockTimeoutError:
                 pass  # appending is safe without the lock; only rotation needs it
-            descriptor = open_private(self.path, os.O_RDWR | os.O_APPEND)
+            descriptor = open_private_file(self.path, os.O_RDWR | os.O_APPEND)
             stack.callback(os.close, descriptor)
             size = os.fstat(descriptor).st_size
             # A writer that was killed may have left half a line; this event gets a line of its own.

@@ -61,7 +61,7 @@ class Operations:
         self, config_path: Path, report: Report = log_progress, coordination: Coordinator | None = None
     ) -> None:
         self.coordination = coordination or Coordinator(ConfigManager(config_path), report)
-        self._lock = Lock(StatePaths.beside(config_path).operation_lock, believes_other_hosts=True)
+        self._lock = Lock(StatePaths.beside(config_path).operation_lock, respect_remote_holders=True)
         self.journal = Journal(config_path)
         self._report = report
         self._owner_thread_ids: set[int] = set()

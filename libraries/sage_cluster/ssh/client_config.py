@@ -23,8 +23,8 @@ from sage_cluster.errors import SshError
 from sage_cluster.ssh.text import escape_control_characters
 
 SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
-SYSTEM_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
-DEFAULT_KEYS = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
+SYSTEM_KNOWN_HOSTS_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
+DEFAULT_KEY_FILES = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
 READ_TIMEOUT_SECONDS = 10.0
 RELEVANT_OPTION_PATTERN = re.compile(
     r"^\s*(HostName|Port|User|Identit\w+|Proxy\w+|UserKnownHostsFile|GlobalKnownHostsFile|HostKeyAlias|Match|Canonical\w+)"
@@ -88,7 +88,7 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> Route:
     system_files = (
         _expand_paths(PATH_SEPARATOR_PATTERN.split(options["globalknownhostsfile"]), tokens)
         if "globalknownhostsfile" in options
-        else SYSTEM_FILES
+        else SYSTEM_KNOWN_HOSTS_FILES
     )
     return Route(
         host=hostname,
@@ -97,7 +97,7 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> Route:
         known_hosts=(*user_files, *system_files),
         key_path=Path(settings.key_path).expanduser() if settings.key_path else None,
         key_files=_expand_paths(
-            options["identityfile"].split("\n") if "identityfile" in options else DEFAULT_KEYS, tokens
+            options["identityfile"].split("\n") if "identityfile" in options else DEFAULT_KEY_FILES, tokens
         ),
         identities_only=options.get("identitiesonly") == "yes",
         agent=_resolve_agent_socket(options.get("identityagent", "SSH_AUTH_SOCK"), tokens),

@@ -29,12 +29,12 @@ from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
 
-MARGIN_SECONDS = 5.0
+TIMEOUT_MARGIN_SECONDS = 5.0
 TRAILING_OUTPUT_SECONDS = 1.0
-READY_SECONDS = 10.0
+FIRST_OUTPUT_TIMEOUT_SECONDS = 10.0
 END_OF_INPUT = "\x04"
 """The Ctrl-D character. It signals end of file to a program that reads a terminal, without closing the terminal."""
-RETRY_SECONDS = 0.5
+RETRY_INTERVAL_SECONDS = 0.5
 SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 MAX_OUTPUT_BYTES = 10_000_000
 MAX_LINE_BYTES = 10_000_000
@@ -164,7 +164,7 @@ class SshConnection:
                 # that the last other session ended.
                 was_only_command, is_only_command = (
                     is_only_command,
-                    not self._sessions.await_free_session(RETRY_SECONDS),
+                    not self._sessions.await_free_session(RETRY_INTERVAL_SECONDS),
                 )
                 if was_only_command and is_only_command:
                     raise
@@ -179,14 +179,14 @@ class SshConnection:
     ) -> CommandResult:
         start_time = time.monotonic()
         argv_with_timeout = ("timeout", "--kill-after=2", f"{timeout:g}", *argv)
-        with call_on_timeout(timeout + MARGIN_SECONDS + 1, self.abort) as watchdog:
+        with call_on_timeout(timeout + TIMEOUT_MARGIN_SECONDS + 1, self.abort) as watchdog:
             channel = self._open_channel(timeout)
             channel.settimeout(timeout)
             try:
                 channel.exec_command(shlex.join(argv_with_timeout).encode())
                 _send_stdin(channel, stdin)
                 channel.shutdown_write()
-                reader = _Reader(channel, start_time + timeout + MARGIN_SECONDS, on_output)
+                reader = _OutputReader(channel, start_time + timeout + TIMEOUT_MARGIN_SECONDS, on_output)
                 has_exited = reader.read()
                 # A closing connection gives the same status as a signal. A keepalive request tells them apart.
                 if has_exited and channel.exit_status == KILLED_EXIT_STATUS:
@@ -209,7 +209,7 @@ class SshConnection:
             raise self.lost("the connection closed before the command ended")
         return CommandResult(returncode, reader.text("stdout"), reader.text("stderr"), elapsed, reader.truncated)
 
-    def ask_again(self, argv: Sequence[str], marker: str) -> str | None:
+    def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
         """Request the next reply from a long-lived command. See `PersistentCommands.ask`.
 
         The request occupies a session slot, so other commands may have to wait for it.
@@ -235,12 +235,12 @@ class SshConnection:
         """
         for terminal in (True,) if self._needs_terminal else (False, True):
             stream = self._open_stream(argv, terminal=terminal)
-            if stream.is_ready(marker, READY_SECONDS, END_OF_INPUT if terminal else ""):
+            if stream.is_ready(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, END_OF_INPUT if terminal else ""):
                 self._needs_terminal = terminal
                 return stream
             stream.close()
         raise CommandTimeoutError(
-            f"'{shlex.join(argv)[:200]}' sent no output within {READY_SECONDS:g} s",
+            f"'{shlex.join(argv)[:200]}' sent no output within {FIRST_OUTPUT_TIMEOUT_SECONDS:g} s",
             where=str(self.target),
             fix="check what this user's login scripts wait for there, and the node's load",
         )
@@ -345,7 +345,9 @@ class SshStream:
         while not deadline.passed():
             if repeated_input:
                 self.send(repeated_input)
-            self._pending_lines = [line for line in self.lines(min(RETRY_SECONDS, deadline.left())) if marker in line]
+            self._pending_lines = [
+                line for line in self.lines(min(RETRY_INTERVAL_SECONDS, deadline.left())) if marker in line
+            ]
             if self._pending_lines:
                 return True
         return False
@@ -437,7 +439,7 @@ class SshStream:
         return call_on_timeout(seconds + self._connection.answer_timeout, self._connection.abort)
 
 
-class _Reader:
+class _OutputReader:
     """Collects a command's stdout and stderr until it exits or a deadline passes.
 
     Output beyond MAX_OUTPUT_BYTES is discarded.

@@ -164,7 +164,11 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
     host_label = str(target)
     deadline = Deadline(timeout)
     try:
-        sock = _ProxySocket(route.proxy, (route.host, route.port)) if route.proxy else _dial(target, route, deadline)
+        sock = (
+            _ProxySocket(route.proxy, (route.host, route.port))
+            if route.proxy
+            else _connect_tcp(target, route, deadline)
+        )
     except socket.gaierror as error:
         raise UnknownHostError(
             f"the name does not resolve: {error.strerror}",
@@ -209,7 +213,7 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
     return sock
 
 
-def _dial(target: Target, route: Route, deadline: Deadline) -> socket.socket:
+def _connect_tcp(target: Target, route: Route, deadline: Deadline) -> socket.socket:
     """Try each of the host's IP addresses in turn, and return the first socket that connects.
 
     The remaining time is divided among the addresses, so that an unresponsive one cannot use it all.

@@ -41,7 +41,7 @@ CERTIFICATE_SUFFIX = "-cert-v01@openssh.com"
 AUTHORITY_MARKER, REVOKED_MARKER = "@cert-authority", "@revoked"
 RSA_ALGORITHMS = ("rsa-sha2-512", "rsa-sha2-256")  # signature algorithms of ssh-rsa keys
 INVALID_HOST_CHARACTERS = set("@?*#[]|'\"\\")  # not valid in a host name, and special in the file
-LOCK_SECONDS = 5.0
+LOCK_TIMEOUT_SECONDS = 5.0
 
 
 def _base_key_type(algorithm: str) -> str:
@@ -259,7 +259,8 @@ class KnownHosts:
             with self.user_file.open("a", encoding="utf-8") as file:
                 if not _lock_file(file.fileno()):
                     raise HostKeyUnknownError(
-                        f"its host key {key} is new, but another process held {self.user_file} for {LOCK_SECONDS:g} s",
+                        f"its host key {key} is new, "
+                        f"but another process held {self.user_file} for {LOCK_TIMEOUT_SECONDS:g} s",
                         where=name,
                         fix=f"find it with `fuser {self.user_file}`, or try again",
                     )
@@ -299,7 +300,7 @@ def _lock_file(file: int) -> bool:
                 raise  # without lock support the file is written anyway, as OpenSSH does
         return True
 
-    return wait_until(try_lock, LOCK_SECONDS)
+    return wait_until(try_lock, LOCK_TIMEOUT_SECONDS)
 
 
 def _find_host_lines(path: Path, name: str) -> list[_KnownHostsLine]:

@@ -10,7 +10,7 @@ from sage_cluster.errors import ConnectionLostError, StaleConnectionError
 if TYPE_CHECKING:
     from sage_cluster.ssh.connection import SshStream
 
-ANSWER_SECONDS = 3.0
+REPLY_TIMEOUT_SECONDS = 3.0
 """How long to wait for a reply. A reply never arrives if the node is frozen or a login script consumes the request."""
 
 
@@ -44,7 +44,7 @@ class PersistentCommands:
                 stream.send("\n")
             else:
                 stream = self._open_stream(argv)
-            answer = stream.lines(0)[0] if stream.is_ready(marker, ANSWER_SECONDS, "") else None
+            answer = stream.lines(0)[0] if stream.is_ready(marker, REPLY_TIMEOUT_SECONDS, "") else None
         except ConnectionLostError as error:
             if type(error) is StaleConnectionError:  # the caller must reconnect instead of waiting
                 raise

@@ -25,7 +25,7 @@ BACKOFF_SECONDS = 0.2
 BACKOFF_LIMIT_SECONDS = 3.0
 MAX_PARALLEL_HANDSHAKES = 50
 """Maximum parallel handshakes. They share the CPU, so a thousand at once would all miss their deadlines."""
-SLOT_SECONDS = 2.0
+MAX_SLOT_HOLD_SECONDS = 2.0
 """How long a handshake counts towards MAX_PARALLEL_HANDSHAKES.
 
 A handshake that takes longer is waiting for its node and no longer competes for the CPU.
@@ -76,13 +76,13 @@ class SshPool:
         """
         return self._with_connection(target, lambda connection: connection.stream(argv, marker))
 
-    def ask_again(self, target: Target, argv: Sequence[str], marker: str) -> str | None:
-        """Request the next reply from a long-lived command on a node. See `SshConnection.ask_again`.
+    def query_persistent_command(self, target: Target, argv: Sequence[str], marker: str) -> str | None:
+        """Request the next reply from a long-lived command on a node. See `SshConnection.query_persistent_command`.
 
         Return None if there is no open connection to the node.
         """
         connection = self._connections.get(target)
-        return connection.ask_again(argv, marker) if connection and connection.is_open else None
+        return connection.query_persistent_command(argv, marker) if connection and connection.is_open else None
 
     def _with_connection(self, target: Target, work: Callable[[SshConnection], Answer]) -> Answer:
         connection = self.connection(target)
@@ -183,9 +183,9 @@ class _ConnectionAttempt:
 
 @contextmanager
 def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
-    """Hold the semaphore until the ``with`` block ends or SLOT_SECONDS have passed, whichever comes first."""
+    """Hold the semaphore until the ``with`` block ends or MAX_SLOT_HOLD_SECONDS have passed, whichever comes first."""
     slots.acquire()
-    with call_on_timeout(SLOT_SECONDS, slots.release) as watchdog:
+    with call_on_timeout(MAX_SLOT_HOLD_SECONDS, slots.release) as watchdog:
         try:
             yield
         finally:

@@ -11,7 +11,7 @@ from pathlib import Path
 from sage_cluster.errors import ConfigError
 from sage_cluster.state.writing import lock_for_writing, make_file_error, replace_text
 
-LOCK_SECONDS = 10.0
+LOCK_TIMEOUT_SECONDS = 10.0
 TOKEN_BYTES = 32
 TOKEN_PATTERN = re.compile(r"[!-~]{16,4096}")
 """A token must be valid in an HTTP header."""
@@ -24,7 +24,7 @@ def read_or_create_token(path: Path, known_token: str = "") -> str:
     A new file gets ``known_token`` if that is valid, and a random token otherwise. Raises ConfigError, for example if
     other users can read the file.
     """
-    with lock_for_writing(path, LOCK_SECONDS) as target:
+    with lock_for_writing(path, LOCK_TIMEOUT_SECONDS) as target:
         token = read(target)
         if not token:
             token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_BYTES)

@@ -20,7 +20,7 @@ from sage_cluster.operation import Operation
 MAX_PID = 1 << 22
 
 
-def current_holder(operation: Operation) -> Holder:
+def make_holder_for_this_process(operation: Operation) -> Holder:
     pid = os.getpid()
     return {
         "operation": operation.label,
@@ -49,7 +49,7 @@ def parse_holder(text: str) -> Holder | None:
     return cast(Holder, fields) if has_valid_numbers and has_valid_strings else None
 
 
-def holder_by_pid(pid: int, lock_stat: os.stat_result) -> Holder | None:
+def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> Holder | None:
     """Describe the holder of an old-style lock file, which contains only a pid.
 
     The first release of this package wrote such files. The pid may have been reused since, so the holder counts as
@@ -82,7 +82,7 @@ def describe(holder: Holder) -> str:
     return f"'{holder['operation']}' by process {holder['pid']} on {holder['host']} since {holder['since']}"
 
 
-def runs_earlier_release(holder: Holder) -> bool:
+def is_running_older_version(holder: Holder) -> bool:
     """Return whether the process that holds the lock is running an older version of this package.
 
     The lock file's format version usually shows this. Version 0.2.0 has the same format version as today, but can be

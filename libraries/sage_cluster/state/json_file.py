@@ -15,7 +15,7 @@ from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY, UPGRADE_ADVICE,
 from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.state.writing import lock_for_writing, remove, replace_text
 
-LOCK_SECONDS = 10.0
+LOCK_TIMEOUT_SECONDS = 10.0
 MAX_BYTES = 1 << 24
 VERSION_ENTRY = "format version"
 """The key under which the format version is stored. It cannot collide with a node name.
@@ -53,7 +53,7 @@ class JsonFile(Generic[Value]):
         except (OSError, ValueError, RecursionError):
             pass
         try:
-            with lock_for_writing(self.path, LOCK_SECONDS):
+            with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS):
                 return self._read_or_move_aside()  # under the lock: it may have been replaced by a good one meanwhile
         except ConfigError as error:
             log.warning("%s: it cannot be read, %s; and %s", self.path, self._data_loss_warning, error)
@@ -64,7 +64,7 @@ class JsonFile(Generic[Value]):
 
         If the result is empty, the file is removed. This works even on a full disk.
         """
-        with lock_for_writing(self.path, LOCK_SECONDS) as target:
+        with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS) as target:
             old_value = self._read_or_move_aside()
             new_value = change(old_value)
             if new_value == self._empty_value:

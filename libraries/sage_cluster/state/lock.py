@@ -18,7 +18,13 @@ from pathlib import Path
 from sage_cluster.errors import SageError
 from sage_cluster.on_node.protocol import Holder
 from sage_cluster.operation import Operation
-from sage_cluster.state.holder import current_holder, holder_by_pid, is_alive, is_local_holder, parse_holder
+from sage_cluster.state.holder import (
+    is_alive,
+    is_local_holder,
+    make_holder_for_this_process,
+    make_holder_from_pid,
+    parse_holder,
+)
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 FILE_MODE = 0o600
@@ -44,13 +50,13 @@ class LockTimeoutError(Exception):
 class Lock:
     """A file lock for threads and processes. The lock file is never removed.
 
-    File locks may not work across machines that share a home directory. If ``believes_other_hosts`` is true, the lock
+    File locks may not work across machines that share a home directory. If ``respect_remote_holders`` is true, the lock
     also counts as held whenever the file names a process on another machine.
     """
 
-    def __init__(self, path: Path, *, believes_other_hosts: bool = False) -> None:
+    def __init__(self, path: Path, *, respect_remote_holders: bool = False) -> None:
         self.path = path
-        self._believes_other_hosts = believes_other_hosts
+        self._respect_remote_holders = respect_remote_holders
         self._has_warned = False
         self._descriptor_and_holder: tuple[int, Holder] | None = None
         """The file descriptor and the holder, while this object holds the lock."""
@@ -65,7 +71,7 @@ class Lock:
         descriptor = self._acquire(wait)
         try:
             dead_holder = _read_holder(descriptor)
-            holder = current_holder(Operation.of(operation))
+            holder = make_holder_for_this_process(Operation.of(operation))
             self._write(descriptor, json.dumps(holder).encode())
             self._descriptor_and_holder = descriptor, holder
             try:
@@ -132,7 +138,7 @@ class Lock:
         return self.path.lstat().st_uid
 
     def _is_valid_holder(self, holder: Holder) -> bool:
-        return is_alive(holder) or (self._believes_other_hosts and not is_local_holder(holder))
+        return is_alive(holder) or (self._respect_remote_holders and not is_local_holder(holder))
 
     def _acquire(self, wait: float) -> int:
         deadline, holder_lookup_deadline = Deadline(wait), Deadline(wait + HOLDER_ENTRY_WAIT_SECONDS)
@@ -145,11 +151,11 @@ class Lock:
         return descriptor
 
     def _try_acquire(self) -> int | None:
-        descriptor = open_private(self.path, os.O_RDWR | os.O_NOFOLLOW)
+        descriptor = open_private_file(self.path, os.O_RDWR | os.O_NOFOLLOW)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             holder = _read_holder(descriptor)
-            is_held_remotely = holder and self._believes_other_hosts and not is_local_holder(holder)
+            is_held_remotely = holder and self._respect_remote_holders and not is_local_holder(holder)
             if is_held_remotely or not _is_same_file(descriptor, self.path):
                 os.close(descriptor)
                 return None
@@ -183,7 +189,7 @@ class Lock:
             return None
 
 
-def open_private(path: Path, flags: int) -> int:
+def open_private_file(path: Path, flags: int) -> int:
     """Open or create a state file, and make it private if this user owns it. Raises OSError."""
     descriptor = os.open(path, flags | os.O_CREAT | os.O_CLOEXEC | os.O_NONBLOCK, FILE_MODE)
     try:
@@ -211,7 +217,7 @@ def _read_holder(descriptor: int) -> Holder | None:
     try:
         text = os.pread(descriptor, MAX_LOCK_FILE_BYTES, 0).decode("utf-8", "replace")
         is_pid = re.fullmatch(r"[0-9]{1,7} *", text)
-        return holder_by_pid(int(text), os.fstat(descriptor)) if is_pid else parse_holder(text)
+        return make_holder_from_pid(int(text), os.fstat(descriptor)) if is_pid else parse_holder(text)
     except OSError:  # a directory or a pipe
         return None
 

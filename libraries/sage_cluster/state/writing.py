@@ -30,7 +30,7 @@ def get_file_identity(path: Path) -> tuple[int, ...]:
     return (file_stat.st_dev, file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)
 
 
-def is_gone(path: Path) -> bool:
+def is_file_missing(path: Path) -> bool:
     """Return whether the file definitely does not exist. Other errors, such as a network disk outage, return False."""
     try:
         path.stat()

@@ -53,7 +53,7 @@ class FormerHeads:
 
     def forget(self, host: str) -> None:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
-        self._coordinator.decide({f"{FORMER_HEAD_PREFIX}{host}": ""})
+        self._coordinator.record_decisions({f"{FORMER_HEAD_PREFIX}{host}": ""})
 
     def stop_head(self, head: RayNode) -> None:
         """Stop Ray on a machine that used to be the head. The caller must hold the cluster's lock.
@@ -75,5 +75,5 @@ class FormerHeads:
         is_worker_now = raylet and raylet["gcs_address"].rpartition(":")[0].strip("[]") != raylet["address"]
         if probe["processes"] and not is_worker_now:
             self._nodes.stop(head, grace=0.0)
-        self._coordinator.decide({key: ""})
+        self._coordinator.record_decisions({key: ""})
         self._context.journal.record("former head stopped", node=head.name)

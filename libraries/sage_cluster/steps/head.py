@@ -8,12 +8,12 @@ from functools import partial
 
 from sage_cluster.config.definition import HEAD_SECTIONS, WORKER_SECTIONS
 from sage_cluster.config.environment import VERSION_KEYS
-from sage_cluster.config.exposure import open_ports_warning
+from sage_cluster.config.exposure import format_open_ports_warning
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.fingerprint import runs_as_configured
+from sage_cluster.nodes.fingerprint import uses_current_settings
 from sage_cluster.nodes.spec import RayNode, head_node, select_peer_hosts
 from sage_cluster.on_node.protocol import Dashboard, HeadStartResponse
 from sage_cluster.steps.parallel import on_all, start_with_retry
@@ -54,13 +54,13 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
             raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)
         details = {key: value for key, value in answer.items() if key not in {"nodes", "dashboard"}}
         if answer.get("has_token") is False:
-            details["warnings"] = [*answer.get("warnings", ()), open_ports_warning(config, context.config.path)]
+            details["warnings"] = [*answer.get("warnings", ()), format_open_ports_warning(config, context.config.path)]
         if answer["dashboard"]:
             try:
                 details["dashboard"] = check_dashboard(head, answer["dashboard"])["url"]
             except NodeError as error:
                 details["problem"] = problem = str(error)
-        if runs_as_configured(head, answer):
+        if uses_current_settings(head, answer):
             sections = HEAD_SECTIONS if config.workers else (*HEAD_SECTIONS, *WORKER_SECTIONS)
             context.coordinator.accept_edits(lambda key: key[0] in sections and key not in VERSION_KEYS)
         context.membership.mark_wanted([head.name])

@@ -48,6 +48,6 @@ class PreparedWorkerStarts:
     def _prepare_start(self, node: RayNode) -> None:
         with suppress(SageError):
             timeout = self._context.config.load().cluster.start_timeout
-            self._prepared_starts[node.name] = node, self._context.nodes.hold_start(node, timeout)
+            self._prepared_starts[node.name] = node, self._context.nodes.prepare_worker_start(node, timeout)
         if self._is_closed:
             self._context.close()

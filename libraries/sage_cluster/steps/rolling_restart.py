@@ -76,7 +76,7 @@ class RollingRestart:
 
     def _query_alive_nodes(self) -> tuple[str, list[RayNodeInfo]]:
         """Return the head's address and the nodes that Ray reports as ALIVE. Raises NodeError or SshError."""
-        head_probe, raylet = self._steps.running_head()
+        head_probe, raylet = self._steps.probe_running_head()
         if "nodes" not in head_probe:
             raise NodeError(
                 f"Ray did not list its nodes: {head_probe.get('ray_problem', 'no GCS runs')}",

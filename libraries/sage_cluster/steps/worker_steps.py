@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from sage_cluster.config.definition import MEMBER_SECTION, WORKER_SECTIONS
+from sage_cluster.config.definition import WORKER_ENTRY_SECTION, WORKER_SECTIONS
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult, NodeState, NodeStatus
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.fingerprint import runs_as_configured
+from sage_cluster.nodes.fingerprint import uses_current_settings
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.nodes.status import (
     NodeTableIndex,
     UnknownNode,
-    node_status,
+    build_node_status,
     probe_or_error,
     query_all_nodes,
     unknown_nodes,
@@ -28,7 +28,7 @@ from sage_cluster.on_node.protocol import (
     RunningRaylet,
     StartResponse,
 )
-from sage_cluster.on_node.ray_arguments import first_worker_port
+from sage_cluster.on_node.ray_arguments import get_first_worker_port
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
 from sage_cluster.steps.parallel import on_all, start_with_retry
 from sage_cluster.waiting import wait_until
@@ -87,7 +87,7 @@ class WorkerSteps:
             {
                 worker.name
                 for worker in nodes
-                if worker.name in start_replies and runs_as_configured(worker, start_replies[worker.name])
+                if worker.name in start_replies and uses_current_settings(worker, start_replies[worker.name])
             },
         )
         endpoints = [
@@ -134,10 +134,10 @@ class WorkerSteps:
         recorded_names = {
             key[1]
             for key, entry in self._context.config.compare().recorded_settings.items()
-            if key[0] == MEMBER_SECTION and entry.value
+            if key[0] == WORKER_ENTRY_SECTION and entry.value
         }
         members = {
-            (MEMBER_SECTION, node.name)
+            (WORKER_ENTRY_SECTION, node.name)
             for node in nodes
             if node.name in accepted_names or node.name not in recorded_names
         }
@@ -148,7 +148,7 @@ class WorkerSteps:
     def build_join_request(self, *, fence: bool) -> StartRequest:
         """Build the start request that makes a worker join the head. Raises NodeError if the head is not running."""
         head = head_node(self._context.config.load())
-        head_probe, raylet = self.running_head(versions=head.spec["version_check"])
+        head_probe, raylet = self.probe_running_head(versions=head.spec["version_check"])
         return StartRequest(
             fence=fence,
             session=raylet["session"],
@@ -159,7 +159,7 @@ class WorkerSteps:
             alive=[row for row in head_probe.get("nodes", []) if row["state"] == "ALIVE"],
         )
 
-    def running_head(self, *, versions: bool = False) -> tuple[Probe, RunningRaylet]:
+    def probe_running_head(self, *, versions: bool = False) -> tuple[Probe, RunningRaylet]:
         """Probe the head, and return the probe result and the head's raylet.
 
         Raises NodeError if the head is not running.
@@ -189,7 +189,7 @@ class WorkerSteps:
         head_probe = probe_or_error(self._nodes, head_node(config))
         rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
         probe = probe_or_error(self._nodes, node)
-        status = node_status(node, probe, NodeTableIndex(rows))
+        status = build_node_status(node, probe, NodeTableIndex(rows))
         if isinstance(probe, SageError) and status.ray_state == "ALIVE":
             raise probe
         if not is_configured and not status.processes:
@@ -246,7 +246,7 @@ class WorkerSteps:
         """
         config = self._context.config.load()
         head, timeout = head_node(config), config.cluster.drain_timeout
-        address = self.running_head()[1]["address"]
+        address = self.probe_running_head()[1]["address"]
         self._nodes.drain(head, address=address, node_id=node.node_id, timeout=timeout)
 
         def has_left() -> bool:
@@ -264,7 +264,7 @@ class WorkerSteps:
 
 def get_raylet_endpoint(node: RayNode, raylet: RayletIdentity) -> RayletEndpoint:
     """Return the address and ports at which other nodes reach this node's raylet and worker processes."""
-    port = first_worker_port(node.spec["ray_args"])
+    port = get_first_worker_port(node.spec["ray_args"])
     return {"node_id": raylet["node_id"], "address": raylet["address"], "ports": raylet["ports"], "worker_port": port}
 
 

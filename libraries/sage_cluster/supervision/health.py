@@ -59,7 +59,7 @@ class NodeRecord:
 
     name: str
     role: str
-    known_since: float
+    monitored_since: float
     heartbeat: Heartbeat | None = None
     heartbeat_at: float = 0.0
     contact_error: str = ""
@@ -71,7 +71,7 @@ class NodeRecord:
     unhealthy_since: float | None = None
     running_since: float | None = None
     attempts: int = 0
-    next_attempt: float = 0.0
+    next_repair_time: float = 0.0
     rejoin_deadline: float = 0.0  # after a head outage, a kept worker may be missing from Ray's view until then
     tried: list[str] = field(default_factory=list)
     respawn_count: int = 0  # restarts of the node's dashboard
@@ -81,7 +81,7 @@ class NodeRecord:
 
     def is_new(self, now: float, settings: RecoveryConfig) -> bool:
         """Return whether the node's first heartbeat is still expected, so that its health cannot be assessed yet."""
-        return self.state is None and self.heartbeat is None and now - self.known_since <= settings.suspect_after
+        return self.state is None and self.heartbeat is None and now - self.monitored_since <= settings.suspect_after
 
     @property
     def view(self) -> SupervisorView:
@@ -91,7 +91,7 @@ class NodeRecord:
 
     def discard_heartbeat(self, now: float) -> None:
         """Discard the node's last heartbeat and failure time, because they describe a raylet that has been replaced."""
-        self.known_since, self.heartbeat, self.unhealthy_since = now, None, None
+        self.monitored_since, self.heartbeat, self.unhealthy_since = now, None, None
 
     def reset(self, now: float) -> None:
         """Clear the node's repair history after an operator has started the node.
@@ -99,7 +99,7 @@ class NodeRecord:
         The last heartbeat is discarded unless it shows that Ray is running. In that case it is kept, so that a crash
         can be detected even before the next heartbeat arrives.
         """
-        self.attempts, self.respawn_count, self.next_attempt, self.tried = 0, 0, 0.0, []
+        self.attempts, self.respawn_count, self.next_repair_time, self.tried = 0, 0, 0.0, []
         last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
         self.discard_heartbeat(now)
         if last_heartbeat and required_roles <= set(last_heartbeat["running"]):
@@ -137,7 +137,7 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
 
     ``ray_states`` maps node ids to their states in Ray. It is None if Ray cannot be queried.
     """
-    silent_seconds = now - (record.heartbeat_at if record.heartbeat else record.known_since)
+    silent_seconds = now - (record.heartbeat_at if record.heartbeat else record.monitored_since)
     if record.heartbeat is None and record.state and silent_seconds <= settings.suspect_after:
         return Verdict(record.state, record.reason)
     if record.heartbeat is None or silent_seconds > settings.suspect_after:
@@ -169,7 +169,7 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
     grace_seconds = max(
         CONFIRMATION_SECONDS, 2 * settings.heartbeat_interval
     )  # the view may be a query and a heartbeat old
-    if ray_state == "unknown" and now - record.known_since < grace_seconds:
+    if ray_state == "unknown" and now - record.monitored_since < grace_seconds:
         return Verdict(record.state or Health.RUNNING, record.reason)  # it has only just joined
     if ray_state != "ALIVE":
         reason = f"its raylet runs, but Ray calls it {ray_state}"

@@ -44,7 +44,7 @@ class _CheckState:
 
 
 class HealthChecks:
-    """Runs the health checks of the supervised nodes. Only `run_due` and `run_before_repair` block on the network."""
+    """Runs the nodes' health checks. Only `run_due_checks` and `run_before_repair` block on the network."""
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
@@ -65,7 +65,7 @@ class HealthChecks:
                     check.node, check.next_run_deadline = node, Deadline(0)
         self._checks = checks
 
-    def failure_of(self, name: str) -> str:
+    def get_failure_message(self, name: str) -> str:
         return check.failure if (check := self._checks.get(name)) else ""
 
     def is_unhealthy(self, name: str) -> bool:
@@ -74,7 +74,7 @@ class HealthChecks:
     def get_unhealthy_names(self) -> set[str]:
         return {name for name, check in self._checks.items() if check.is_unhealthy}
 
-    def run_due(self) -> list[RayNode]:
+    def run_due_checks(self) -> list[RayNode]:
         """Run the health checks that are due, and return the unhealthy workers to drain."""
         due_checks = [check for check in self._checks.values() if check.next_run_deadline.passed()]
         self._run_and_evaluate_checks(due_checks)

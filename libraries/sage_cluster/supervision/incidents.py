@@ -12,7 +12,7 @@ MAX_JOURNAL_EVENTS = 400
 UNHEALTHY_STATES = ("suspect", "lost")
 
 
-def last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
+def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
     """Return the latest incident of each node. ``events`` are journal events in chronological order."""
     incidents: dict[str, Incident] = {}
     noticed_at: dict[str, float] = {}

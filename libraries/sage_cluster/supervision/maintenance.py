@@ -108,7 +108,7 @@ class MaintenanceTasks:
 
     def _drain_unhealthy_workers(self) -> None:
         try:
-            nodes = self._checks.run_due()
+            nodes = self._checks.run_due_checks()
         except ConfigError:
             return  # the supervisor has reported it
         if not nodes:

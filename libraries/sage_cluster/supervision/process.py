@@ -22,7 +22,7 @@ from sage_cluster.on_node.protocol import Holder
 from sage_cluster.operation import SERVICE_OPERATION, SUPERVISE_OPERATION, Kind, get_operation_kind
 from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.ssh import key_file
-from sage_cluster.state.holder import is_alive, is_local_holder, runs_earlier_release, send_signal
+from sage_cluster.state.holder import is_alive, is_local_holder, is_running_older_version, send_signal
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.lock import FILE_MODE, Lock, LockTimeoutError, make_open_error
 from sage_cluster.state.paths import StatePaths
@@ -31,7 +31,7 @@ from sage_cluster.waiting import wait_until
 
 START_SECONDS = 60.0
 """Time allowed for Python to start on a busy machine. The wait ends early if the process exits."""
-STOP_SECONDS = 15.0
+STOP_TIMEOUT_SECONDS = 15.0
 HOLDER_WAIT_SECONDS = 1.0
 KEYS_OPTION = "--keys-on-stdin"
 
@@ -105,7 +105,7 @@ class SupervisorProcess:
     def is_outdated(self) -> bool:
         """Return whether a supervisor from an earlier release is running on this machine."""
         holder = self._lock.current()
-        return holder is not None and runs_earlier_release(holder) and self.is_running()
+        return holder is not None and is_running_older_version(holder) and self.is_running()
 
     def end_outdated(self) -> None:
         """Stop a supervisor from an earlier release, so that it can be replaced. A failure is logged as a warning."""
@@ -193,7 +193,7 @@ class SupervisorProcess:
                     where=str(self._lock.path),
                     fix="stop the cluster as the user who started it",
                 ) from error
-            if wait_until(lambda: not self.is_running(), STOP_SECONDS):
+            if wait_until(lambda: not self.is_running(), STOP_TIMEOUT_SECONDS):
                 if self.died():  # clear its entry from the lock file
                     with suppress(LockTimeoutError), self._lock.held("end the supervisor"):
                         pass

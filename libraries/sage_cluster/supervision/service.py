@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 import yaml
 
-from sage_cluster.config.workers import short_name
+from sage_cluster.config.workers import to_path_safe_name
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, SERVICE_DIGEST_KEY
 from sage_cluster.deployment.own_package import build_sage_cluster_package
@@ -30,7 +30,7 @@ from sage_cluster.on_node import supervisor_home as home
 from sage_cluster.on_node import systemd
 from sage_cluster.on_node.authorized_keys import authorize
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.protocol import KeySpec, Service, ServiceSpec
+from sage_cluster.on_node.protocol import AuthorizedKeysSpec, Service, ServiceSpec
 from sage_cluster.state.auth_token import read_or_create_token
 from sage_cluster.steps.parallel import on_all
 from sage_cluster.supervision.process import START_SECONDS, SupervisorProcess
@@ -60,7 +60,7 @@ class LocalService:
     def install(self) -> list[NodeResult]:
         """Install and start the service. Raises NodeError."""
         start_time, process = time.monotonic(), SupervisorProcess(self._config.path)
-        _run_locally(systemd.prepare)
+        _run_locally(systemd.ensure_services_start_at_boot)
         environ = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
         argv = [*self._command, "status", "--json"]
         result = subprocess.run(
@@ -118,7 +118,7 @@ class HeadService:
         was_installed, start_time = bool(self._coordinator.intent.value(SERVICE_DIGEST_KEY)), time.monotonic()
         service = self._call(home.prepare_home)
         try:
-            self._send_program(service["directory"])
+            self._deploy_supervisor(service["directory"])
             results = self._configure(service)
             self._check(service["directory"], [result.name for result in results if result.success])
             log_command = self._call(home.start_service)["done"]
@@ -154,7 +154,7 @@ class HeadService:
         )
         head, *workers = self.revoke_key([self._head, *worker_nodes(config)])
         if removal_results[0].success:
-            self._coordinator.decide({SERVICE_DIGEST_KEY: ""})
+            self._coordinator.record_decisions({SERVICE_DIGEST_KEY: ""})
         return [removal_results[0] if head.success else head, *workers]
 
     @property
@@ -166,7 +166,7 @@ class HeadService:
         spec: ServiceSpec = {**head.spec, "env": dict(files or {}), "unit": _head_unit_name(head)}
         return self._nodes.call(head, command, spec, 2 * systemd.COMMAND_TIMEOUT_SECONDS + head.spec["answer_timeout"])
 
-    def _send_program(self, directory: str) -> None:
+    def _deploy_supervisor(self, directory: str) -> None:
         head, settings, nodes = self._head, self._context.config.load().deploy, NodeDeployer(self._context.pool)
         self._context.report(head.name, "packaging the supervisor")
         package = build_sage_cluster_package(NodePlatform.of(nodes.facts(head)), settings)
@@ -199,7 +199,9 @@ class HeadService:
         }
         self._call(home.configure_home, files)
         all_succeeded = all(result.success for result in results)
-        self._coordinator.decide({SERVICE_DIGEST_KEY: self._compute_config_digest() if all_succeeded else "incomplete"})
+        self._coordinator.record_decisions(
+            {SERVICE_DIGEST_KEY: self._compute_config_digest() if all_succeeded else "incomplete"}
+        )
         return results
 
     def _authorize(self, nodes: Sequence[RayNode], key: str, doing: str, done: str) -> tuple[NodeResult, ...]:
@@ -218,7 +220,7 @@ class HeadService:
         ]
 
         def update_keys(node: RayNode) -> Mapping[str, object]:
-            spec: KeySpec = {**node.spec, "env": {}, "key": key, "revoke": units}
+            spec: AuthorizedKeysSpec = {**node.spec, "env": {}, "key": key, "revoke": units}
             self._nodes.call(node, authorize, spec, node.spec["answer_timeout"])
             return {"known_host": f"{node.target} {self._context.pool.connection(node.target).host_key}\n"}
 
@@ -261,7 +263,7 @@ def _head_unit_name(head: RayNode) -> str:
 
 def _unit_name(label: str, identity: str) -> str:
     safe_label = "".join(
-        character if character.isascii() and character.isalnum() else "-" for character in short_name(label)
+        character if character.isascii() and character.isalnum() else "-" for character in to_path_safe_name(label)
     )
     return f"sage-supervisor-{safe_label}-{zlib.crc32(os.fsencode(identity)):08x}.service"
 

@@ -22,7 +22,7 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
 from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.operations.operations import PREEMPT_TIMEOUT_SECONDS
-from sage_cluster.state.writing import is_gone
+from sage_cluster.state.writing import is_file_missing
 from sage_cluster.supervision.health import (
     REJOIN_SECONDS,
     Health,
@@ -81,13 +81,13 @@ class Supervisor:
         """
         self._context = context.with_own_connections()  # watches must not hold up requests to the witnesses
         self._still_holds_lock = still_holds_lock
-        self._team = SupervisorComponents(context, is_service=is_service)
+        self._components = SupervisorComponents(context, is_service=is_service)
         self._journal = context.journal
         self._nodes = self._context.nodes
         self._repairer = Repairer(context.with_own_connections())
         self._checks = HealthChecks(self._context)
         self._publish = publish
-        self._signals = NodeEventQueue()
+        self._event_queue = NodeEventQueue()
         self._records: dict[str, NodeRecord] = {}
         self._watchers: dict[str, NodeWatcher] = {}
         self._executor = ThreadPoolExecutor(max_workers=MAX_PARALLEL_REPAIRS, thread_name_prefix="repair")
@@ -124,7 +124,7 @@ class Supervisor:
         self._last_awake_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         self._journal.record("supervisor started")
         sys.setswitchinterval(THREAD_SWITCH_SECONDS)
-        self._team.start(self._repairer, self._checks)
+        self._components.start(self._repairer, self._checks)
         while not (reason := self._get_exit_reason()):
             if not self._try_step("a cycle", self._tick):
                 self._stop_event.wait(TICK_SECONDS)
@@ -134,7 +134,7 @@ class Supervisor:
         while any(not repair.done() for _, repair in self._repairs):
             self._repairer.interrupt()
             time.sleep(TICK_SECONDS)
-        self._team.stop()
+        self._components.stop()
         self._repairer.interrupt()
         self._context.close()
         self._journal.record("supervisor stopped", reason=reason)
@@ -146,7 +146,7 @@ class Supervisor:
         """
         if self._stop_event.is_set():
             return self._stop_reason
-        if not is_gone(self._context.config.path):
+        if not is_file_missing(self._context.config.path):
             self._missing_config_deadline = None
             return "" if self._still_holds_lock() else "its lock was removed, so that another one may supervise"
         self._missing_config_deadline = self._missing_config_deadline or Deadline(MISSING_CONFIG_SECONDS)
@@ -163,7 +163,7 @@ class Supervisor:
         in one step does not prevent the others.
         """
         self._detect_suspension()
-        nodes_with_exits = self._signals.update(self._records, TICK_SECONDS)
+        nodes_with_exits = self._event_queue.update(self._records, TICK_SECONDS)
         is_operator_active, was_operator_active = self._operator_is_active(), self._was_operator_active
         if is_operator_active:
             self._yield_deadline = Deadline(0)
@@ -180,15 +180,15 @@ class Supervisor:
         # Judge process exits and repaired nodes at once, but not all nodes each time, which would take quadratic time.
         if may_assess and self._rest.passed():
             cpu_start = time.thread_time()
-            self._try_step("judging", lambda: self._judge(list(self._records.values()), self._settings))
+            self._try_step("judging", lambda: self._assess_nodes(list(self._records.values()), self._settings))
             self._rest = Deadline(
                 min(MAX_IDLE_SECONDS, max(TICK_SECONDS, IDLE_TIME_FACTOR * (time.thread_time() - cpu_start)))
             )
         elif may_assess and (urgent_names := nodes_with_exits | self._recovering_names):
             names = {*urgent_names, head.name} if (head := self._get_head_record()) else urgent_names
             records = [record for name in names if (record := self._records.get(name))]
-            self._try_step("judging", lambda: self._judge(records, self._settings))
-        self._team.set_head_id(self._get_stable_head_id() if may_assess else "")
+            self._try_step("judging", lambda: self._assess_nodes(records, self._settings))
+        self._components.set_head_id(self._get_stable_head_id() if may_assess else "")
         if self._needs_publish:
             self._try_step("publishing", self._publish_states)
 
@@ -241,11 +241,11 @@ class Supervisor:
                 self._journal.record("configuration refused", error=self._config_error)
             return
         self._config_error = ""
-        if self._settings.enabled and not config.recovery.enabled and not self._team.is_service:
+        if self._settings.enabled and not config.recovery.enabled and not self._components.is_service:
             self.stop("recovery.enabled was set to false")
             return
         self._settings = config.recovery
-        if not self._was_operator_active and (reason := self._team.apply_settings(config.recovery)):
+        if not self._was_operator_active and (reason := self._components.apply_settings(config.recovery)):
             self.stop(reason)
         if config is not self._config:
             self._config, self._configured_nodes = config, (head_node(config), *worker_nodes(config))
@@ -277,7 +277,7 @@ class Supervisor:
         watcher = self._watchers.get(node.name)
         if watcher is None:
             self._watch(NodeRecord(node.name, node.role, time.monotonic()), node)
-        elif not watcher.watches(node, self._settings.heartbeat_interval):
+        elif not watcher.has_settings(node, self._settings.heartbeat_interval):
             self._restart_watcher(node, "its configuration changed")
         elif not watcher.is_alive():
             self._restart_watcher(node, "its watch had ended")
@@ -292,7 +292,7 @@ class Supervisor:
             self._reset(record)
 
     def _watch(self, record: NodeRecord, node: RayNode) -> None:
-        on_event = partial(self._signals.put, record)
+        on_event = partial(self._event_queue.put, record)
         self._records[node.name] = record
         interval = self._settings.heartbeat_interval
         self._watchers[node.name] = NodeWatcher(node, self._nodes, interval, on_event, len(self._configured_nodes))
@@ -316,9 +316,9 @@ class Supervisor:
     def _operator_is_active(self) -> bool:
         """Return whether an operator's command is running. Ray processes are expected to exit during such a command."""
         holder = self._context.operations.current()
-        return (holder is not None and holder["pid"] != os.getpid()) or self._team.other_operator_is_active()
+        return (holder is not None and holder["pid"] != os.getpid()) or self._components.other_operator_is_active()
 
-    def _judge(self, records: list[NodeRecord], settings: RecoveryConfig) -> None:
+    def _assess_nodes(self, records: list[NodeRecord], settings: RecoveryConfig) -> None:
         self._finish_repairs(settings)
         self._detect_suspension()  # most likely while it waited for events
         names_under_repair = {name for names, _ in self._repairs for name in names}
@@ -339,7 +339,7 @@ class Supervisor:
             self._record_verdict(record, verdict, now, settings)
             if verdict.repair is Repair.DASHBOARD:
                 self._respawn_dashboard(record, now, settings)
-            elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_attempt:
+            elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_repair_time:
                 due_repairs[record.name] = verdict.repair
 
         for record in sorted(records, key=lambda record: record.role != "head"):  # the workers depend on its state
@@ -347,7 +347,7 @@ class Supervisor:
                 continue
             if not self._try_step(f"judging {record.name}", partial(assess_node, record)):
                 record.discard_heartbeat(now)  # so that the same events do not cause the error again
-        if not self._team.may_repair():
+        if not self._components.may_repair():
             return
         if self._config_error:
             return  # every repair reads the configuration, and would fail until that is corrected
@@ -361,7 +361,7 @@ class Supervisor:
 
     def _apply_health_check(self, record: NodeRecord, now: float) -> None:
         """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
-        failure, is_unhealthy = self._checks.failure_of(record.name), self._checks.is_unhealthy(record.name)
+        failure, is_unhealthy = self._checks.get_failure_message(record.name), self._checks.is_unhealthy(record.name)
         self._needs_publish |= failure != record.check_failure
         was_unhealthy, record.is_unhealthy, record.check_failure = record.is_unhealthy, is_unhealthy, failure
         if is_unhealthy:
@@ -429,7 +429,7 @@ class Supervisor:
     def _publish_states(self) -> None:
         assessed_records = [record for record in self._records.values() if record.state]
         states: StatesByNode = {record.name: record.view for record in assessed_records}
-        self._team.show(
+        self._components.show(
             states, has_all_workers=all(record.state in SETTLED_STATES for record in self._records.values())
         )
         self._publish(states)
@@ -464,7 +464,11 @@ class Supervisor:
 
         After that the failure is only reported, because the head works without a dashboard.
         """
-        if now < record.next_respawn_time or record.respawn_count > settings.attempts or not self._team.may_repair():
+        if (
+            now < record.next_respawn_time
+            or record.respawn_count > settings.attempts
+            or not self._components.may_repair()
+        ):
             return
         record.respawn_count += 1
         if record.respawn_count > settings.attempts:
@@ -491,7 +495,7 @@ class Supervisor:
     ) -> None:
         now = time.monotonic()
         if outcome.is_deferred:
-            self._team.on_repair_deferred()
+            self._components.on_repair_deferred()
         for name in (outcome.details.keys() & self._records.keys()) - actions.keys():  # restarted with their head
             self._records[name].discard_heartbeat(now)
         for name, action in actions.items():
@@ -500,9 +504,9 @@ class Supervisor:
                 continue
             if outcome.is_deferred:
                 record.attempts = max(0, record.attempts - 1)  # an operator's start may have reset them meanwhile
-                record.next_attempt = now + settings.backoff
+                record.next_repair_time = now + settings.backoff
             else:
                 result = outcome.details.get(name, "not wanted any more")
                 record.tried.append(f"{action.value}: {result.splitlines()[0]}")
-                record.next_attempt = now + compute_backoff(record.attempts, settings)
+                record.next_repair_time = now + compute_backoff(record.attempts, settings)
             record.discard_heartbeat(now)

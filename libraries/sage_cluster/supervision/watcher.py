@@ -78,7 +78,7 @@ class NodeWatcher:
         with self._lock:  # until it has started, a thread is not alive
             return self._thread.is_alive()
 
-    def watches(self, node: RayNode, heartbeat_seconds: float) -> bool:
+    def has_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
         return (self._node, self._heartbeat_seconds) == (node, heartbeat_seconds)
 
     def request(self, line: str) -> None:

@@ -22,9 +22,9 @@ from sage_lab.vagrant_project import VagrantProject
 def prepare(project: VagrantProject) -> None:
     """Check this host, start libvirt's storage pool, and save the settings for the Vagrantfile. Raises LabError."""
     topology = Choice.of(settings.load_requested_topology(project), "vagrant").topology
-    findings = [vm.libvirtd()] if project.machines() else vm.check_libvirt_host(topology)
-    if not user_namespace.is_root():
-        findings.append(vm.user_namespaces())
+    findings = [vm.check_libvirtd()] if project.machines() else vm.check_libvirt_host(topology)
+    if not user_namespace.is_real_root():
+        findings.append(vm.check_user_namespaces())
     for finding in findings:
         if not finding.good:
             raise LabError(finding.found, where=finding.check, fix=finding.fix)

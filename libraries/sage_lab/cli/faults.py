@@ -154,9 +154,9 @@ def matrix_command(name: str | None) -> None:
     from sage_lab.faults import catalogue
     from sage_lab.lab import Lab
     from sage_lab.provider_names import PROVIDERS
-    from sage_lab.providers.registry import provider_class
+    from sage_lab.providers.registry import load_provider_class
 
-    providers = {lab: provider_class(lab) for lab in PROVIDERS}
+    providers = {lab: load_provider_class(lab) for lab in PROVIDERS}
     unsupported_reasons = {
         kind.name: {
             lab: provider.reasons.get(kind.needs, "") if kind.needs else "" for lab, provider in providers.items()

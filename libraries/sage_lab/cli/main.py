@@ -10,7 +10,7 @@ from typing import NoReturn
 import click
 
 from sage_cli import json_option, log_options, print_json, wants_json
-from sage_cli.remote import PASSTHROUGH_SETTINGS, build_remote_command
+from sage_cli.remote import PASSTHROUGH_CONTEXT_SETTINGS, build_remote_command
 from sage_lab.cli.faults import faults
 from sage_lab.cli.options import complete_node_names, name_option, topology_option
 from sage_lab.cli.plugins import PluginCommandLine
@@ -59,7 +59,7 @@ def status(name: str | None) -> None:
         print_health(health)
 
 
-@main.command("ssh", context_settings=PASSTHROUGH_SETTINGS)
+@main.command("ssh", context_settings=PASSTHROUGH_CONTEXT_SETTINGS)
 @name_option
 @click.argument("node", shell_complete=complete_node_names)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
@@ -82,7 +82,7 @@ def ssh(name: str | None, node: str, command: tuple[str, ...]) -> None:
     _exec_command(["ssh", "-F", str(lab.ssh_config_path), target, *build_remote_command(command)])
 
 
-@main.command("exec", context_settings=PASSTHROUGH_SETTINGS)
+@main.command("exec", context_settings=PASSTHROUGH_CONTEXT_SETTINGS)
 @name_option
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def execute(name: str | None, command: tuple[str, ...]) -> None:
@@ -223,7 +223,7 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     """
     from sage_lab.cli.tables import print_findings
     from sage_lab.doctor import container, packages, vm
-    from sage_lab.machine.user_namespace import is_root
+    from sage_lab.machine.user_namespace import is_real_root
     from sage_lab.topology import Topology
 
     if topology is not None and workers is not None:
@@ -234,11 +234,11 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     else:
         findings = (
             container.check_requirements(requested_topology) + vm.check_requirements(requested_topology)
-            if is_root()
+            if is_real_root()
             else vm.check_non_root_requirements(requested_topology)
         )
     can_run_lab = container.can_run_lab(findings)
-    install_commands = packages.install_commands([findings[0].group, "VM lab"])
+    install_commands = packages.build_install_commands([findings[0].group, "VM lab"])
     if wants_json():
         print_json(
             {"fit": can_run_lab, "findings": [asdict(finding) for finding in findings], "install": install_commands}

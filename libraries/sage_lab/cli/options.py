@@ -7,7 +7,7 @@ import contextlib
 import click
 from click.shell_completion import CompletionItem
 
-from sage_cli.named_file import NamedFile
+from sage_cli.named_file import PathOrDataFileName
 from sage_lab.errors import LabError
 
 
@@ -55,6 +55,6 @@ name_option = click.option(
 
 topology_option = click.option(
     "--topology",
-    type=NamedFile("resources/topologies", ".yaml"),
+    type=PathOrDataFileName("resources/topologies", ".yaml"),
     help="Topology that defines the nodes: a YAML file, or the name of one in resources/topologies.",
 )

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from sage_lab.doctor import vm
 from sage_lab.doctor.finding import CheckGroup
 from sage_lab.machine import commands, user_namespace
-from sage_lab.providers.uml.kernel import DISK_IMAGE_NAME, box_directory
+from sage_lab.providers.uml.kernel import DISK_IMAGE_NAME, get_image_cache_directory
 
 _VAGRANT_PACKAGES = {
     "virsh": "libvirt-clients",
@@ -21,12 +21,12 @@ _VAGRANT_PACKAGES = {
 _COMMON_PACKAGES = {"ping": "iputils-ping", "nsenter": "util-linux"}
 
 
-def install_commands(groups: Iterable[CheckGroup]) -> dict[CheckGroup, str]:
+def build_install_commands(groups: Iterable[CheckGroup]) -> dict[CheckGroup, str]:
     """Return a dict that maps each kind of lab to the apt command that installs its missing packages.
 
     A kind of lab is omitted if all of its packages are installed.
     """
-    sudo = "" if user_namespace.is_root() else "sudo "
+    sudo = "" if user_namespace.is_real_root() else "sudo "
     return {
         group: f"{sudo}apt-get update && {sudo}apt-get install --no-install-recommends {' '.join(packages)}"
         for group in groups
@@ -43,7 +43,7 @@ def _find_missing_packages(group: CheckGroup) -> list[str]:
         package_by_program["mke2fs"] = "e2fsprogs"
     if group == "VM lab":
         package_by_program |= vm.BOX_BUILD_PACKAGES | _VAGRANT_PACKAGES
-    elif group == "rootless lab" and not (box_directory() / DISK_IMAGE_NAME).exists():
+    elif group == "rootless lab" and not (get_image_cache_directory() / DISK_IMAGE_NAME).exists():
         package_by_program |= vm.BOX_BUILD_PACKAGES
     missing_packages = {
         package

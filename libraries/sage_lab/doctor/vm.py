@@ -17,13 +17,13 @@ from sage_lab.providers.uml.kernel import (
     DISK_IMAGE_NAME,
     KERNEL_ENV_VAR,
     TUN_DEVICE,
-    box_directory,
+    get_image_cache_directory,
     get_kernel_setup_advice,
     get_tun_access_advice,
     is_built,
     try_booting_kernel,
 )
-from sage_lab.providers.vagrant.acceleration import search_command_output, try_kvm
+from sage_lab.providers.vagrant.acceleration import probe_kvm, search_command_output
 from sage_lab.providers.vagrant.box import BOX_BUILD_SCRIPT
 from sage_lab.topology import GIB, MIB, Topology
 
@@ -55,7 +55,14 @@ _USER_NAMESPACE_TEST_COMMAND = [
 
 def check_requirements(topology: Topology) -> list[Finding]:
     """Check that this host can run a VM lab of the given topology. Boots test kernels, but changes nothing."""
-    return [vagrant(), libvirt_plugin(), box(), kvm(), *check_libvirt_host(topology), user_mode_linux()]
+    return [
+        check_vagrant(),
+        check_libvirt_plugin(),
+        check_vagrant_box(),
+        check_kvm(),
+        *check_libvirt_host(topology),
+        check_user_mode_linux(),
+    ]
 
 
 def check_kvm_requirements(topology: Topology) -> list[Finding]:
@@ -63,13 +70,24 @@ def check_kvm_requirements(topology: Topology) -> list[Finding]:
 
     Optional checks are left out, so any failure means that the lab cannot run.
     """
-    namespace_findings = [] if user_namespace.is_root() else [user_namespaces()]
-    return [vagrant(), libvirt_plugin(), box(), kvm(), *check_libvirt_host(topology), *namespace_findings]
+    namespace_findings = [] if user_namespace.is_real_root() else [check_user_namespaces()]
+    return [
+        check_vagrant(),
+        check_libvirt_plugin(),
+        check_vagrant_box(),
+        check_kvm(),
+        *check_libvirt_host(topology),
+        *namespace_findings,
+    ]
 
 
 def check_libvirt_host(topology: Topology) -> list[Finding]:
     """Check that libvirt is accessible and that the host has enough disk space and memory for the topology."""
-    return [libvirtd(), _check_disk(topology.workers), memory(topology, psutil.virtual_memory().available)]
+    return [
+        check_libvirtd(),
+        _check_disk(topology.workers),
+        check_vm_memory(topology, psutil.virtual_memory().available),
+    ]
 
 
 def check_non_root_requirements(topology: Topology) -> list[Finding]:
@@ -81,7 +99,7 @@ def check_rootless_requirements(topology: Topology) -> list[Finding]:
     """Check that this host can run a rootless lab of the given topology. Boots a test kernel, but changes nothing."""
     tun_access_advice = get_tun_access_advice()
     findings = [
-        user_namespaces(),
+        check_user_namespaces(),
         _make_finding(
             str(TUN_DEVICE),
             not tun_access_advice,
@@ -89,13 +107,13 @@ def check_rootless_requirements(topology: Topology) -> list[Finding]:
             tun_access_advice,
         ),
         _check_uml_available(),
-        memory(topology, psutil.virtual_memory().available),
+        check_vm_memory(topology, psutil.virtual_memory().available),
         *(finding for finding in container.check_requirements(topology) if finding.check not in ROOT_ONLY_CHECKS),
     ]
     return [replace(finding, group="rootless lab") for finding in findings]
 
 
-def best_provider() -> tuple[str, str]:
+def choose_fastest_provider() -> tuple[str, str]:
     """Choose the fastest virtual machine provider that works on this host, by booting a test kernel.
 
     Returns the provider's name and the reason for the choice.
@@ -105,32 +123,32 @@ def best_provider() -> tuple[str, str]:
     )
     if not kvm_problem:
         return "vagrant", "KVM works here"
-    uml_finding = user_mode_linux()
+    uml_finding = check_user_mode_linux()
     if uml_finding.good:
         return "uml", f"KVM machines are unavailable ({kvm_problem}), but User Mode Linux works here"
     return "vagrant", f"neither KVM ({kvm_problem}) nor User Mode Linux ({uml_finding.found}) works here"
 
 
 def _run_vagrant_checks() -> list[Finding]:
-    return [vagrant(), libvirt_plugin(), libvirtd(), box(), kvm()]
+    return [check_vagrant(), check_libvirt_plugin(), check_libvirtd(), check_vagrant_box(), check_kvm()]
 
 
-def user_namespaces() -> Finding:
+def check_user_namespaces() -> Finding:
     """Check that the current user can mount file systems in a user namespace.
 
     This is required to build VM images and to run rootless labs.
     """
     result = commands.try_run(_USER_NAMESPACE_TEST_COMMAND)
     detail = result.stderr.strip() or "tried, works"
-    return _make_finding("user namespaces", result.returncode == 0, detail, user_namespace.how_to_allow())
+    return _make_finding("user namespaces", result.returncode == 0, detail, user_namespace.get_user_namespace_advice())
 
 
-def vagrant() -> Finding:
+def check_vagrant() -> Finding:
     is_installed, detail = search_command_output(["vagrant", "--version"], "Vagrant")
     return _make_finding("vagrant", is_installed, detail, _get_vagrant_install_advice() if not is_installed else "")
 
 
-def libvirt_plugin() -> Finding:
+def check_libvirt_plugin() -> Finding:
     is_installed, detail = search_command_output(["vagrant", "plugin", "list"], "vagrant-libvirt")
     return _make_finding(
         "vagrant-libvirt plugin", is_installed, detail, _get_plugin_install_advice() if not is_installed else ""
@@ -175,7 +193,7 @@ def _is_available_from_apt(package: str) -> bool:
     return (is_listed and "(none)" not in candidate) or (not has_package_lists and bool(shutil.which("apt-get")))
 
 
-def box() -> Finding:
+def check_vagrant_box() -> Finding:
     """Check that SAGE_BOX names a Vagrant box, or that the default box can be built."""
     if box_name := os.environ.get("SAGE_BOX"):
         return _make_finding("box", True, f"SAGE_BOX is {box_name}", "")
@@ -186,16 +204,16 @@ def box() -> Finding:
     return _make_finding("box", can_build, "it is built on first use" if can_build else "it cannot be built here", fix)
 
 
-def kvm() -> Finding:
+def check_kvm() -> Finding:
     """Check that KVM boots a guest, since /dev/kvm can exist without working."""
-    result = try_kvm()
+    result = probe_kvm()
     return _make_finding("KVM", result.good, result.found, result.fix)
 
 
-def user_mode_linux() -> Finding:
+def check_user_mode_linux() -> Finding:
     """Check that the User Mode Linux kernel boots and that its disk image exists."""
     is_usable, detail = try_booting_kernel()
-    disk = box_directory() / DISK_IMAGE_NAME
+    disk = get_image_cache_directory() / DISK_IMAGE_NAME
     if is_usable and not disk.exists():
         is_usable, detail = False, f"{detail} boots; there is no {disk}"
     return _make_finding("User Mode Linux", is_usable, detail, get_kernel_setup_advice())
@@ -204,7 +222,7 @@ def user_mode_linux() -> Finding:
 def _check_uml_available() -> Finding:
     """Check that User Mode Linux boots. If it has not been built yet, check that the build tools are installed."""
     if os.environ.get(KERNEL_ENV_VAR) or is_built():
-        return user_mode_linux()
+        return check_user_mode_linux()
     missing_packages = [
         package
         for program, package in BOX_BUILD_PACKAGES.items()
@@ -218,12 +236,12 @@ def _check_uml_available() -> Finding:
     )
 
 
-def memory(topology: Topology, available: int) -> Finding:
+def check_vm_memory(topology: Topology, available: int) -> Finding:
     """Check that the host has enough available memory to run Ray in the topology's virtual machines."""
     return replace(container.check_memory(topology, available, HEAD_MEMORY, WORKER_MEMORY), group="VM lab")
 
 
-def libvirtd() -> Finding:
+def check_libvirtd() -> Finding:
     try:
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(2.0)

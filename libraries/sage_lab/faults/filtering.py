@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from sage_lab.faults.kinds import Options, Plan
 from sage_lab.faults.means import ByLab, OnNodeInjector
-from sage_lab.faults.nftables import Filter, make_table_name
+from sage_lab.faults.nftables import PacketFilter, make_table_name
 from sage_lab.faults.on_node.effect import Effect
 from sage_lab.faults.on_node.network_faults import PacketFilterEffect
 from sage_lab.lab import Lab
 from sage_lab.machine import commands
 
-FilterFactory = Callable[[Lab, tuple[str, ...], Options], Filter]
+FilterFactory = Callable[[Lab, tuple[str, ...], Options], PacketFilter]
 """A function that builds a packet filter from a lab and a fault's targets and options."""
 QdiscFactory = Callable[[Options], str]
 """A function that converts a fault's options to the ``tc`` arguments for a queueing discipline."""
@@ -30,7 +30,7 @@ class PacketFilterInjector(OnNodeInjector):
     """Injects a network fault by adding an nftables table, a tc queueing discipline, or both to each target node."""
 
     effect: type[Effect] = PacketFilterEffect
-    rules: FilterFactory = lambda _lab, _targets, _options: Filter()
+    rules: FilterFactory = lambda _lab, _targets, _options: PacketFilter()
     make_qdisc: QdiscFactory = lambda _options: ""
     make_probe_parameters: ProbeParametersFactory = lambda _lab, _targets, _options: {}
 

@@ -43,11 +43,11 @@ def cancel_heal_timer(directory: Path, fault: str) -> None:
     for entry in Ledger(directory).entries():
         watches_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
         if watches_this_fault and int(entry.target.split()[0]) != os.getpid():
-            end_fault_watcher(entry.target)
+            kill_fault_watcher(entry.target)
 
 
 @undoes(LEDGER_KIND, owns=lambda _, target: re.fullmatch(r"\d{1,9} \d{1,18} \w+", target) is not None)
-def end_fault_watcher(target: str) -> bool:
+def kill_fault_watcher(target: str) -> bool:
     """Kill a fault's watcher process, and return whether it was running.
 
     ``target`` has the form ``<pid> <start time> <fault id>``.

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from sage_lab.faults.agent import Answer, call_on_node
+from sage_lab.faults.agent import Response, call_on_node
 from sage_lab.faults.kinds import Options, Plan
 from sage_lab.faults.on_node import main
 from sage_lab.faults.on_node.effect import Effect
@@ -62,11 +62,11 @@ class OnNodeInjector:
         self,
         lab: Lab,
         node: str,
-        function: Callable[[EffectRequest], Answer],
+        function: Callable[[EffectRequest], Response],
         fault: str,
         plan: Plan,
         lease: float = 0.0,
-    ) -> Answer:
+    ) -> Response:
         module = self.effect.__module__
         request: EffectRequest = {
             "effect": (module, self.effect.__name__),

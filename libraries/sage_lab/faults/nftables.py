@@ -15,7 +15,7 @@ def make_table_name(fault: str) -> str:
     return f"sage_fault_{fault}"
 
 
-class Filter(NamedTuple):
+class PacketFilter(NamedTuple):
     """The nftables rules for a node's incoming and outgoing cluster traffic.
 
     Each rule omits the interface match, which is added later. Examples are ``drop`` and ``ip saddr 198.18.1.11 drop``.
@@ -49,36 +49,36 @@ def _render_table(family: str, name: str, chains: Iterable[tuple[str, str, str, 
     return "\n".join([*lines, "}", ""])
 
 
-DROP_ALL_FILTER = Filter(["drop"], ["drop"])
+DROP_ALL_FILTER = PacketFilter(["drop"], ["drop"])
 """Drops all packets in both directions."""
-DROP_INCOMING_FILTER = Filter(input_rules=["drop"])
-DROP_OUTGOING_FILTER = Filter(output_rules=["drop"])
+DROP_INCOMING_FILTER = PacketFilter(input_rules=["drop"])
+DROP_OUTGOING_FILTER = PacketFilter(output_rules=["drop"])
 
 
-def make_address_filter(addresses: Sequence[str]) -> Filter:
+def make_address_filter(addresses: Sequence[str]) -> PacketFilter:
     """Return a filter that drops all packets to and from the given addresses."""
     address_list = ", ".join(addresses)
-    return Filter([f"ip saddr {{ {address_list} }} drop"], [f"ip daddr {{ {address_list} }} drop"])
+    return PacketFilter([f"ip saddr {{ {address_list} }} drop"], [f"ip daddr {{ {address_list} }} drop"])
 
 
-def make_port_filter(port: int) -> Filter:
+def make_port_filter(port: int) -> PacketFilter:
     rules = [f"meta l4proto {{ tcp, udp }} th {port_field} {port} drop" for port_field in ("dport", "sport")]
-    return Filter(rules, rules)
+    return PacketFilter(rules, rules)
 
 
-def make_reject_filter() -> Filter:
+def make_reject_filter() -> PacketFilter:
     """Return a filter that rejects all traffic immediately."""
     reject_rules = ["meta l4proto tcp reject with tcp reset", "reject"]
     # Let the rejections of incoming packets leave the node.
     reply_rules = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]
-    return Filter(reject_rules, [*reply_rules, *reject_rules])
+    return PacketFilter(reject_rules, [*reply_rules, *reject_rules])
 
 
-def make_loss_filter(percent: float) -> Filter:
+def make_loss_filter(percent: float) -> PacketFilter:
     basis_points = round(percent * 100)
     # nftables refuses a comparison that is always true.
     rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _MAX_BASIS_POINTS else "drop"
-    return Filter([rule], [rule])
+    return PacketFilter([rule], [rule])
 
 
 def make_rate_limit_rules(kilobytes: int) -> list[str]:

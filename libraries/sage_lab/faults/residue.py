@@ -83,7 +83,7 @@ def snapshot(lab: Lab) -> Residue:
             return NodeSnapshot(node.state, node.plugged)
         started_at = time.time()
         try:
-            node_state = call_on_node(lab, node.name, observe.observe, {})
+            node_state = call_on_node(lab, node.name, observe.collect_node_state, {})
         except NodeStateError:
             return NodeSnapshot("stopped", node.plugged)
         # The node read its clock at some point during the call, which can be slow on a busy machine.

@@ -185,7 +185,7 @@ def read_memory_usage(name: str) -> tuple[int, int]:
     return 0, 0
 
 
-def starved_seconds(name: str) -> float:
+def read_cpu_stall_seconds(name: str) -> float:
     """Return the total seconds for which a cgroup was ready to run but got no CPU time.
 
     Only competition from outside the cgroup counts, not competition among its own processes. Returns 0 if the kernel

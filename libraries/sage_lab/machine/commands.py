@@ -119,7 +119,7 @@ def try_run(
             stdout=stdout_file,
             stderr=stderr_file,
             env={"PATH": SYSTEM_PATH, "LC_ALL": "C.UTF-8", **(environment or {})},
-            pass_fds=lock.held_descriptors() if inherit_locks else (),
+            pass_fds=lock.get_held_lock_descriptors() if inherit_locks else (),
             umask=DEFAULT_UMASK,
         )
         try:

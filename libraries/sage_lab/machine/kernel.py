@@ -48,7 +48,7 @@ def unshare(kind: int) -> None:
     _raise_on_error(_libc.unshare(kind), "leave the namespace", Path("/proc/thread-self/ns"))
 
 
-def mount_points() -> list[Path]:
+def list_mount_points() -> list[Path]:
     """Return the mount points visible to the calling thread, in the order they were mounted."""
     lines = Path("/proc/thread-self/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
     return [Path(_unescape(line.split()[4])) for line in lines]

@@ -19,7 +19,7 @@ _MIN_LOCK_DESCRIPTOR = 200  # runc uses the low numbers itself
 _descriptor_by_lock_path: dict[Path, int] = {}
 
 
-def held_descriptors() -> tuple[int, ...]:
+def get_held_lock_descriptors() -> tuple[int, ...]:
     """Return the file descriptors of the locks that this process holds, so that subprocesses can inherit them."""
     return tuple(_descriptor_by_lock_path.values())
 

@@ -16,10 +16,10 @@ _UNMOUNT_TIMEOUT = 5.0
 def unmount(target: str) -> bool:
     """Unmount everything that is mounted at the target, retrying for a few seconds if a mount is busy."""
     mount_point = Path(target)
-    was_mounted = mount_point in kernel.mount_points()
+    was_mounted = mount_point in kernel.list_mount_points()
 
     def unmount_all() -> None:
-        while mount_point in kernel.mount_points():
+        while mount_point in kernel.list_mount_points():
             kernel.umount(mount_point)
 
     retry_while_busy(unmount_all, Deadline(_UNMOUNT_TIMEOUT))

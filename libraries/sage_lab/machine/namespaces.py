@@ -73,7 +73,7 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
     host = _get_host_namespaces() or _open_namespaces("thread-self")
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
-    for mount_point in reversed(kernel.mount_points()):
+    for mount_point in reversed(kernel.list_mount_points()):
         if hidden in mount_point.parents:  # keep `hidden` itself mounted: it holds the lab's files
             kernel.umount(mount_point, kernel.MNT_DETACH)
     if _is_in_a_lab("thread-self"):
@@ -129,7 +129,7 @@ def call_on_host(work: Callable[[], Result]) -> Result:
         kernel.unshare(kernel.CLONE_FS)
         kernel.setns(host.mount, kernel.CLONE_NEWNS)
         # A rootless lab cannot rejoin the host's network; code that needs it must keep a thread there.
-        if user_namespace.is_root():
+        if user_namespace.is_real_root():
             kernel.setns(host.network, kernel.CLONE_NEWNET)
 
     return call_in_thread(enter_host_namespaces, work)
@@ -200,7 +200,7 @@ def _get_host_namespaces() -> HostNamespaces | None:
     if _SavedNamespaces.host is None and _is_in_a_lab("thread-self"):
         # Once a user's last lab is gone, the next one is created in this process's current namespaces.
         try:
-            fallback_process = _find_ancestor_outside_lab() if user_namespace.is_root() else "thread-self"
+            fallback_process = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
             _SavedNamespaces.host = _open_namespaces(
                 str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_process)
             )

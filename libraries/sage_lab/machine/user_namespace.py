@@ -36,7 +36,7 @@ _SYSCTL_FILE = "/etc/sysctl.d/99-sage-lab.conf"
 _THREAD_EXIT_TIMEOUT = 1.0
 
 
-def is_root() -> bool:
+def is_real_root() -> bool:
     """Return whether this process is the host's real root user, as opposed to root in a rootless lab."""
     return os.geteuid() == 0 and not NAMESPACE_HOLDER_PID_SYMLINK.is_symlink()
 
@@ -52,7 +52,7 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
 
     Raises LabError if the host forbids user namespaces or this process has several threads.
     """
-    if is_root():
+    if is_real_root():
         return
     holder_pid_file = _get_holder_pid_file(labs_directory)
     with lock.hold(_get_lock_path(labs_directory)):
@@ -86,7 +86,7 @@ def clean_up_if_unused(labs_directory: Path) -> None:
 
     Raises OSError if a lab still exists.
     """
-    if not is_root():
+    if not is_real_root():
         with lock.hold(_get_lock_path(labs_directory)):
             if not _has_labs(labs_directory):
                 detached.kill_process(str(_get_holder_pid_file(labs_directory)))
@@ -94,7 +94,7 @@ def clean_up_if_unused(labs_directory: Path) -> None:
     labs_directory.rmdir()
 
 
-def how_to_allow() -> str:
+def get_user_namespace_advice() -> str:
     """Return advice on how to enable user namespaces.
 
     If a sysctl disables them, the advice is a command that changes the sysctl permanently.
@@ -141,7 +141,9 @@ def _switch_namespaces(work: Callable[[], None]) -> None:
         work()
     except OSError as error:
         raise LabError(
-            f"no rootless lab is possible here: {error.strerror}", where="user namespaces", fix=how_to_allow()
+            f"no rootless lab is possible here: {error.strerror}",
+            where="user namespaces",
+            fix=get_user_namespace_advice(),
         ) from error
 
 

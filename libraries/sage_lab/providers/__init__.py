@@ -210,7 +210,7 @@ class Provider(ABC):
 
     def scale_timeout(self, seconds: float) -> float:
         """Multiply a timeout by the lab's slowdown factor, to allow for slow nodes."""
-        return seconds * slowdown.read_factor(self.directory)
+        return seconds * slowdown.read_slowdown_factor(self.directory)
 
     def banner_timeout(self) -> float:
         """Return the number of seconds to wait for a machine's SSH banner."""
@@ -252,7 +252,7 @@ class Provider(ABC):
 
         Only the host's real root user may switch back to the host's network namespace.
         """
-        return self._get_network_namespace() is None or user_namespace.is_root()
+        return self._get_network_namespace() is None or user_namespace.is_real_root()
 
     def inside(self, work: Callable[[], Result]) -> Result:
         """Call ``work`` in a network namespace from which the nodes are reachable, and return its result.

@@ -17,7 +17,7 @@ from sage_lab.state import find_vagrant_project, get_lab_directory
 from sage_lab.topology import Topology
 from sage_lab.vagrant_project import VagrantProject
 
-DEFAULT_PROVIDER = CONTAINER_PROVIDER if user_namespace.is_root() else UML_PROVIDER
+DEFAULT_PROVIDER = CONTAINER_PROVIDER if user_namespace.is_real_root() else UML_PROVIDER
 """The default provider, which depends on the user because containers need root."""
 
 
@@ -30,7 +30,7 @@ def get_default_provider(name: str | None = None) -> str:
     return VAGRANT_PROVIDER if find_vagrant_project(get_lab_directory(name).name) else DEFAULT_PROVIDER
 
 
-def provider_class(name: str) -> type[Provider]:
+def load_provider_class(name: str) -> type[Provider]:
     provider: type[Provider] = resolve_name(PROVIDERS[name])
     return provider
 
@@ -59,7 +59,7 @@ class Choice:
         """Create a lab specification. Raises LabError if the topology, provider and inventory are incompatible."""
         if provider not in PROVIDERS:
             raise LabError(f"unknown provider {provider!r}", where="lab", fix=f"providers: {', '.join(PROVIDERS)}")
-        if topology.ray and (reason := provider_class(provider).reasons.get(Capability.OTHER_RAY)):
+        if topology.ray and (reason := load_provider_class(provider).reasons.get(Capability.OTHER_RAY)):
             raise LabError(
                 f"Ray {topology.ray} is not possible here: {reason}",
                 where=f"provider {provider}",
@@ -101,5 +101,5 @@ class Choice:
             from sage_lab.providers.vagrant.adopted import ExistingVagrantProvider  # noqa: PLC0415 - as above
 
             return ExistingVagrantProvider(lab, directory, self.topology, self.adopted)
-        constructor: Callable[[str, Path, Topology | Inventory], Provider] = provider_class(self.provider)
+        constructor: Callable[[str, Path, Topology | Inventory], Provider] = load_provider_class(self.provider)
         return constructor(lab, directory, self.inventory or self.topology)

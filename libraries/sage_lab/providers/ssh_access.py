@@ -56,7 +56,7 @@ class SshLoginSettings:
     """A prefix, such as ``nice``, for every command that runs as root."""
 
 
-class SshAccess:
+class MachineSshClient:
     """A thread-safe SSH connection to one machine."""
 
     def __init__(self, access: SshLoginSettings) -> None:

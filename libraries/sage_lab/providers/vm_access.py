@@ -8,7 +8,7 @@ from pathlib import Path
 from sage_lab import files
 from sage_lab.errors import LabError, ProvisionError
 from sage_lab.model import LabNode
-from sage_lab.providers.ssh_access import SshAccess, SshLoginSettings
+from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 
 MANAGEMENT_SSH_PORT = 9922
 """The port of the SSH server through which the lab manages a machine.
@@ -19,7 +19,7 @@ _COMMAND_TIMEOUT = 120.0
 _LOGIN_TIMEOUT = 60.0
 
 
-class VmAccess:
+class VmConnectionPool:
     """The SSH connections to all virtual machines of a lab.
 
     ``login`` is a dictionary with the SSH ``user`` and ``key`` that give root access. If the machines run a second SSH
@@ -33,15 +33,15 @@ class VmAccess:
         self._login = login
         self._port = port
         self._root_prefix = root_prefix
-        self._connections: dict[tuple[str, str], SshAccess] = {}
+        self._connections: dict[tuple[str, str], MachineSshClient] = {}
 
-    def to(self, node: LabNode, user: str) -> SshAccess:
+    def to(self, node: LabNode, user: str) -> MachineSshClient:
         """Return the SSH connection to a node for ``root`` or ``sage``. Raises LabError for any other user."""
         if user not in {"root", files.CLUSTER_USER}:
             raise LabError(f"no user {user!r} on the nodes", where=node.name, fix=f"use root or {files.CLUSTER_USER}")
         if (node.name, user) not in self._connections:
             is_root = user == "root"
-            self._connections[node.name, user] = SshAccess(
+            self._connections[node.name, user] = MachineSshClient(
                 SshLoginSettings(
                     node=node.name,
                     address=node.control_address,
@@ -70,7 +70,7 @@ class VmAccess:
     def check(self, node: LabNode) -> None:
         """Check that root and the cluster's user can both log in to a node.
 
-        Raises ProvisionError if a command runs as the wrong user. Errors from ``SshAccess.run`` are propagated.
+        Raises ProvisionError if a command runs as the wrong user. Errors from ``MachineSshClient.run`` are propagated.
         """
         for user in ("root", files.CLUSTER_USER):
             result = self.to(node, user).run(["id", "-un"], root=user == "root", timeout=_COMMAND_TIMEOUT)

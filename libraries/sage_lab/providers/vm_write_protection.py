@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sage_lab.errors import LabError
-from sage_lab.providers.ssh_access import SshAccess
+from sage_lab.providers.ssh_access import MachineSshClient
 
 _MOUNT_TIMEOUT = 60.0
 _PROTECT_SCRIPT = """
@@ -21,7 +21,7 @@ done
 """
 
 
-def write_protect(connection: SshAccess, directory: str, *, protect: bool) -> None:
+def write_protect(connection: MachineSshClient, directory: str, *, protect: bool) -> None:
     """Make a remote directory and its submounts read-only with a bind mount, or remove that mount.
 
     Raises LabError with the command's error output on failure.

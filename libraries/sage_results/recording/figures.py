@@ -26,9 +26,9 @@ RUNNING_STATE = "running"
 
 
 class BudgetVerdict(StrEnum):
-    YES = "within"
-    NO = "over budget"
-    OPEN = "open"  # the recording ended before the budget did
+    WITHIN_BUDGET = "within"
+    OVER_BUDGET = "over budget"
+    UNDECIDED = "open"  # the recording ended before the budget did
     NO_BUDGET = "no budget"
 
 
@@ -164,10 +164,10 @@ class Figures:
         if limit is None:
             return BudgetVerdict.NO_BUDGET
         if not self.row_failed:
-            return BudgetVerdict.YES  # the test step passed, so it has already checked this limit
+            return BudgetVerdict.WITHIN_BUDGET  # the test step passed, so it has already checked this limit
         if seconds is None:
-            return BudgetVerdict.NO if observed_seconds > limit else BudgetVerdict.OPEN
-        return BudgetVerdict.YES if seconds <= limit else BudgetVerdict.NO
+            return BudgetVerdict.OVER_BUDGET if observed_seconds > limit else BudgetVerdict.UNDECIDED
+        return BudgetVerdict.WITHIN_BUDGET if seconds <= limit else BudgetVerdict.OVER_BUDGET
 
 
 def measure(recording: Recording) -> list[Figures]:

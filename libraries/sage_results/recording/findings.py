@@ -14,12 +14,12 @@ from typing import Self
 from sage_results.recording.rows import ROW_PREFIX, split_failures
 from sage_results.recording.run import EVIDENCE_HEADING
 from sage_results.recording.text import to_plain_lines
-from sage_results.recording.verdict import INTERRUPTED_MESSAGE, NOT_RUN_MESSAGE, Outcome
+from sage_results.recording.verdict import INTERRUPTED_MESSAGE, NOT_RUN_MESSAGE_PATTERN, Outcome
 
 APPLICATION_METADATA_KEY = "Application"
 """The suite metadata key that names the user's application. It is set only for suites that test one application."""
-ADVICE_PREFIX, HIT_PREFIX, NOT_HIT_PREFIX = "  -> ", "hit: ", "not hit: "
-SEARCH_PREFIX = "search: "
+ADVICE_PREFIX, HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX = "  -> ", "hit: ", "not hit: "
+SEARCH_SUMMARY_PREFIX = "search: "
 DECLARE_WORKER_HINT = " with 'Declare Worker'"
 BASELINE_FINDING_NAME = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
@@ -61,7 +61,7 @@ class Finding:
     def of(cls, number: int, name: str, outcome: Outcome, message: str) -> Self:
         is_setup_failure = message.startswith(SETUP_FAILURE_PREFIX)
         name = BASELINE_FINDING_NAME if is_setup_failure else name
-        if INTERRUPTED_MESSAGE in message or NOT_RUN_MESSAGE.match(message):
+        if INTERRUPTED_MESSAGE in message or NOT_RUN_MESSAGE_PATTERN.match(message):
             return cls(number, name, outcome, "The run was interrupted.")
         text = _ERROR_PREFIX_PATTERN.sub("", split_failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1)
         effect, *lines = to_plain_lines(text) if text else ["no message"]
@@ -73,14 +73,16 @@ class Finding:
             if line.lstrip().startswith(ADVICE_PREFIX.lstrip())
         ]
         coverage = [
-            line.strip().removeprefix(SEARCH_PREFIX)
+            line.strip().removeprefix(SEARCH_SUMMARY_PREFIX)
             for line in lines
-            if line.lstrip().startswith((HIT_PREFIX, NOT_HIT_PREFIX, SEARCH_PREFIX))
+            if line.lstrip().startswith((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX))
         ]
         details = [
             line
             for line in lines
-            if not line.lstrip().startswith((HIT_PREFIX, NOT_HIT_PREFIX, SEARCH_PREFIX, ADVICE_PREFIX.lstrip()))
+            if not line.lstrip().startswith(
+                (HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX, ADVICE_PREFIX.lstrip())
+            )
         ]
         return cls(
             number,

@@ -37,7 +37,7 @@ def append(path: Path, summary: dict[str, Any]) -> None:
         log.warning("%s: this run cannot be added: %s", path, error.strerror)
 
 
-def past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
+def read_past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
     """Return the summaries of a suite's last 100 runs, oldest first. Invalid lines in the history are skipped."""
     return [run for run in _read_records(path) if _is_valid_run(run) and run["suite"] == suite][-MAX_RUNS:]
 
@@ -48,7 +48,7 @@ def pass_rate(run: dict[str, Any]) -> float | None:
     return 100.0 * run["passed"] / executed_count if executed_count else None
 
 
-def is_number(value: object) -> bool:
+def is_count_or_duration(value: object) -> bool:
     """Return whether a JSON value is a non-negative number below 2**63, and thus valid as a count or a duration."""
     return isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value < math.ldexp(1, 63)
 
@@ -57,7 +57,7 @@ def _is_valid_run(run: dict[str, Any]) -> bool:
     if not run.keys() >= REQUIRED_KEYS or describe_unsupported_format(run):
         return False
     medians = [run[key] for key in ("noticed", "repaired") if run.get(key) is not None]
-    return all(map(is_number, [run["tests"], run["passed"], run["skipped"], *medians]))
+    return all(map(is_count_or_duration, [run["tests"], run["passed"], run["skipped"], *medians]))
 
 
 def _read_records(path: Path) -> list[dict[str, Any]]:

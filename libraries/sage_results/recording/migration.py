@@ -40,7 +40,7 @@ def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording,
 
 def _convert_fault(number: int, fault_data: JsonObject, start_time: float) -> Figures:
     injection_time = start_time + fault_data["injected"]
-    has_missed_limit = BudgetVerdict.NO.value in (fault_data["noticed_kept"], fault_data["repaired_kept"])
+    has_missed_limit = BudgetVerdict.OVER_BUDGET.value in (fault_data["noticed_kept"], fault_data["repaired_kept"])
     has_limits = fault_data["repaired_budget"] is not None and fault_data["noticed_budget"] is not None
     fault = Fault(
         fault_data["fault"],

@@ -42,7 +42,7 @@ class RayObservation:
 
 
 @dataclass(frozen=True)
-class Mark:
+class TimelineMarker:
     """A cluster-wide event and its time, in seconds on the monotonic clock."""
 
     text: str
@@ -121,7 +121,7 @@ class Recording:
     observations: tuple[Observation, ...] = ()
     supervisor_view: tuple[Observation, ...] = ()
     ray: tuple[Observation, ...] = ()
-    marks: tuple[Mark, ...] = ()
+    marks: tuple[TimelineMarker, ...] = ()
     operations: tuple[Operation, ...] = ()
     faults: tuple[Fault, ...] = ()
     journal: tuple[Event, ...] = ()
@@ -140,7 +140,7 @@ def collect(
     begin: float,
     end: float,
     observations: Iterable[Observation] = (),
-    marks: Iterable[Mark] = (),
+    marks: Iterable[TimelineMarker] = (),
     journal: Path | None = None,
     faults: Path | None = None,
     limits: Mapping[str, Limits] = MappingProxyType({}),

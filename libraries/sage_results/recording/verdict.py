@@ -12,7 +12,9 @@ ERROR_TYPE_PATTERN = re.compile(
     rf"(?:{ROW_PREFIX})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)", re.IGNORECASE
 )
 """Matches the error type in Robot's failure message, between the location and the error's text."""
-NOT_RUN_MESSAGE = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
+NOT_RUN_MESSAGE_PATTERN = re.compile(
+    "Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-"
+)
 """Matches the message of a test that never ran because the run was stopped. Robot counts such a test as failed."""
 INTERRUPTED_MESSAGE = "Execution terminated by signal"
 """Robot's message for a test interrupted by Ctrl-C."""
@@ -72,7 +74,7 @@ EXIT_STATUS_BY_OUTCOME = {
 """The exit status of each verdict. By convention, 2 is reserved for usage errors."""
 
 
-def verdict_of(outcomes: Iterable[Outcome]) -> Outcome:
+def compute_overall_verdict(outcomes: Iterable[Outcome]) -> Outcome:
     """Return the overall verdict of a test run, which is the most severe outcome of its tests.
 
     The verdict is inconclusive if there were no tests or all were skipped.
@@ -101,7 +103,7 @@ def explain_verdict(verdict: Outcome, failure_messages: Iterable[str]) -> str:
     return OUTCOME_EXPLANATIONS[verdict]
 
 
-def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome:
+def determine_test_outcome(status: str, message: str, tags: Collection[str] = ()) -> Outcome:
     """Determine a test's outcome from its Robot ``status`` (PASS, FAIL or SKIP), message and tags.
 
     Every error except InfraError, InconclusiveError and Ctrl-C is blamed on the cluster, and gives the outcome FAILED.
@@ -113,11 +115,11 @@ def outcome_of(status: str, message: str, tags: Collection[str] = ()) -> Outcome
         return Outcome.FLAKY if FLAKY_TAG in tags else Outcome.PASSED
     if status != "FAIL":
         return Outcome.SKIPPED
-    if NOT_RUN_MESSAGE.match(message):
+    if NOT_RUN_MESSAGE_PATTERN.match(message):
         return Outcome.INCONCLUSIVE
     # The error type is read from the start of each failure message, because nothing else about an error is preserved
     # through test templates, setups, teardowns, merged results and `rebot`.
-    return verdict_of(map(_classify_failure, split_failures(message)))
+    return compute_overall_verdict(map(_classify_failure, split_failures(message)))
 
 
 def _classify_failure(failure: str) -> Outcome:

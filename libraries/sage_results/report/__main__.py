@@ -26,20 +26,20 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     Exit status: 0 passed, 1 failed, 2 usage error, 3 infra (the lab broke), 4 inconclusive (a fault did not take
     effect, or no test ran), 5 flaky (all tests passed, some only on a rerun).
     """
-    from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, UNSUCCESSFUL_OUTCOMES, verdict_of
+    from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, UNSUCCESSFUL_OUTCOMES, compute_overall_verdict
     from sage_results.report.summary import (
         FinishedTest,
-        as_annotations,
-        as_markdown,
         explain_results,
         format_as_json,
+        format_as_markdown,
+        format_github_annotations,
         format_outcome_counts,
         read_robot_output,
     )
 
     result = read_robot_output(output)
     tests = [FinishedTest.of(test) for test in result.suite.all_tests]
-    verdict = verdict_of(test.outcome for test in tests)
+    verdict = compute_overall_verdict(test.outcome for test in tests)
     explanation = explain_results(tests) if tests else "no test was run"
     click.echo(f"verdict: {verdict.value.upper()}: {explanation} ({format_outcome_counts(tests)})")
     for test in tests:
@@ -48,9 +48,9 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
         elif test.flaky:
             _print_test("flaky", test.name, test.reason if test.message else "it passed at a later attempt")
     if os.environ.get("GITHUB_ACTIONS") == "true":
-        click.echo("\n".join(as_annotations(tests)))
+        click.echo("\n".join(format_github_annotations(tests)))
     if markdown:
-        markdown.write_text(as_markdown(tests, result.suite.name), encoding="utf-8")
+        markdown.write_text(format_as_markdown(tests, result.suite.name), encoding="utf-8")
     if json_file:
         json_file.write_text(format_as_json(tests), encoding="utf-8")
     sys.exit(EXIT_STATUS_BY_OUTCOME[verdict])

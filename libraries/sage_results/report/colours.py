@@ -47,5 +47,5 @@ def classify_state(state: str) -> str:
     return KIND_BY_STATE.get(state.replace("_", " "), "unknown")
 
 
-def colour_of(state: str) -> str:
+def get_state_colour(state: str) -> str:
     return COLOUR_BY_KIND[classify_state(state)]

@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from sage_results.recording.text import to_plain_lines
-from sage_results.report.tracebacks import FRAME_PATTERN, exception_lines
+from sage_results.report.tracebacks import FRAME_PATTERN, find_exception_line_indexes
 
 MESSAGE_HEAD_LINES, MESSAGE_TAIL_LINES = 12, 4
 OUTPUT_TAIL_LINES = 20
@@ -31,7 +31,7 @@ def split_message(message: str) -> list[Excerpt]:
     lines = to_plain_lines(message)
     first_frame = next((index for index, line in enumerate(lines) if FRAME_PATTERN.search(line)), len(lines))
     head_count = max(1, min(MESSAGE_HEAD_LINES, first_frame))
-    return _split_into_excerpts(lines, head_count, MESSAGE_TAIL_LINES, exception_lines(lines))
+    return _split_into_excerpts(lines, head_count, MESSAGE_TAIL_LINES, find_exception_line_indexes(lines))
 
 
 def split_output(lines: Sequence[str]) -> list[Excerpt]:
@@ -39,7 +39,7 @@ def split_output(lines: Sequence[str]) -> list[Excerpt]:
 
     The last lines and the end of the last traceback stay visible.
     """
-    return _split_into_excerpts(lines, 0, OUTPUT_TAIL_LINES, exception_lines(lines)[-1:])
+    return _split_into_excerpts(lines, 0, OUTPUT_TAIL_LINES, find_exception_line_indexes(lines)[-1:])
 
 
 def _split_into_excerpts(

@@ -18,8 +18,8 @@ from sage_results.recording.run import RecordedTest
 from sage_results.recording.text import to_plain_lines
 from sage_results.report import wording
 from sage_results.report.frame import render
-from sage_results.report.levels import ERROR_PATTERN, Level, classify_lines, level_of
-from sage_results.report.tracebacks import TRACEBACK_HEADER, exception_lines
+from sage_results.report.levels import ERROR_PATTERN, Level, classify_lines, detect_log_level
+from sage_results.report.tracebacks import TRACEBACK_HEADER, find_exception_line_indexes
 
 if TYPE_CHECKING:
     from sage_results.report.moments import LogMessage
@@ -81,7 +81,7 @@ def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
         return ""
     continuation = takewhile(lambda entry: entry[0] == log and not TIMESTAMP_PATTERN.match(entry[1]), log_lines)
     lines = to_plain_lines("\n".join([line, *(text for _, text in continuation)]))
-    exceptions = exception_lines(lines)
+    exceptions = find_exception_line_indexes(lines)
     if not exceptions:
         return f"{log}: {lines[0].strip()}"
     message_start = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_ERROR_CHARACTERS // 2].strip()
@@ -127,7 +127,7 @@ def write_evidence(
     timed_messages = [
         (
             message,
-            level_of(message.text),
+            detect_log_level(message.text),
             wording.format_elapsed(message.time.timestamp(), began.timestamp()) if began else "",
         )
         for message in (message._replace(text="\n".join(to_plain_lines(message.text))) for message in log_messages)
@@ -142,7 +142,10 @@ def write_evidence(
         is_timed=began is not None,
         parts=files_by_node,
         has_polls=any(
-            level is Level.POLL for texts in files_by_node.values() for lines in texts.values() for _, level in lines
+            level is Level.HEALTH_POLL
+            for texts in files_by_node.values()
+            for lines in texts.values()
+            for _, level in lines
         ),
     )
     (directory / EVIDENCE_PAGE).write_text(page, encoding="utf-8")
@@ -170,7 +173,7 @@ def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str,
     }
 
 
-def replay_command(test: RecordedTest) -> str:
+def build_rerun_command(test: RecordedTest) -> str:
     """Return a shell command that reruns only this test, with the same lab settings and Robot variables."""
     environ = [
         f"{name}={shlex.quote(os.environ[name])}" for name in RERUN_ENVIRONMENT_VARIABLES if os.environ.get(name)

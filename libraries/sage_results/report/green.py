@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
-from sage_results.recording.history import is_number
+from sage_results.recording.history import is_count_or_duration
 from sage_results.recording.run import RecordedTest, Run
-from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, verdict_of
+from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, compute_overall_verdict
 
-LAST_GREEN_FILE_NAME = "last-green.json"
+LAST_PASSING_RUN_FILE_NAME = "last-green.json"
 MIN_SLOWDOWN_FACTOR = 1.5
 MIN_SLOWDOWN_SECONDS = 5.0
 """A test is reported as slower only if its duration grew by both MIN_SLOWDOWN_FACTOR and MIN_SLOWDOWN_SECONDS."""
@@ -29,12 +29,12 @@ Its keys are ``time``, ``commit``, ``ray`` (the Ray version) and ``seconds`` (th
 
 def save_if_passed(run: Run, directory: Path) -> None:
     """If all tests passed, save the run as the reference that later runs of the suite are compared with."""
-    if verdict_of(test.outcome for test in run.tests) is not Outcome.PASSED:
+    if compute_overall_verdict(test.outcome for test in run.tests) is not Outcome.PASSED:
         return
     stored_runs = _read_stored_runs(directory)
     if problem := describe_unsupported_format(stored_runs):
         log.warning(
-            "%s: this run is not remembered, as %s; %s", directory / LAST_GREEN_FILE_NAME, problem, UPGRADE_ADVICE
+            "%s: this run is not remembered, as %s; %s", directory / LAST_PASSING_RUN_FILE_NAME, problem, UPGRADE_ADVICE
         )
         return
     stored_runs[run.suite] = {
@@ -44,11 +44,11 @@ def save_if_passed(run: Run, directory: Path) -> None:
         "seconds": {_make_test_key(test): round(test.seconds, 1) for test in run.tests},
     }
     try:
-        (directory / LAST_GREEN_FILE_NAME).write_text(
+        (directory / LAST_PASSING_RUN_FILE_NAME).write_text(
             json.dumps({**stored_runs, **FORMAT_VERSION_ENTRY}, indent=1) + "\n", encoding="utf-8"
         )
     except OSError as error:
-        log.warning("%s: this run cannot be remembered: %s", directory / LAST_GREEN_FILE_NAME, error.strerror)
+        log.warning("%s: this run cannot be remembered: %s", directory / LAST_PASSING_RUN_FILE_NAME, error.strerror)
 
 
 def load_last_passing_run(directory: Path, suite: str) -> PassingRun | None:
@@ -118,7 +118,7 @@ def _shorten_test_key(key: str) -> str:
 def _is_valid_stored_run(entry: Any) -> bool:  # noqa: ANN401 - whatever the file holds
     try:
         datetime.fromisoformat(entry["time"])
-        return all(map(is_number, entry["seconds"].values()))
+        return all(map(is_count_or_duration, entry["seconds"].values()))
     except (AttributeError, KeyError, TypeError, ValueError):
         return False
 
@@ -128,7 +128,7 @@ def _read_stored_runs(directory: Path) -> dict[str, Any]:
 
     Return an empty dict if the file is missing or damaged. The next successful run replaces a damaged file.
     """
-    path = directory / LAST_GREEN_FILE_NAME
+    path = directory / LAST_PASSING_RUN_FILE_NAME
     try:
         stored_runs = json.loads(path.read_text(encoding="utf-8")) if path.is_file() else {}
     except (OSError, ValueError, RecursionError):

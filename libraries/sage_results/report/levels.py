@@ -25,16 +25,16 @@ class Level(StrEnum):
     ERROR = "error"
     WARNING = "warning"
     INFO = "info"
-    POLL = "poll"
+    HEALTH_POLL = "poll"
 
 
-def level_of(message: str) -> Level:
+def detect_log_level(message: str) -> Level:
     """Return the level of a message, which may have several lines. The default is INFO."""
     if ERROR_PATTERN.search(message) or FAILED_EVENT_PATTERN.search(message):
         return Level.ERROR
     if WARNING_PATTERN.search(message):
         return Level.WARNING
-    return Level.POLL if re.search(HEALTH_POLL_PATTERN, message) else Level.INFO
+    return Level.HEALTH_POLL if re.search(HEALTH_POLL_PATTERN, message) else Level.INFO
 
 
 def classify_lines(lines: Iterable[str]) -> list[tuple[str, Level]]:
@@ -42,6 +42,6 @@ def classify_lines(lines: Iterable[str]) -> list[tuple[str, Level]]:
     classified_lines = []
     in_traceback = False
     for line in lines:
-        classified_lines.append((line, Level.ERROR if in_traceback else level_of(line)))
+        classified_lines.append((line, Level.ERROR if in_traceback else detect_log_level(line)))
         in_traceback = line.startswith("Traceback ") or (in_traceback and line.startswith(" "))
     return classified_lines

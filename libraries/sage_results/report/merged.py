@@ -14,7 +14,7 @@ from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.findings import APPLICATION_METADATA_KEY
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE, RecordedTest, Run
-from sage_results.report.page import rewrite, write
+from sage_results.report.page import write, write_report_html
 from sage_results.report.summary import FinishedTest
 
 ROBOT_LOG_FILE_NAME = "log.html"
@@ -42,7 +42,7 @@ def write_attempts(output: Path, attempts: Sequence[Path]) -> None:
         (attempt, [_read_run(directory, output.parent)])
         for attempt, directory in zip(attempts, directories, strict=True)
     ]
-    rewrite(_merge_runs(output, runs), output.parent)
+    write_report_html(_merge_runs(output, runs), output.parent)
 
 
 def _merge_runs(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:

@@ -17,11 +17,11 @@ from sage_results.recording.verdict import (
     OUTCOMES_BY_SEVERITY,
     UNSUCCESSFUL_OUTCOMES,
     Outcome,
+    compute_overall_verdict,
     explain_verdict,
-    verdict_of,
 )
 from sage_results.report import green, trend, wording
-from sage_results.report.failures import find_first_errors, get_evidence_path, replay_command
+from sage_results.report.failures import build_rerun_command, find_first_errors, get_evidence_path
 from sage_results.report.frame import render
 from sage_results.report.lanes import TimelineLayout, compute_layout
 
@@ -53,7 +53,7 @@ class Attempt:
 
 
 @dataclass(frozen=True)
-class Entry:
+class ReportEntry:
     """The report data for one test, including all of its attempts. ``number`` is the test's index in the run."""
 
     number: int
@@ -83,13 +83,13 @@ def write(run: Run, directory: Path) -> Path:
     """
     run.write(directory / RECORDINGS)
     history.append(directory / history.HISTORY_FILE_NAME, run.summary())
-    report_path = rewrite(run, directory)
+    report_path = write_report_html(run, directory)
     green.save_if_passed(run, directory)
     return report_path
 
 
-def rewrite(run: Run, directory: Path) -> Path:
-    past_runs = history.past_runs(directory / history.HISTORY_FILE_NAME, run.suite)
+def write_report_html(run: Run, directory: Path) -> Path:
+    past_runs = history.read_past_runs(directory / history.HISTORY_FILE_NAME, run.suite)
     report_path = directory / REPORT_FILE_NAME
     report_path.write_text(
         render_report(run, past_runs, directory, green.load_last_passing_run(directory, run.suite)), encoding="utf-8"
@@ -106,8 +106,11 @@ def render_report(
     directory.
     """
     entries = [
-        Entry(
-            number, test, [Attempt.of(attempt, results) for attempt in test.attempts or (test,)], replay_command(test)
+        ReportEntry(
+            number,
+            test,
+            [Attempt.of(attempt, results) for attempt in test.attempts or (test,)],
+            build_rerun_command(test),
         )
         for number, test in enumerate(run.tests)
     ]
@@ -120,7 +123,7 @@ def render_report(
     return render(
         "run",
         run=run,
-        verdict=(verdict := verdict_of(test.outcome for test in run.tests)),
+        verdict=(verdict := compute_overall_verdict(test.outcome for test in run.tests)),
         meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
         headline="no fault was injected" if has_baseline_failed else format_headline(run, last_passing_run),
         application=application,
@@ -178,11 +181,11 @@ def _summarise_times(
     limits = [limit for _, limit, _ in times if limit is not None]
     if not durations:
         return []
-    late_count = sum(verdict is BudgetVerdict.NO for _, _, verdict in times)
+    late_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in times)
     return [TimingSummary(label, median(durations), max(durations), (min(limits), max(limits)), late_count)]
 
 
-def _build_anchors(entries: Sequence[Entry]) -> dict[int, str]:
+def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
     """Map each test's number to the HTML anchor that its evidence page links to.
 
     Anchors are based on test names, because the numbers change when runs are merged.
@@ -192,13 +195,13 @@ def _build_anchors(entries: Sequence[Entry]) -> dict[int, str]:
     return {number: name for name, number in numbers.items()}
 
 
-def _group_problem_tests(entries: Sequence[Entry]) -> list[list[Entry]]:
+def _group_problem_tests(entries: Sequence[ReportEntry]) -> list[list[ReportEntry]]:
     """Return the unsuccessful and flaky tests in groups, most severe first.
 
     Tests that failed because of the same suite setup or teardown share a group. Every other test has its own group.
     """
 
-    def get_group_key(entry: Entry) -> str:
+    def get_group_key(entry: ReportEntry) -> str:
         reason = entry.attempts[-1].reason
         return reason if reason.startswith(SUITE_FAILURE_PREFIX) else str(entry.number)
 
@@ -211,8 +214,10 @@ def _group_problem_tests(entries: Sequence[Entry]) -> list[list[Entry]]:
     return list(_group_entries(problems, get_group_key).values())
 
 
-def _group_entries(entries: Iterable[Entry], get_key: Callable[[Entry], str]) -> dict[str, list[Entry]]:
-    groups: dict[str, list[Entry]] = {}
+def _group_entries(
+    entries: Iterable[ReportEntry], get_key: Callable[[ReportEntry], str]
+) -> dict[str, list[ReportEntry]]:
+    groups: dict[str, list[ReportEntry]] = {}
     for entry in entries:
         groups.setdefault(get_key(entry), []).append(entry)
     return groups

@@ -24,9 +24,9 @@ from sage_results.recording.verdict import (
     FLAKY_TAG,
     UNSUCCESSFUL_OUTCOMES,
     Outcome,
+    compute_overall_verdict,
+    determine_test_outcome,
     explain_verdict,
-    outcome_of,
-    verdict_of,
 )
 from sage_results.report.markdown import escape_markdown
 from sage_results.report.tracebacks import TRACEBACK_HEADER, last_exception
@@ -51,7 +51,7 @@ class FinishedTest:
 
     @classmethod
     def of(cls, test: TestCase) -> FinishedTest:
-        outcome = outcome_of(test.status, test.message, test.tags)
+        outcome = determine_test_outcome(test.status, test.message, test.tags)
         location = f"{os.path.relpath(test.source)}:{test.lineno}" if test.source else ""
         return cls(
             test.full_name, outcome, test.elapsed_time.total_seconds(), FLAKY_TAG in test.tags, test.message, location
@@ -90,7 +90,7 @@ def format_outcome_counts(tests: Sequence[FinishedTest]) -> str:
 def explain_results(tests: Sequence[FinishedTest]) -> str:
     """Return a sentence that explains the overall verdict of these tests."""
     failure_messages = [test.message for test in tests if test.outcome is Outcome.FAILED]
-    return explain_verdict(verdict_of(test.outcome for test in tests), failure_messages)
+    return explain_verdict(compute_overall_verdict(test.outcome for test in tests), failure_messages)
 
 
 def format_as_json(tests: Sequence[FinishedTest]) -> str:
@@ -98,7 +98,7 @@ def format_as_json(tests: Sequence[FinishedTest]) -> str:
 
     The object has the keys ``verdict``, ``status`` (the exit status), ``counts`` (tests per outcome) and ``tests``.
     """
-    verdict = verdict_of(test.outcome for test in tests)
+    verdict = compute_overall_verdict(test.outcome for test in tests)
     content: dict[str, Any] = {
         **FORMAT_VERSION_ENTRY,
         "verdict": verdict.value,
@@ -109,12 +109,12 @@ def format_as_json(tests: Sequence[FinishedTest]) -> str:
     return json.dumps(content, indent=1) + "\n"
 
 
-def as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
+def format_as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
     """Format test results as Markdown.
 
     The text gives the verdict and the test counts, followed by a table of the unsuccessful and flaky tests.
     """
-    verdict = verdict_of(test.outcome for test in tests)
+    verdict = compute_overall_verdict(test.outcome for test in tests)
     lines = [
         f"## {escape_markdown(title)}: {verdict.value}",
         "",
@@ -132,7 +132,7 @@ def as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
     return "\n".join([*lines, ""])
 
 
-def as_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
+def format_github_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
     """Yield a GitHub Actions error annotation for each failure, with the file and line where it occurred.
 
     In a table-driven test, this is the line of the failed row. Otherwise, it is the first line of the test.

@@ -10,7 +10,7 @@ FRAME_PATTERN = re.compile(r'File "[^"]*", line \d+')
 CHAINED_EXCEPTION_PHRASES = ("During handling of the above exception", "The above exception was the direct cause")
 
 
-def exception_lines(lines: Sequence[str]) -> list[int]:
+def find_exception_line_indexes(lines: Sequence[str]) -> list[int]:
     """Return the indexes of the lines that name the exception at the end of a traceback.
 
     For chained exceptions, only the last one is included. Tracebacks are recognised by their frame lines, so the header
@@ -37,5 +37,5 @@ def exception_lines(lines: Sequence[str]) -> list[int]:
 
 def last_exception(lines: Sequence[str]) -> str:
     """Return the exception line of the last traceback in ``lines``, or an empty string if there is no traceback."""
-    indexes = exception_lines(lines)
+    indexes = find_exception_line_indexes(lines)
     return lines[indexes[-1]].strip() if indexes else ""

@@ -69,7 +69,7 @@ def describe_verdict(fault_timings: Figures) -> tuple[str, bool]:
     """
     if fault_timings.fault.ineffective:
         return "no effect", False
-    if BudgetVerdict.NO in {fault_timings.noticed_kept, fault_timings.repaired_kept}:
+    if BudgetVerdict.OVER_BUDGET in {fault_timings.noticed_kept, fault_timings.repaired_kept}:
         return "too late", False
     if fault_timings.row_failed:
         return "failed", False

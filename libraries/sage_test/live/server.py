@@ -18,7 +18,7 @@ from sage_cluster.errors import ConfigError
 from sage_lab import Lab, LabError
 from sage_results.report.frame import render
 from sage_test.live.forward import CONNECT_TIMEOUT_SECONDS, PortForwarder
-from sage_test.live.snapshot import Watcher
+from sage_test.live.snapshot import LabStatusCollector
 from SageLibrary.observers.dashboard import connect_to_dashboard
 
 CONTENT_SECURITY_POLICY = (
@@ -87,7 +87,7 @@ def serve(lab: Lab, port: int) -> None:
 
     Raises LabError if the port is in use.
     """
-    watcher = Watcher(lab)
+    watcher = LabStatusCollector(lab)
     with _create_dashboard_proxy(lab) as dashboard_proxy:
         try:
             server = WatchServer(port, watcher.snapshot, f"http://127.0.0.1:{dashboard_proxy.port}/")

@@ -41,7 +41,7 @@ POLL_SECONDS = 2.0
 MAX_EVENTS = 40
 
 
-class Watcher:
+class LabStatusCollector:
     """Collects the data for a lab's live status page.
 
     A background thread polls the nodes every two seconds, so `snapshot` never has to wait for a node.

@@ -17,7 +17,7 @@ _TEMPLATES_BY_PATH = {
 }
 
 
-def project_files() -> dict[str, str]:
+def render_project_files() -> dict[str, str]:
     """Return a dictionary that maps the relative path of each file in a new project to the file's text."""
     copied_paths = ("robot/lifecycle.robot", "resources/topologies/default.yaml")
     sources = {path: bundled_path(path) for path in copied_paths} | {
@@ -33,7 +33,7 @@ def write_project(directory: Path) -> dict[str, bool]:
     Returns a dictionary that maps each file name to whether the file was written. Raises OSError if writing fails.
     """
     was_written_by_name = {}
-    for name, text in project_files().items():
+    for name, text in render_project_files().items():
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
         try:

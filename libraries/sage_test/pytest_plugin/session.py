@@ -21,7 +21,7 @@ def open_session_lab(topology: Topology, name: str | None, has_failed: Callable[
     Raises LabError if the lab cannot be set up, ValueError if KEEP_LAB is invalid, and AssertionError if the cluster
     cannot be stopped.
     """
-    keep_lab.read_mode()
+    keep_lab.read_keep_lab_mode()
     lab, owns_lab = lab_choice.obtain_lab(topology, name)
     try:
         yield lab

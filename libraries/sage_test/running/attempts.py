@@ -19,7 +19,13 @@ from robot.model import TestCase  # type: ignore[import-untyped]  # it has no ty
 from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.recording.run import RUN_FILE
-from sage_results.recording.verdict import FLAKY_TAG, NOT_RUN_MESSAGE, Outcome, outcome_of, verdict_of
+from sage_results.recording.verdict import (
+    FLAKY_TAG,
+    NOT_RUN_MESSAGE_PATTERN,
+    Outcome,
+    compute_overall_verdict,
+    determine_test_outcome,
+)
 from sage_results.report.merged import write_attempts
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
 from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_STATUS, run_robot
@@ -92,7 +98,7 @@ def _remove_path(path: Path) -> None:
         path.unlink(missing_ok=True)
 
 
-def rerun_failed(directory: Path, options: Sequence[str], suites: Sequence[str], max_reruns: int) -> int:
+def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence[str], max_reruns: int) -> int:
     """Rerun the failed tests of the run in ``directory`` until they pass, up to ``max_reruns`` times.
 
     The files of each attempt go into a subdirectory, starting with ``attempt-1``. The merged result is written to
@@ -166,7 +172,7 @@ def _read_attempts(outputs: Sequence[Path], directory: Path) -> dict[str, list[A
     for number, output in enumerate(outputs, start=1):
         log = os.path.relpath(output.with_name(LOG_FILE_NAME), directory)
         for test in ExecutionResult(output).suite.all_tests:
-            attempt = Attempt(number, outcome_of(test.status, test.message), test.message.strip(), log)
+            attempt = Attempt(number, determine_test_outcome(test.status, test.message), test.message.strip(), log)
             attempts.setdefault(test.full_name, []).append(attempt)
     return attempts
 
@@ -189,13 +195,13 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         summary = ", ".join(map(str, attempts))
         if last_attempt.outcome is Outcome.PASSED:
             if not all(
-                NOT_RUN_MESSAGE.match(item.message) for item in earlier_attempts
+                NOT_RUN_MESSAGE_PATTERN.match(item.message) for item in earlier_attempts
             ):  # a test that never ran has not failed
                 test.tags.add(FLAKY_TAG)
             test.message = "\n\n".join([summary, *(item.report for item in earlier_attempts)])
             return
         test.status = test.FAIL  # a final skip does not prove that the failure is gone
-        outcome = verdict_of(attempt.outcome for attempt in attempts)
+        outcome = compute_overall_verdict(attempt.outcome for attempt in attempts)
         worst_attempt = next(attempt for attempt in reversed(attempts) if attempt.outcome is outcome)
         other_reports = [attempt.report for attempt in attempts if attempt is not worst_attempt]
         test.tags.remove([f"verdict-{item.value}" for item in Outcome])

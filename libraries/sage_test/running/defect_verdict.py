@@ -14,7 +14,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]
 from robot.result import Keyword, Message, TestCase, TestSuite, Var  # type: ignore[import-untyped]
 from robot.result.model import StatusMixin  # type: ignore[import-untyped]
 
-from sage_results.recording.verdict import Outcome, outcome_of
+from sage_results.recording.verdict import Outcome, determine_test_outcome
 
 SUITE_LANGUAGES = Languages("zh-CN", add_english=True).languages
 GIVEN_PREFIXES = {step_prefix.lower() for language in SUITE_LANGUAGES for step_prefix in language.given_prefixes}
@@ -43,7 +43,7 @@ class DefectVerdict(StrEnum):
     CONTROL_RUN_FAILED = "control failed"
 
 
-def judge_run(output: Path) -> tuple[DefectVerdict, str]:
+def determine_defect_verdict(output: Path) -> tuple[DefectVerdict, str]:
     """Decide from a run's output.xml whether the tests detected a defect. Return the verdict and an explanation."""
     try:
         result = ExecutionResult(output)
@@ -59,7 +59,7 @@ def judge_run(output: Path) -> tuple[DefectVerdict, str]:
 
 
 def _judge_test(test: TestCase) -> DefectVerdict:
-    outcome = outcome_of(test.status, test.message)
+    outcome = determine_test_outcome(test.status, test.message)
     if outcome is Outcome.SKIPPED:
         return DefectVerdict.NOT_RUN
     if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:

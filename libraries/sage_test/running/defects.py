@@ -23,7 +23,7 @@ import yaml
 import sage_cluster
 from sage_cli.data import bundled_path, find_checkout_root
 from sage_lab import sweep
-from sage_test.running.defect_verdict import DefectVerdict, judge_run
+from sage_test.running.defect_verdict import DefectVerdict, determine_defect_verdict
 
 PROJECT_ROOT = bundled_path()
 DEFECTS_DIRECTORY = PROJECT_ROOT / "tests/defects"
@@ -140,7 +140,7 @@ def run(defect: Defect, lab: str, results_directory: Path, *, whole_suite: bool 
             return DefectResult(defect.name, DefectVerdict.TIMED_OUT, RUN_TIMEOUT_SECONDS, message)
         finally:
             sweep(lab)
-    verdict, message = judge_run(results_directory / "output.xml")
+    verdict, message = determine_defect_verdict(results_directory / "output.xml")
     return DefectResult(defect.name, verdict, round(time.monotonic() - start_time, 1), message)
 
 

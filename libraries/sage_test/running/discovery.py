@@ -44,7 +44,7 @@ class Application:
     requirements: tuple[str, ...]
 
 
-def discover(
+def discover_application(
     argv: Sequence[str], working_dir: str, requirements: Sequence[str], *, is_service: bool | None
 ) -> Application:
     """Return an Application for the command line ``argv``, inferring any settings that the user left out.

@@ -25,7 +25,7 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
 
     Returns robot's exit status. Unless KEEP_LAB is set, the labs are removed afterwards, even if the run fails.
     """
-    keep_lab_mode = keep_lab.read_mode()
+    keep_lab_mode = keep_lab.read_keep_lab_mode()
     prefix = default_name()[:29]  # a lab's name has at most 32 characters
     argv = [
         *("--no-pabotlib", "--processes", str(processes)),

@@ -20,7 +20,7 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 from robot.output import Message  # type: ignore[import-untyped]  # it has no type hints
 from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.report.colours import colour_of
+from sage_results.report.colours import get_state_colour
 from sage_test.running.durations import (
     estimate_duration,
     find_recordings,
@@ -62,7 +62,7 @@ class ProgressTracker:
         self._finished_count = self._failed_count = 0
 
     @property
-    def estimate_message(self) -> str:
+    def time_estimate_text(self) -> str:
         """Return a message with the number of tests and their total duration, as estimated from earlier runs."""
         if not self._has_measurements:
             return f"{format_test_count(self._test_count)}; no time estimate until they have run here once"
@@ -121,7 +121,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                 data.all_tests, Path(results) if self.shows_time_estimate else None, import_seconds
             )
             if self.shows_time_estimate:
-                self._print(Text(self._tracker.estimate_message, style="dim"))
+                self._print(Text(self._tracker.time_estimate_text, style="dim"))
             if self._rich_console.is_terminal and not self._rich_console.is_dumb_terminal:
                 self._live = Live(
                     get_renderable=self._render_status,
@@ -217,7 +217,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             lines.append(Text(prefix + self._current_row, no_wrap=True, overflow="ellipsis"))
         parts: list[str | tuple[str, str]] = []
         for node, state in (self._timeline.states() if self._timeline else {}).items():
-            parts += [f"{node} ", (state, colour_of(state)), "  "]
+            parts += [f"{node} ", (state, get_state_colour(state)), "  "]
         if parts:
             lines.append(Text.assemble(*parts, no_wrap=True, overflow="ellipsis"))
         return Group(*lines)

@@ -10,7 +10,7 @@ from robot import result, running
 
 from sage_results.recording.findings import ADVICE_PREFIX, SETUP_FAILURE_PREFIX, Finding
 from sage_results.recording.progress import STEP_PREFIX
-from sage_results.recording.verdict import NOT_RUN_MESSAGE, outcome_of
+from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN, determine_test_outcome
 from sage_test.running.progress import STYLES_BY_STATUS, Progress
 
 HEARTBEAT_SECONDS = 10.0
@@ -47,8 +47,8 @@ class TrialProgress(Progress):
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         self._current_test, self._current_step = "", "cleaning up"
         self._tracker.record_test_end(has_failed=result.failed)
-        if not result.message.startswith(SETUP_FAILURE_PREFIX) and not NOT_RUN_MESSAGE.match(result.message):
-            outcome = outcome_of(result.status, result.message)
+        if not result.message.startswith(SETUP_FAILURE_PREFIX) and not NOT_RUN_MESSAGE_PATTERN.match(result.message):
+            outcome = determine_test_outcome(result.status, result.message)
             self._print(Text.assemble(f"{data.name}: ", (outcome.value, STYLES_BY_STATUS.get(result.status, ""))))
 
     def end_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:

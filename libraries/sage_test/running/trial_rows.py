@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from robot import running
 
 from sage_cli.data import bundled_path
-from SageLibrary.application.search_space import DEPENDENCY_FAULTS, fixed_target, is_instant
+from SageLibrary.application.search_space import DEPENDENCY_FAULTS, get_implied_target, is_instantaneous
 from SageLibrary.arguments.cell import escape_cell
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.target import DEPENDENCY, EACH_COMPONENT, Target
@@ -85,6 +85,6 @@ def _make_row(fault: str, target: str) -> FaultTestRow:
     return FaultTestRow(
         name.title(),
         fault,
-        target or fixed_target(fault) or EACH_COMPONENT,
-        "0 s" if is_instant(fault) else DEFAULT_FAULT_DURATION,
+        target or get_implied_target(fault) or EACH_COMPONENT,
+        "0 s" if is_instantaneous(fault) else DEFAULT_FAULT_DURATION,
     )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_results.recording.verdict import outcome_of
+from sage_results.recording.verdict import determine_test_outcome
 
 pytestmark = pytest.mark.lab
 
@@ -71,7 +71,7 @@ def run(run_robot, tmp_path):
             (tmp_path / name).write_text(text)
         (tmp_path / "own.robot").write_text(HEAD + "Own\n" + "".join(f"    {step}\n" for step in steps))
         (test,) = run_robot(str(tmp_path / "own.robot")).suite.all_tests
-        return outcome_of(test.status, test.message).value, test.message
+        return determine_test_outcome(test.status, test.message).value, test.message
 
     return run_test
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from robot.result import Result
 
-from sage_results.recording.verdict import Outcome, outcome_of
+from sage_results.recording.verdict import Outcome, determine_test_outcome
 from sage_test.running.defects import read_defects
 
 OTHERS = Path(__file__).parents[2] / "other_managers"
@@ -28,7 +28,7 @@ def test_a_suite_fails_when_the_managers_are_wrong(run_robot: Callable[..., Resu
     (defect,) = (one for one in read_defects() if one.name == name)
     suite, _, test = defect.caught_by.partition(" / ")
     (broken,) = run_robot("--test", test, f"robot/{suite}.robot", defect=defect).suite.all_tests
-    assert outcome_of(broken.status, broken.message) is Outcome.FAILED, broken.message
+    assert determine_test_outcome(broken.status, broken.message) is Outcome.FAILED, broken.message
     assert expected in broken.message
 
 

@@ -11,7 +11,7 @@ import pytest
 from robot.api import ExecutionResult
 
 from sage_lab import sweep
-from sage_results.recording.verdict import Outcome, outcome_of
+from sage_results.recording.verdict import Outcome, determine_test_outcome
 from tests.support.robot_runs import ROOT, environ
 
 pytestmark = pytest.mark.lab
@@ -30,7 +30,7 @@ def test_lifecycle_passes_or_is_infra_beside_heavy_cpu_load(tmp_path):
             cleanup.callback(loop.kill)
         subprocess.run(command, cwd=ROOT, env=environ(SAGE_LAB=LAB), timeout=RUN_SECONDS, check=False)
     tests = list(ExecutionResult(str(tmp_path / "output.xml")).suite.all_tests)
-    outcomes = {test.name: outcome_of(test.status, test.message) for test in tests}
+    outcomes = {test.name: determine_test_outcome(test.status, test.message) for test in tests}
     assert set(outcomes.values()) & {Outcome.PASSED, Outcome.INFRA}
     allowed = {Outcome.PASSED, Outcome.INFRA, Outcome.SKIPPED}
     assert {test.name: test.message for test in tests if outcomes[test.name] not in allowed} == {}

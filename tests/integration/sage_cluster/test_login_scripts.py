@@ -13,7 +13,7 @@ from sage_cluster import ClusterManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.session import NodeDeployer
 from sage_cluster.nodes.spec import worker_nodes
-from sage_cluster.ssh.connection import READY_SECONDS
+from sage_cluster.ssh.connection import FIRST_OUTPUT_TIMEOUT_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_lab import Lab
 from tests.support.nodes import packages_in
@@ -63,7 +63,9 @@ def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
         stream.close()
         began = time.monotonic()
         assert NodeDeployer(pool).facts(node)["python"]
-        assert time.monotonic() - began < READY_SECONDS, "what one conversation found, the next one knows"
+        assert time.monotonic() - began < FIRST_OUTPUT_TIMEOUT_SECONDS, (
+            "what one conversation found, the next one knows"
+        )
         node.spec["sage_home"] = "/tmp/through-a-terminal"
         package = packages_in(tmp_path)("hello", every_byte=os.urandom(1_000_000))
         nodes = NodeDeployer(pool)

@@ -20,7 +20,7 @@ def stopped_afterwards():
 
 @pytest.fixture
 def connect(tmp_path, monkeypatch):
-    monkeypatch.setattr(kept_commands, "ANSWER_SECONDS", 30.0)  # this machine may be busy
+    monkeypatch.setattr(kept_commands, "REPLY_TIMEOUT_SECONDS", 30.0)  # this machine may be busy
     with reachable_sshd(tmp_path) as (target, settings):
         gc.disable()
         yield lambda: open_connection(target, settings)
@@ -32,7 +32,7 @@ def run_a_command(connection):
 
 
 def keep_a_command(connection):
-    assert [bool(connection.ask_again(ANSWERS, MARKER)) for _ in range(2)] == [False, True]
+    assert [bool(connection.query_persistent_command(ANSWERS, MARKER)) for _ in range(2)] == [False, True]
 
 
 def listen_to_a_stream(connection):

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
-from sage_cluster.supervision.incidents import last_incidents
+from sage_cluster.supervision.incidents import find_last_incidents
 from sage_lab import Lab
 from sage_lab.faults import FaultKind, inject
 from tests.support.supervisor import events, kinds, signal, states, wait_until_all_run
@@ -61,7 +61,7 @@ def test_a_crash_loop_ends_in_quarantine_until_a_person_starts_the_node(lab: Lab
     assert "quarantined" not in kinds(found)
     # Up to where it ran again: on a busy machine a late heartbeat may be an incident of its own after that.
     over = kinds(found).index("running", kinds(found).index("repaired"))
-    incident = last_incidents(found[: over + 1])["worker-1"]
+    incident = find_last_incidents(found[: over + 1])["worker-1"]
     assert (incident.reason, incident.action) == ("its raylet ended", "start")
     assert incident.noticed <= incident.decided < incident.repaired < incident.over
     assert incident.seconds

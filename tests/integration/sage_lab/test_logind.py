@@ -6,7 +6,7 @@ import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_lab import Lab, Topology
-from sage_lab.doctor.vm import user_mode_linux
+from sage_lab.doctor.vm import check_user_mode_linux
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab
@@ -22,7 +22,7 @@ SECONDS = 60
 
 @pytest.fixture(scope="module")
 def machine():
-    if not (uml := user_mode_linux()).good:
+    if not (uml := check_user_mode_linux()).good:
         pytest.skip(f"{uml.found}: {uml.fix}")
     lab = Lab.up(Topology(workers=0), name="t-logout", provider="uml")
     try:

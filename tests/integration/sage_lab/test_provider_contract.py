@@ -24,8 +24,8 @@ from sage_lab.machine import commands
 from sage_lab.provider_names import PROVIDERS
 from sage_lab.providers import Provider, sshd
 from sage_lab.providers.compose.engine import Engine
-from sage_lab.providers.registry import Choice, provider_class
-from sage_lab.providers.ssh_access import SshAccess
+from sage_lab.providers.registry import Choice, load_provider_class
+from sage_lab.providers.ssh_access import MachineSshClient
 from sage_lab.providers.uml.provider import UmlProvider
 from sage_lab.topology import GIB, MIB
 from tests.support import static_machines
@@ -117,7 +117,7 @@ def vagrant(tmp: Path) -> Iterator[Subject]:
     (tmp / "nodes.json").write_text(json.dumps(made))
 
     def run(
-        _: SshAccess, argv: Sequence[str], *, root: bool = False, timeout: float = 0, stdin: str | None = None
+        _: MachineSshClient, argv: Sequence[str], *, root: bool = False, timeout: float = 0, stdin: str | None = None
     ) -> Completed:
         done = subprocess.run(argv, input=stdin or "", capture_output=True, text=True, check=False, timeout=timeout)
         return Completed(tuple(argv), done.returncode, done.stdout, done.stderr)
@@ -125,7 +125,7 @@ def vagrant(tmp: Path) -> Iterator[Subject]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(commands, "SYSTEM_PATH", f"{tmp}:{commands.SYSTEM_PATH}")
         patch.setattr(sshd, "read_banner", lambda *_, **__: "SSH-2.0-played")
-        patch.setattr(SshAccess, "run", run)
+        patch.setattr(MachineSshClient, "run", run)
         yield Subject(Lab("t-vm", tmp, Choice.of(SMALL, "vagrant")))
 
 
@@ -257,7 +257,7 @@ def test_what_a_machine_cannot_do_raises_one_error_with_the_reason_and_all_else_
 
 
 def test_a_lab_that_cannot_be_kept_as_it_is_says_why(subject: Subject) -> None:
-    reason, made = subject.lab.unsupported_reason(Capability.SNAPSHOT), provider_class(subject.lab.provider)
+    reason, made = subject.lab.unsupported_reason(Capability.SNAPSHOT), load_provider_class(subject.lab.provider)
     for name, work in (("save", subject.lab.save), ("rollback", subject.lab.rollback)):
         assert (getattr(made, name) is getattr(Provider, name)) == bool(reason)
         if reason:

@@ -10,7 +10,7 @@ import pytest
 from sage_cluster import ConfigManager, DeploymentManager
 from sage_cluster.deployment.own_package import build_sage_cluster_package
 from sage_lab import Lab, Topology, sweep
-from sage_lab.doctor.vm import user_mode_linux
+from sage_lab.doctor.vm import check_user_mode_linux
 from sage_lab.machine.namespaces import call_on_host
 from SageLibrary.stress.controller import CONFIG_PATH, INSTALL_DIR, Controller
 from tests.support.robot_runs import ROOT, run_module
@@ -24,7 +24,7 @@ SECONDS = 300
 
 @pytest.fixture(autouse=True)
 def _has_full_machines():
-    if not (uml := user_mode_linux()).good:
+    if not (uml := check_user_mode_linux()).good:
         pytest.skip(f"{uml.found}: {uml.fix}")
     yield
     sweep(NAME)

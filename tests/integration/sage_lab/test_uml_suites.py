@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sage_lab import sweep
-from sage_lab.doctor.vm import user_mode_linux
+from sage_lab.doctor.vm import check_user_mode_linux
 from tests.support.robot_runs import ROOT, run_module
 
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
@@ -22,7 +22,7 @@ TESTS = (
 
 
 def test_a_cluster_starts_and_machines_break_on_kernels_of_their_own(tmp_path: Path) -> None:
-    if not (uml := user_mode_linux()).good:
+    if not (uml := check_user_mode_linux()).good:
         pytest.skip(f"{uml.found}: {uml.fix}")
     (tmp_path / "two.yaml").write_text("workers: 1\n")
     lab = {"SAGE_LAB": NAME, "SAGE_LAB_PROVIDER": "uml", "SAGE_LAB_TOPOLOGY": str(tmp_path / "two.yaml")}

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from sage_lab import Topology
-from sage_lab.providers.uml.kernel import box_directory
+from sage_lab.providers.uml.kernel import get_image_cache_directory
 from sage_lab.providers.uml.provider import UmlProvider
 
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
@@ -82,7 +82,7 @@ class User:
     def start(self, program: str, *arguments: str) -> subprocess.Popen[str]:
         return subprocess.Popen(
             [*("unshare", "--mount", "sh", "-c", ON_A_USUAL_MACHINE, str(UID), sys.base_prefix), program, *arguments],
-            env={**os.environ, "HOME": str(self.home), "SAGE_BOX_DIRECTORY": str(box_directory())},
+            env={**os.environ, "HOME": str(self.home), "SAGE_BOX_DIRECTORY": str(get_image_cache_directory())},
             cwd="/",
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

@@ -20,7 +20,7 @@ MISTAKES = {
     "Given Node Should Be    wroker-1    running": "node: unknown node 'wroker-1'; did you mean 'worker-1'?",
     "Node Should Be    worker-1    runing": "state: unknown node state 'runing'; did you mean 'running'?",
     "Node Should Be    head    running    within=5 secnds": "invalid duration '5 secnds'; did you mean 'seconds'?",
-    "Supervisor Should See Node As    head    lots    3 s": "state: unknown supervised state 'lots'; did you",
+    "Supervisor Should Report Node State    head    lots    3 s": "state: unknown supervised state 'lots'; did you",
     "Connecting Should Fail    wrng key    head": "unknown SSH problem 'wrng key'; did you mean 'wrong key'?",
     "Scale The Cluster    add    new-wroker:22": "unknown node 'new-wroker:22'; did you mean 'new-worker'?",
     "When Inject Fualt    frozen    head": "'When Inject Fualt' found. Did you mean:\n    SageLibrary.Inject Fault",

@@ -47,4 +47,4 @@ def test_a_check_without_a_node_is_inconclusive(context, keyword):
 )
 def test_a_deployment_that_reached_no_node_sent_no_file(result):
     with pytest.raises(AssertionError, match=r"reached no node, should send words\.py: disk full"):
-        DeploymentKeywords(SimpleNamespace(last_result=result)).deployment_should_have_sent("words.py")
+        DeploymentKeywords(SimpleNamespace(last_result=result)).files_sent_by_the_deployment_should_be("words.py")

@@ -33,13 +33,13 @@ NODES = ["head", "worker-1", "worker-11"]
 )
 def test_what_it_may_say(monkeypatch: pytest.MonkeyPatch, value: str, when: str) -> None:
     monkeypatch.setenv("KEEP_LAB", value)
-    assert keep_lab.read_mode() == when
+    assert keep_lab.read_keep_lab_mode() == when
 
 
 def test_what_it_may_not_say(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KEEP_LAB", "onfail")
     with pytest.raises(ValueError, match=r"KEEP_LAB was 'onfail', should be 1 .* or on-fail"):
-        keep_lab.read_mode()
+        keep_lab.read_keep_lab_mode()
 
 
 @pytest.mark.parametrize(

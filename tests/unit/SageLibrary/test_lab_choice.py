@@ -16,7 +16,7 @@ from sage_lab import Lab, LabError, Topology
 from sage_lab.providers.registry import Choice
 from sage_results.recording.verdict import InfraError
 from SageLibrary import SageLibrary, lab_choice
-from SageLibrary.blame import blame_lab
+from SageLibrary.blame import reclassify_if_lab_failed
 from SageLibrary.observers.host_stall import StallMonitor
 
 WANTED = Topology.of(2, ["new-worker"])
@@ -91,4 +91,6 @@ def test_sharing_the_lab_of_another_run_warns(lab, caplog, is_shared):
 @pytest.mark.parametrize("error", [SkipExecution("no spare"), ExecutionFailed("terminated by signal", exit=True)])
 def test_skips_and_interrupts_keep_their_meaning_after_the_lab_has_been_removed(lab, error):
     shutil.rmtree(lab.directory)
-    assert blame_lab(error, SimpleNamespace(lab=lab, stall_monitor=StallMonitor(lambda: 0.0)), 0.0) is error
+    assert (
+        reclassify_if_lab_failed(error, SimpleNamespace(lab=lab, stall_monitor=StallMonitor(lambda: 0.0)), 0.0) is error
+    )

@@ -12,7 +12,7 @@ from robot.api.interfaces import ListenerV3
 
 from sage_test.live.snapshot import PROGRESS_FILE_NAME
 from SageLibrary.context import Context
-from SageLibrary.listeners.live import LiveListener
+from SageLibrary.listeners.live import ProgressFileListener
 from SageLibrary.observers.timeline import Timeline
 
 SUITE = """*** Test Cases ***
@@ -47,7 +47,7 @@ def test_the_file_follows_the_run(tmp_path: Path) -> None:
     timeline.record("head", "running")
     context = SimpleNamespace(has_lab=True, lab=SimpleNamespace(directory=tmp_path), timeline=timeline)
     seen = Seen(tmp_path / PROGRESS_FILE_NAME)
-    live = LiveListener(cast("Context", context))
+    live = ProgressFileListener(cast("Context", context))
     robot(str(tmp_path / "live.robot"), listener=[live, seen], output=None, log=None, report=None, console="none")
     assert seen.steps == [(1, "One", "Log first"), (1, "One", "A Word"), (1, "One", "A Word"), (2, "Two", "Fail no")]
     last = json.loads((tmp_path / PROGRESS_FILE_NAME).read_text())
@@ -56,13 +56,13 @@ def test_the_file_follows_the_run(tmp_path: Path) -> None:
 
 
 def test_without_a_lab_nothing_is_written(tmp_path: Path) -> None:
-    live = LiveListener(cast("Context", SimpleNamespace(has_lab=False)))
+    live = ProgressFileListener(cast("Context", SimpleNamespace(has_lab=False)))
     live.close()
     assert not list(tmp_path.iterdir())
 
 
 def test_a_removed_lab_gets_no_progress_file(tmp_path):
-    LiveListener(
+    ProgressFileListener(
         SimpleNamespace(has_lab=True, lab=SimpleNamespace(directory=tmp_path / "lab"), timeline=Timeline())
     ).close()
     assert not list(tmp_path.iterdir())

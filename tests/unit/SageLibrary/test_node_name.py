@@ -9,14 +9,14 @@ import pytest
 
 from SageLibrary.arguments import node_name
 from SageLibrary.arguments.node_name import Host, NodeName
-from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.times import parse_timedelta
 
 
 @pytest.fixture
 def fresh() -> Iterator[None]:
-    node_name._custom_names.cache_clear()
+    node_name._load_custom_node_names.cache_clear()
     yield
-    node_name._custom_names.cache_clear()
+    node_name._load_custom_node_names.cache_clear()
 
 
 @pytest.mark.parametrize("name", ["head", "worker-1", "worker-12", "new-worker", "new-worker-3"])
@@ -55,7 +55,7 @@ def test_machines_of_the_inventory_are_nodes(tmp_path: Path, monkeypatch: pytest
     inventory.write_text("user: sage\nkey: k\nmachines:\n- {name: head, role: head}\n- {name: rack7}\n")
     with pytest.raises(ValueError, match=r"unknown node 'rack7'"):
         NodeName.parse("rack7")
-    node_name._custom_names.cache_clear()
+    node_name._load_custom_node_names.cache_clear()
     monkeypatch.setenv("SAGE_LAB_INVENTORY", str(inventory))
     assert NodeName.parse("rack7") == "rack7"
 
@@ -64,10 +64,10 @@ def test_machines_of_the_inventory_are_nodes(tmp_path: Path, monkeypatch: pytest
     ("text", "seconds"), [("30 s", 30), ("1 min 30 s", 90), ("500 ms", 0.5), ("5", 5), (2.5, 2.5), ("00:01:00", 60)]
 )
 def test_a_time(text: str | float, seconds: float) -> None:
-    assert read_time(text).total_seconds() == seconds
+    assert parse_timedelta(text).total_seconds() == seconds
 
 
 @pytest.mark.parametrize(("text", "hint"), [("5 secnds", "did you mean 'seconds'"), ("soon", "Times are: 30 s")])
 def test_what_is_no_time_is_answered_with_the_unit(text: str, hint: str) -> None:
     with pytest.raises(ValueError, match=hint):
-        read_time(text)
+        parse_timedelta(text)

@@ -15,7 +15,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.start import ray_start_command
+from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Topology, files
 from sage_lab.faults.agent import RESULT_PREFIX
 from sage_lab.faults.errors import NodeRefusedError
@@ -23,7 +23,7 @@ from sage_lab.model import Completed, list_topology_nodes
 from sage_results.recording.verdict import InfraError
 from SageLibrary.blame import judged
 from SageLibrary.context import Context
-from SageLibrary.keywords.faults import KILL_ALL
+from SageLibrary.keywords.faults import KILL_ALL_SCRIPT
 from SageLibrary.keywords.nodes import NodeKeywords, build_ray_start_command
 
 
@@ -69,7 +69,7 @@ def test_the_kill_of_everything_spares_who_does_it(tmp_path: Path) -> None:
     parents = 'case "$*" in *ppid*) test "$4" = 7 && echo 1 || echo 7 ;;'
     ps.write_text(f'#!/bin/sh\n{parents} *) echo " 7"; echo 8; echo $PPID ;; esac\n')
     ps.chmod(0o755)
-    script = f'kill() {{ echo "$2 $3"; }}\n{KILL_ALL}'
+    script = f'kill() {{ echo "$2 $3"; }}\n{KILL_ALL_SCRIPT}'
     done = subprocess.run(
         ["sh", "-c", script], env={"PATH": f"{tree}:/usr/bin:/bin"}, capture_output=True, text=True, check=True
     ).stdout.splitlines()
@@ -106,7 +106,7 @@ def test_ray_started_by_hand_is_started_as_the_managers_start_it(tmp_path: Path)
     config = ConfigManager(path)
     (node,) = worker_nodes(config.load())
     plain = RayEnvironment(node.spec["ray_command"], node.spec["pythons"][0], (), {})
-    theirs = ray_start_command(node.spec, plain, "198.18.1.11")
+    theirs = build_ray_start_argv(node.spec, plain, "198.18.1.11")
     assert sorted(build_ray_start_command(config, "worker-1", "127.0.0.1", "198.18.1.11")) == sorted(theirs)
 
 

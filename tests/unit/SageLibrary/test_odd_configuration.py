@@ -9,7 +9,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.membership import Membership
-from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, random_settings, randomize_config
+from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, generate_random_settings, randomize_config
 
 
 @pytest.fixture
@@ -21,10 +21,10 @@ def config(tmp_path: Path) -> ConfigManager:
 
 def test_each_number_gives_a_configuration_that_loads_and_again_the_same() -> None:
     for seed in range(50):
-        values = random_settings(seed)
-        assert values == random_settings(seed)
+        values = generate_random_settings(seed)
+        assert values == generate_random_settings(seed)
         assert Config.model_validate(values).head.head_port != Config().head.head_port
-    assert len({str(random_settings(seed)) for seed in range(50)}) == 50
+    assert len({str(generate_random_settings(seed)) for seed in range(50)}) == 50
 
 
 def test_the_documented_one_and_that_of_a_kept_lab_or_a_running_cluster_stay(config: ConfigManager) -> None:

@@ -15,11 +15,11 @@ from sage_cluster.coordination.membership import Membership
 from SageLibrary.observers import operation_check
 from SageLibrary.observers.operation_check import (
     STATE_CHECKS,
-    journal_mismatches,
-    leftover_files,
-    local_state_mismatches,
-    node_mismatches,
-    status_mismatches,
+    find_journal_mismatches,
+    find_leftover_files,
+    find_local_state_mismatches,
+    find_node_mismatches,
+    find_status_mismatches,
 )
 from SageLibrary.observers.process_table import INSPECT_SCRIPT, NodeRayState
 
@@ -75,7 +75,7 @@ def test_a_session_on_disk_is_none_that_runs(tmp_path: Path) -> None:
     ],
 )
 def test_a_result_that_the_nodes_bear_out(result: OperationResult, before: NodeRayState, after: NodeRayState) -> None:
-    assert not list(node_mismatches(result, {"worker-1": before}, {"worker-1": after}))
+    assert not list(find_node_mismatches(result, {"worker-1": before}, {"worker-1": after}))
 
 
 @pytest.mark.parametrize(
@@ -102,7 +102,7 @@ def test_a_result_that_the_nodes_bear_out(result: OperationResult, before: NodeR
 def test_a_result_that_the_nodes_contradict(
     result: OperationResult, before: NodeRayState, after: NodeRayState, expected: str
 ) -> None:
-    (problem,) = node_mismatches(result, {"worker-1": before}, {"worker-1": after})
+    (problem,) = find_node_mismatches(result, {"worker-1": before}, {"worker-1": after})
     assert expected in problem
 
 
@@ -111,14 +111,14 @@ def test_a_success_that_failed_on_a_node_is_none() -> None:
         success = True
 
     nodes = (NodeResult("worker-1", True, "checked", 1.0), NodeResult("worker-2", False, "checked", 1.0, "no answer"))
-    (problem,) = node_mismatches(Boastful("an operation", nodes, 1.0), None, {})
+    (problem,) = find_node_mismatches(Boastful("an operation", nodes, 1.0), None, {})
     assert problem == "it was called a success, though it failed on ['worker-2']"
 
 
 def test_a_new_head_has_directories_of_its_owner_alone() -> None:
     result = done("running", name="head")
-    assert not list(node_mismatches(result, None, {"head": ONE}))
-    (problem,) = node_mismatches(result, None, {"head": raylet("1", is_writable_by_others=True)})
+    assert not list(find_node_mismatches(result, None, {"head": ONE}))
+    (problem,) = find_node_mismatches(result, None, {"head": raylet("1", is_writable_by_others=True)})
     assert "every user" in problem
 
 
@@ -141,7 +141,7 @@ def events(*kinds: str, **wrong: Any) -> list[Mapping[str, Any]]:
 def test_the_journal_has_begin_result_and_end_as_they_were(
     journal: list[Mapping[str, Any]], seconds: float, expected: str
 ) -> None:
-    problems = list(journal_mismatches(done("stopped"), journal, seconds))
+    problems = list(find_journal_mismatches(done("stopped"), journal, seconds))
     assert len(problems) == bool(expected)
     assert expected in "".join(problems)
 
@@ -154,18 +154,18 @@ def status(state: NodeState) -> ClusterStatus:
 def test_every_state_of_the_status_is_held_against_the_node(state: NodeState) -> None:
     assert STATE_CHECKS.keys() == set(NodeState)
     away = state in {NodeState.UNREACHABLE, NodeState.CUT_OFF}
-    assert bool(list(status_mismatches(status(state), {"head": None}))) != away
-    assert bool(list(status_mismatches(status(state), {"head": ONE}))) == (state is NodeState.STOPPED)
-    nothing_runs = list(status_mismatches(status(state), {"head": STOPPED}))
+    assert bool(list(find_status_mismatches(status(state), {"head": None}))) != away
+    assert bool(list(find_status_mismatches(status(state), {"head": ONE}))) == (state is NodeState.STOPPED)
+    nothing_runs = list(find_status_mismatches(status(state), {"head": STOPPED}))
     assert bool(nothing_runs) == (not away and state is not NodeState.STOPPED)
 
 
 def test_files_that_the_managers_do_not_keep_are_found(tmp_path: Path) -> None:
     for name in ("config.yaml", ".config.yaml.lock", "config.journal.jsonl", "..config.yaml.wanted.lock", "ssh_config"):
         (tmp_path / name).touch()
-    assert leftover_files(tmp_path / "config.yaml") == []
+    assert find_leftover_files(tmp_path / "config.yaml") == []
     (tmp_path / ".config.yaml.new").touch()
-    assert leftover_files(tmp_path / "config.yaml") == [".config.yaml.new"]
+    assert find_leftover_files(tmp_path / "config.yaml") == [".config.yaml.new"]
 
 
 @pytest.mark.parametrize(("before", "now"), [({"a"}, set()), (set(), {"a"})])
@@ -177,5 +177,5 @@ def test_who_was_wanted_stays_so_where_a_removal_failed(
     config.path.write_text("head: {host: head}\n")
     Membership(config.path).mark_wanted(now)
     failed = OperationResult("remove worker a", (NodeResult("a", False, "draining"),))
-    assert len(local_state_mismatches(failed, config, frozenset(before))) == 1
-    assert not local_state_mismatches(failed, config, frozenset(now))
+    assert len(find_local_state_mismatches(failed, config, frozenset(before))) == 1
+    assert not find_local_state_mismatches(failed, config, frozenset(now))

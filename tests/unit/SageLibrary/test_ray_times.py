@@ -9,7 +9,7 @@ import pytest
 
 from sage_results.recording.figures import measure_ray_detection
 from sage_results.recording.recording import Fault, RayObservation
-from SageLibrary.observers.ray_watch import RayWatch, query_nodes
+from SageLibrary.observers.ray_watch import RayNodeMonitor, query_nodes
 from SageLibrary.observers.timeline import Timeline
 
 
@@ -61,7 +61,7 @@ def row(ident: str, state: str, end_ms: float = 0) -> dict[str, Any]:
 
 def test_the_watch_tells_changes_and_takes_rays_own_time_of_a_death_where_it_can_be_true() -> None:
     reports: list[RayObservation] = []
-    watch = RayWatch(list, {"10.0.0.1": "w1"}, reports.append)
+    watch = RayNodeMonitor(list, {"10.0.0.1": "w1"}, reports.append)
     watch.update([row("a", "ALIVE")], 0, 100.0, 5000.0)
     watch.update([row("a", "ALIVE")], 100.0, 100.5, 5000.5)
     watch.update([row("a", "DEAD", 5000_700)], 100.5, 101.0, 5001.0)
@@ -75,7 +75,7 @@ def test_the_watch_tells_changes_and_takes_rays_own_time_of_a_death_where_it_can
 
 
 def test_a_watch_without_a_dashboard_ends_when_told() -> None:
-    watch = RayWatch(lambda: query_nodes("127.0.0.1", 1), {}, lambda _: pytest.fail("nobody answered"))
+    watch = RayNodeMonitor(lambda: query_nodes("127.0.0.1", 1), {}, lambda _: pytest.fail("nobody answered"))
     watch.start()
     watch.stop()
 

@@ -17,7 +17,7 @@ from sage_lab import Lab
 from sage_results.recording.output import Output
 from sage_results.recording.verdict import Outcome
 from sage_results.report import baseline, failures, page
-from sage_results.report.levels import Level, classify_lines, level_of
+from sage_results.report.levels import Level, classify_lines, detect_log_level
 from sage_results.report.moments import read_messages
 from SageLibrary.observers.evidence import collect
 from SageLibrary.observers.ray_watch import NODES_API_PATH
@@ -95,8 +95,8 @@ def test_a_reader_filters_by_level_shows_the_polls_and_goes_back_to_the_card(evi
 @pytest.mark.parametrize(
     ("message", "level"),
     [
-        (OBSERVER, Level.POLL),
-        (MANAGER, Level.POLL),
+        (OBSERVER, Level.HEALTH_POLL),
+        (MANAGER, Level.HEALTH_POLL),
         (MANAGER.replace(" 200 ", " 503 "), Level.INFO),
         (OBSERVER.replace(NODES_API_PATH, "/api/jobs/"), Level.INFO),
         ("WARNING agent.py:1 -- slow", Level.WARNING),
@@ -106,7 +106,7 @@ def test_a_reader_filters_by_level_shows_the_polls_and_goes_back_to_the_card(evi
 )
 def test_the_level_of_a_message(message: str, level: Level) -> None:
     """A poll that failed, and a request of the application's, are not hidden."""
-    assert level_of(message) is level
+    assert detect_log_level(message) is level
 
 
 def test_a_traceback_is_an_error_down_to_its_exception() -> None:

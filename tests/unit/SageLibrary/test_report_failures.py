@@ -116,7 +116,7 @@ def test_only_a_run_that_passed_is_remembered_as_green(tmp_path: Path) -> None:
 
 
 def test_a_broken_memory_is_none(tmp_path: Path) -> None:
-    (tmp_path / green.LAST_GREEN_FILE_NAME).write_text("{")
+    (tmp_path / green.LAST_PASSING_RUN_FILE_NAME).write_text("{")
     assert green.load_last_passing_run(tmp_path, "Robot") is None
 
 
@@ -210,11 +210,11 @@ def test_tests_of_one_name_in_two_suites_are_distinguished(tmp_path: Path) -> No
 def test_the_command_names_the_kind_of_lab(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in failures.RERUN_ENVIRONMENT_VARIABLES:
         monkeypatch.delenv(name, raising=False)
-    assert failures.replay_command(failed(name="One")) == "robot --test One 'robot/my failure.robot'"
+    assert failures.build_rerun_command(failed(name="One")) == "robot --test One 'robot/my failure.robot'"
     monkeypatch.setenv("SAGE_LAB_PROVIDER", "vagrant")
     monkeypatch.setenv("SAGE_BOX", "my box")
     shown = "SAGE_LAB_PROVIDER=vagrant SAGE_BOX='my box' robot --test One 'robot/my failure.robot'"
-    assert failures.replay_command(failed(name="One")) == shown
+    assert failures.build_rerun_command(failed(name="One")) == shown
 
 
 def test_the_command_has_the_variables_of_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -222,14 +222,14 @@ def test_the_command_has_the_variables_of_the_run(monkeypatch: pytest.MonkeyPatc
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setattr(sys, "argv", ["robot", "-v", "WORKER_COUNT:3", "--variable", "TOKEN:abc", "robot"])
     shown = "robot --variable WORKER_COUNT:3 --variable TOKEN:... --test One 'robot/my failure.robot'"
-    assert failures.replay_command(failed(name="One")) == shown
+    assert failures.build_rerun_command(failed(name="One")) == shown
 
 
 @pytest.mark.parametrize("name", ["Processes: raylet killed", "One #3"])
 def test_the_command_knows_tests_that_were_made_of_others(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     for setting in failures.RERUN_ENVIRONMENT_VARIABLES:
         monkeypatch.delenv(setting, raising=False)
-    assert failures.replay_command(failed(name=name)) == f"sage-test run --test '{name}' 'robot/my failure.robot'"
+    assert failures.build_rerun_command(failed(name=name)) == f"sage-test run --test '{name}' 'robot/my failure.robot'"
 
 
 def test_the_evidence_says_when_the_test_began_by_the_nodes_own_clock(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from sage_results.recording.verdict import Outcome
 from sage_results.report import failures
 from sage_results.report.page import REPORT_FILE_NAME, render_report
 from sage_results.report.summary import FinishedTest
-from sage_results.report.tracebacks import exception_lines
+from sage_results.report.tracebacks import find_exception_line_indexes
 from SageLibrary.listeners.recorder import Recorder
 from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import Page
@@ -154,4 +154,4 @@ def test_the_first_error_names_the_exception(tmp_path: Path, logged: str) -> Non
 )
 def test_the_exception_of_each_traceback_is_found(text: str, exceptions: list[str]) -> None:
     lines = text.splitlines()
-    assert [lines[index] for index in exception_lines(lines)] == exceptions
+    assert [lines[index] for index in find_exception_line_indexes(lines)] == exceptions

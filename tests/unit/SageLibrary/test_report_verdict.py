@@ -28,8 +28,8 @@ from sage_results.recording.verdict import (
     InconclusiveError,
     InfraError,
     Outcome,
-    outcome_of,
-    verdict_of,
+    compute_overall_verdict,
+    determine_test_outcome,
 )
 from SageLibrary import SageLibrary
 from SageLibrary.blame import raised_by_the_lab
@@ -70,7 +70,7 @@ from SageLibrary.observers.timeline import Timeline
     ],
 )
 def test_the_outcome_of_a_test(status: str, message: str, outcome: Outcome) -> None:
-    assert outcome_of(status, message) is outcome
+    assert determine_test_outcome(status, message) is outcome
 
 
 @pytest.mark.parametrize(
@@ -85,7 +85,7 @@ def test_the_outcome_of_a_test(status: str, message: str, outcome: Outcome) -> N
     ],
 )
 def test_the_verdict_of_a_run_is_the_gravest(outcomes: list[Outcome], verdict: Outcome, status: int) -> None:
-    assert (verdict_of(outcomes), EXIT_STATUS_BY_OUTCOME[verdict]) == (verdict, status)
+    assert (compute_overall_verdict(outcomes), EXIT_STATUS_BY_OUTCOME[verdict]) == (verdict, status)
 
 
 def summary(suite: str, passed: int) -> dict[str, object]:
@@ -96,15 +96,15 @@ def test_the_history_keeps_runs_of_each_suite_apart(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "history.jsonl"
     for suite, passed in [("A", 1), ("B", 2), ("A", 3)]:
         history.append(path, summary(suite, passed))
-    assert [run["passed"] for run in history.past_runs(path, "A")] == [1, 3]
-    assert history.past_runs(tmp_path / "none.jsonl", "A") == []
+    assert [run["passed"] for run in history.read_past_runs(path, "A")] == [1, 3]
+    assert history.read_past_runs(tmp_path / "none.jsonl", "A") == []
 
 
 def test_a_cut_line_of_the_history_spoils_no_other(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text('{"time": "t", "sui')
     history.append(path, summary("A", 4))
-    assert [run["passed"] for run in history.past_runs(path, "A")] == [4]
+    assert [run["passed"] for run in history.read_past_runs(path, "A")] == [4]
 
 
 def test_the_pass_rate_leaves_out_what_was_skipped() -> None:
@@ -263,7 +263,7 @@ def test_every_verdict_of_a_run_follows_from_what_its_keywords_raised(
     rebot(str(tmp_path / "output.xml"), outputdir=str(tmp_path), output="again.xml", log=None, report=None, stdout=None)
     for output in ("output.xml", "again.xml"):
         tests = list(ExecutionResult(tmp_path / output).suite.all_tests)
-        assert {test.name: outcome_of(test.status, test.message) for test in tests} == OUTCOMES
+        assert {test.name: determine_test_outcome(test.status, test.message) for test in tests} == OUTCOMES
         tags = {test.name: set(test.tags) for test in tests}
         assert tags == {
             name: {f"verdict-{outcome}"} if outcome in UNSUCCESSFUL_OUTCOMES[1:] else set()

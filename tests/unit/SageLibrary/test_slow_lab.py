@@ -19,8 +19,8 @@ from SageLibrary.keywords import scaling
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutListener
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, alive_nodes
-from SageLibrary.odd_configuration import random_settings
+from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
+from SageLibrary.odd_configuration import generate_random_settings
 from SageLibrary.waiting import set_slowdown
 from tests.support.gcs import serving_gcs
 
@@ -72,7 +72,7 @@ def test_managers_wait_longer_also_where_a_suite_says_how_long(key: str, here: f
 
 
 def test_a_command_on_a_node_has_longer_also_in_the_odd_configuration() -> None:
-    assert random_settings(1)["ssh"] == {"command_timeout": 9}
+    assert generate_random_settings(1)["ssh"] == {"command_timeout": 9}
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_a_misspelt_key_has_no_value() -> None:
 
 
 def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scaling, "alive_nodes", lambda *_: frozenset({"worker-1"}))
+    monkeypatch.setattr(scaling, "query_alive_nodes", lambda *_: frozenset({"worker-1"}))
     begin = {"event": "begin", "operation": "restart cluster", "monotonic": 0.0}
     operations = SimpleNamespace(current=lambda: True, journal=SimpleNamespace(last=lambda _: [begin]))
     context = SimpleNamespace(lab=None, cluster=SimpleNamespace(config=None), operations=operations)
@@ -114,6 +114,6 @@ def test_without_a_dashboard_the_gcs_says_who_is_alive():
         gcs.reply.node_info_list.add(node_manager_address="127.0.0.1", state="DEAD")
         gcs.reply.node_info_list.add(node_manager_address="127.0.0.2", state="ALIVE")
         config = {"head.dashboard": False, "head.head_port": gcs.port}
-        assert alive_nodes(lab, config, 20) == {"node-2"}
+        assert query_alive_nodes(lab, config, 20) == {"node-2"}
     with pytest.raises(QUERY_ERRORS, match="does not answer"):
-        alive_nodes(lab, config, 20)
+        query_alive_nodes(lab, config, 20)

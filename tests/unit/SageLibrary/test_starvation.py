@@ -10,11 +10,11 @@ import pytest
 
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import ApplicationError, InfraError, Outcome, WrongResultError, explain_verdict
-from SageLibrary.blame import blame_cpu_shortage
+from SageLibrary.blame import reclassify_if_cpu_starved
 from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.work.history import promises_event
+from SageLibrary.work.history import make_promises_event
 from SageLibrary.work.judge import evaluate_history
 from tests.support.histories import begun
 
@@ -35,13 +35,13 @@ WRONG = [
 @pytest.mark.parametrize("message", LATE)
 def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
     error = AssertionError(message)
-    assert isinstance(blame_cpu_shortage(error, lost=50, seconds=60), InfraError)
-    assert blame_cpu_shortage(error, lost=2.5, seconds=60) is error
+    assert isinstance(reclassify_if_cpu_starved(error, lost=50, seconds=60), InfraError)
+    assert reclassify_if_cpu_starved(error, lost=2.5, seconds=60) is error
 
 
 @pytest.mark.parametrize("error", WRONG)
 def test_starvation_excuses_no_wrong_result(error):
-    assert blame_cpu_shortage(error, lost=59, seconds=60) is error
+    assert reclassify_if_cpu_starved(error, lost=59, seconds=60) is error
 
 
 def test_only_starvation_since_the_moment_counts():
@@ -49,15 +49,15 @@ def test_only_starvation_since_the_moment_counts():
     pulse = StallMonitor(lambda: total[0])
     moment = time.monotonic()
     total[0] += 3
-    assert pulse.lost_since(moment) == 3
+    assert pulse.seconds_lost_since(moment) == 3
 
 
 def test_starvation_is_the_time_in_which_the_whole_group_waited(tmp_path, monkeypatch):
     monkeypatch.setattr(cgroups, "list_hierarchies", lambda: [tmp_path / "v1", tmp_path])
-    assert cgroups.starved_seconds("lab") == 0
+    assert cgroups.read_cpu_stall_seconds("lab") == 0
     (tmp_path / "lab").mkdir()
     (tmp_path / "lab/cpu.pressure").write_text("some avg10=1.00 total=9000000\nfull avg10=0.50 total=2500000\n")
-    assert cgroups.starved_seconds("lab") == 2.5
+    assert cgroups.read_cpu_stall_seconds("lab") == 2.5
 
 
 def test_an_application_that_does_not_start_is_not_blamed_on_the_managers():
@@ -79,7 +79,7 @@ def test_starvation_during_a_workload_excuses_only_missing_answers(
     request = history.ask(3, 101)
     if request_error:
         history.add(102, "failed", request=request, error=request_error)
-    history.events.append(promises_event(100, [promise]))
+    history.events.append(make_promises_event(100, [promise]))
     starved_seconds = [0.0]
     monitor = StallMonitor(lambda: starved_seconds[0])
     runner = WorkloadRunner(SimpleNamespace(lab=SimpleNamespace(name="lab"), stall_monitor=monitor, fault_observers=[]))
@@ -103,7 +103,7 @@ def test_starvation_during_a_workload_excuses_only_missing_answers(
 def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffix, lost_seconds, is_infra):
     monkeypatch.setattr("SageLibrary.blame.is_complete", lambda _: True)
     context = MagicMock()
-    context.stall_monitor.lost_since.return_value = lost_seconds
+    context.stall_monitor.seconds_lost_since.return_value = lost_seconds
     listener = VerdictListener(context)
     message = f"Keyword 'Job Should Run' failed after retrying {retried}. The last error was: 0 != 1{suffix}"
     result = SimpleNamespace(failed=True, message=message)

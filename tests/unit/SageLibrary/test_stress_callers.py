@@ -41,7 +41,7 @@ def test_what_was_done_counts_in_the_journals_order(
     ended(operations, monkeypatch, *((pid, names[pid]) for pid in order))
     model = running()
     ends = [CallResult("process", 1, START, True, ""), CallResult("process", 2, STOP, True, "")]
-    assert ConcurrentRound((), (START, STOP), 600.0).settle(model, ends, operations) == []
+    assert ConcurrentRound((), (START, STOP), 600.0).apply_results(model, ends, operations) == []
     assert ("worker-1" in model.running) == (order == (2, 1))
 
 
@@ -61,13 +61,15 @@ def test_only_a_refusal_that_names_another_caller_is_right(
 ) -> None:
     ended(operations, monkeypatch, (1, "start workers"))
     ends = [CallResult("process", 1, START, True, ""), CallResult("process", 2, STOP, False, message)]
-    lines = ConcurrentRound((), (START, STOP), wait).settle(running(), ends, operations)
+    lines = ConcurrentRound((), (START, STOP), wait).apply_results(running(), ends, operations)
     assert len(lines) == bool(wrong)
     assert wrong in "".join(lines)
 
 
 def test_a_success_that_the_journal_does_not_know_is_reported(operations: Operations) -> None:
-    lines = ConcurrentRound((START,), (), 0.0).settle(running(), [CallResult("thread", 1, START, True, "")], operations)
+    lines = ConcurrentRound((START,), (), 0.0).apply_results(
+        running(), [CallResult("thread", 1, START, True, "")], operations
+    )
     assert lines == ["the journal has no end of start worker-1, which succeeded"]
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from SageLibrary.stress.capacity import workers_that_fit
+from SageLibrary.stress.capacity import estimate_max_workers
 
 
 def test_fewer_full_machines_than_containers_fit(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -15,5 +15,5 @@ def test_fewer_full_machines_than_containers_fit(monkeypatch: pytest.MonkeyPatch
     fits = {}
     for provider in ("container", "uml"):
         monkeypatch.setenv("SAGE_LAB_PROVIDER", provider)
-        fits[provider] = workers_that_fit()
+        fits[provider] = estimate_max_workers()
     assert fits == {"container": 25, "uml": 13}

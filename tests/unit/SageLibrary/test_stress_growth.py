@@ -8,13 +8,13 @@ from collections.abc import Callable
 import pytest
 
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.stress.sampling import MIB, Growth, GrowthLimit, compute_growth
+from SageLibrary.stress.sampling import MIB, GrowthLimit, MetricTrend, compute_growth
 
 ALLOWED = {"files": GrowthLimit(2.0), "bytes": GrowthLimit(8 * MIB, 0.1)}
 SEEDS = range(30)
 
 
-def growth(files: Callable[[int], float], memory: Callable[[int], float], samples: int = 20) -> dict[str, Growth]:
+def growth(files: Callable[[int], float], memory: Callable[[int], float], samples: int = 20) -> dict[str, MetricTrend]:
     taken = [(15.0 * n, {"files": files(n), "bytes": memory(n)}) for n in range(samples)]
     return {grown.name: grown for grown in compute_growth(taken, ALLOWED)}
 
@@ -55,7 +55,7 @@ def test_growth_before_a_last_good_value_is_found() -> None:
 
 
 def test_a_fall_is_no_growth() -> None:
-    assert growth(lambda n: 90 - n, flat)["files"].rise < 0
+    assert growth(lambda n: 90 - n, flat)["files"].estimated_increase < 0
 
 
 def test_too_few_samples_say_nothing() -> None:

@@ -22,7 +22,7 @@ def test_a_long_manager_answers_until_it_is_gone(tmp_path: Path) -> None:
     with ManagerProcess(config) as manager:
         assert manager.perform(CONFIGURE) == Outcome(True)
         assert "7" in config.read_text()
-        assert [manager.perform(Operation(Action.WRITE, "w")).success for _ in range(2)] == [True, False]
+        assert [manager.perform(Operation(Action.ADD_TO_CONFIG, "w")).success for _ in range(2)] == [True, False]
         assert manager.pid not in {0, os.getpid()}
     assert not psutil.pid_exists(manager.pid)
     with ManagerProcess(config) as manager:

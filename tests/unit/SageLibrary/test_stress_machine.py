@@ -39,7 +39,7 @@ class InMemory:
                 self._start(HEAD, *self.file)
             case Action.CONFIGURE if self.defect != "forgets settings":
                 self.interval = operation.value
-            case Action.WRITE:
+            case Action.ADD_TO_CONFIG:
                 if worker in self.file:
                     return Outcome(False)
                 self.file.append(worker)

@@ -10,7 +10,7 @@ from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.target import Target
-from SageLibrary.arguments.times import read_time
+from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese import readers
 from SageLibrary.work.promise import Promise
@@ -18,12 +18,12 @@ from SageLibrary.work.promise import Promise
 TIMES = {"1 min 30 s": 90, "1m30s": 90, "01:30": 90, "1.5 Minutes": 90, "0": 0, 2.5: 2.5, "\uff13\uff10\u3000s": 30}
 
 
-@pytest.mark.parametrize("read", [read_time, readers.read_time])
+@pytest.mark.parametrize("read", [parse_timedelta, readers.read_time])
 def test_times_are_read(read: Callable) -> None:
     assert {text: read(text).total_seconds() for text in TIMES} == TIMES
 
 
-@pytest.mark.parametrize("read", [read_time, readers.read_time])
+@pytest.mark.parametrize("read", [parse_timedelta, readers.read_time])
 @pytest.mark.parametrize(
     "text", ["1 30 s", "1 000 ms", "-45 s", -1, "-0:30", "1,5 s", "1_0", "inf", "1e99", "1:75", ""]
 )
@@ -35,10 +35,10 @@ def test_other_times_are_refused(read: Callable, text: str) -> None:
 @pytest.mark.parametrize(
     ("read", "text", "cause"),
     [
-        (read_time, "1 30 s", "each number needs a unit"),
-        (read_time, "1 min 30", "each number needs a unit"),
-        (read_time, "-45 s", "cannot be negative"),
-        (read_time, "1,5 s", "with a point"),
+        (parse_timedelta, "1 30 s", "each number needs a unit"),
+        (parse_timedelta, "1 min 30", "each number needs a unit"),
+        (parse_timedelta, "-45 s", "cannot be negative"),
+        (parse_timedelta, "1,5 s", "with a point"),
         (readers.read_time, "1 30 秒", "每个数都要有单位"),
         (readers.read_time, "\uff0d45 秒", "不能是负数"),
         (Promise.parse, "p99 at most -1 s", "cannot be negative"),

@@ -11,7 +11,7 @@ import pytest
 
 from SageLibrary.context import Context
 from SageLibrary.keywords import track_record
-from SageLibrary.keywords.track_record import TrackRecordKeywords
+from SageLibrary.keywords.track_record import KnownRayBugKeywords
 
 
 def test_the_release_is_that_of_the_nodes_not_of_this_environment(
@@ -35,7 +35,7 @@ def test_the_release_is_that_of_the_nodes_not_of_this_environment(
         down=lambda: None,
     )
     monkeypatch.setattr(track_record, "build", lambda *_: lab)
-    keywords = TrackRecordKeywords(cast("Context", SimpleNamespace()))
+    keywords = KnownRayBugKeywords(cast("Context", SimpleNamespace()))
     keywords.ray_bug_should_affect_only_listed_releases(55133, until="2.49.2")
     assert asked == ["/opt/sage/bin/python"]
     with pytest.raises(AssertionError, match=r"Ray 2\.49\.2 has it, other than recorded"):

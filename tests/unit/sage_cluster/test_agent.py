@@ -82,7 +82,7 @@ class LocalPool:
     def connection(self, target: Target) -> LocalPool:
         return self
 
-    def ask_again(self, *_: object, **_options: object) -> None:
+    def query_persistent_command(self, *_: object, **_options: object) -> None:
         """No command is kept."""
 
     def run(
@@ -106,7 +106,10 @@ class LocalPool:
 
 
 def nodes_over(pool: LocalPool) -> RayNodes:
-    return RayNodes(cast("SshPool", pool), SimpleNamespace(version_to_start=lambda _: [], version_to_stop=lambda _: []))
+    return RayNodes(
+        cast("SshPool", pool),
+        SimpleNamespace(get_start_request_version=lambda _: [], get_stop_request_version=lambda _: []),
+    )
 
 
 def answering(value: object) -> LocalPool:
@@ -197,7 +200,7 @@ def test_the_command_line_of_what_stays_there_has_no_variables_of_ray(work: Call
         def stream(self, argv: Sequence[str], marker: str) -> None:
             self.calls.append({"argv": list(argv)})
 
-        def ask_again(self, *words: Any, **_: object) -> None:
+        def query_persistent_command(self, *words: Any, **_: object) -> None:
             self.calls.append({"argv": words[1]})
 
     pool = Pool()

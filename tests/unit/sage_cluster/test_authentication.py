@@ -13,10 +13,16 @@ import pytest
 
 from sage_cluster import ConfigManager, HeadManager
 from sage_cluster.errors import ConfigError
-from sage_cluster.on_node.authentication import TOKEN_FILE_NAME, TokenError, client_environ, ray_environ, store_token
+from sage_cluster.on_node.authentication import (
+    TOKEN_FILE_NAME,
+    TokenError,
+    client_environ,
+    get_auth_environ,
+    store_token,
+)
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.ray_view import dashboard, ray_view
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import RayStartFailedError, start
 from sage_cluster.on_node.stop import stop
 from sage_cluster.state.auth_token import read, read_or_create_token
@@ -29,7 +35,7 @@ TOKEN = "0123456789abcdef" * 4
 
 def environ_of(temp_dir: Path) -> dict[str, str]:
     """What the raylet there was told of authentication."""
-    words = session_processes(str(temp_dir))[0].environ
+    words = find_session_processes(str(temp_dir))[0].environ
     return dict(word.split("=", 1) for word in words if word.startswith("RAY_AUTH_"))
 
 
@@ -128,7 +134,7 @@ def test_questions_present_the_token_of_the_ray_that_runs(tmp_path: Path) -> Non
             assert ray_view(query)["nodes"] == [row("a")]
             assert dashboard(query)["ray_version"] == "2"
     assert server.authorizations == [None, None, f"Bearer {TOKEN}", f"Bearer {TOKEN}"]
-    assert ray_environ(str(tmp_path))["RAY_AUTH_TOKEN_PATH"] == str(tmp_path / TOKEN_FILE_NAME)
+    assert get_auth_environ(str(tmp_path))["RAY_AUTH_TOKEN_PATH"] == str(tmp_path / TOKEN_FILE_NAME)
 
 
 def test_the_token_is_made_once_whoever_starts_first(tmp_path: Path) -> None:

@@ -56,7 +56,7 @@ def test_the_command_changes_the_file_only_if_the_head_can_start(tmp_path, monke
 )
 def test_only_a_ray_that_is_known_to_have_no_tokens_starts_without(tmp_path, monkeypatch, lacking, token):
     monkeypatch.setattr(versions, "why_option_unsupported", lambda *_: lacking)
-    assert authentication.usable_token(None, str(tmp_path), "secret") == token
+    assert authentication.get_token_if_supported(None, str(tmp_path), "secret") == token
 
 
 @pytest.mark.parametrize("command", [["start"], ["head", "start"], ["head", "restart", "--yes"]])
@@ -75,14 +75,14 @@ def test_every_start_of_a_head_that_fell_back_to_no_token_warns_and_passes_on_it
 
 @pytest.mark.parametrize(("version", "is_needed"), [("2.60.1", False), ("2.61.0", True), ("", False)])
 def test_a_driver_is_told_to_turn_tokens_off_only_where_ray_expects_one(tmp_path, version, is_needed):
-    advice = authentication.driver_advice(str(tmp_path), version)
+    advice = authentication.get_driver_auth_hint(str(tmp_path), version)
     assert "needs RAY_AUTH_MODE=disabled;" in advice if is_needed else not advice
 
 
 def test_a_driver_is_told_where_the_token_is(tmp_path):
     (path := tmp_path / authentication.TOKEN_FILE_NAME).write_text("secret")
     path.chmod(0o600)
-    advice = authentication.driver_advice(str(tmp_path), "2.52.1")
+    advice = authentication.get_driver_auth_hint(str(tmp_path), "2.52.1")
     assert f"needs RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH={path};" in advice
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from sage_cluster.config.schema import Config
-from sage_cluster.config.unexpanded import unexpanded_variable_warnings
+from sage_cluster.config.unexpanded import iter_unexpanded_variable_warnings
 
 ENV = {"LIBS": "/lib:$HOME/lib", "CACHE": "~/cache", "PRICE": "5$", "BACKUP": "file~"}
 
@@ -17,6 +17,6 @@ def test_they_are_named_unless_the_file_says_what_is_meant(more, names):
     config = Config.model_validate(
         {"worker": more, "workers_ssh_hosts": [{"host": "a", "env": ENV}, {"host": "b", "env": ENV}]}
     )
-    warnings = list(unexpanded_variable_warnings(config))
+    warnings = list(iter_unexpanded_variable_warnings(config))
     assert [warning.split()[0] for warning in warnings] == names
     assert "/lib" not in "".join(warnings)

@@ -43,7 +43,7 @@ def nodes(monkeypatch, witnesses):
         played.probe(node)
         try:
             stop_mark.check_not_stopped(
-                {**witnesses.spec(node), "version": agent._versions.version_to_start(node.name)}
+                {**witnesses.spec(node), "version": agent._versions.get_start_request_version(node.name)}
             )
         except stop_mark.StoppedMeanwhileError as error:
             raise NodeError(str(error), where=node.name) from error
@@ -52,7 +52,9 @@ def nodes(monkeypatch, witnesses):
 
     def stop(agent, node, *, grace):
         played.probe(node)
-        stop_mark.write_stop_marker({**witnesses.spec(node), "version": agent._versions.version_to_stop(node.name)})
+        stop_mark.write_stop_marker(
+            {**witnesses.spec(node), "version": agent._versions.get_stop_request_version(node.name)}
+        )
         fingerprints.pop(node.name, None)
         return played.stop(node, grace=grace)
 
@@ -171,7 +173,7 @@ def test_an_operation_that_slept_through_its_lease_undoes_nothing(alice, bob, no
         later(monkeypatch, 21)
         assert bob.stop_cluster().success
         assert "stopped this node after this start was decided" in alice.start_cluster().message
-        alice._context.coordinator.decide({"anything": "x"}, at_once=True)
+        alice._context.coordinator.record_decisions({"anything": "x"}, at_once=True)
         assert "another controller took the cluster over" in alice.start_cluster().message
     assert nodes.running == wanted(alice) == set()
 
@@ -280,13 +282,13 @@ def test_the_head_moves_back_and_a_lost_one_can_be_forgotten(alice, nodes):
 @pytest.mark.parametrize("content", ["", "[1]", '{"format_version": 3, "entries": {"x": 1}}'])
 def test_a_damaged_record_is_replaced_from_the_other_witnesses(alice, bob, witnesses, content):
     spec = witnesses.spec(head_node(alice.config.load()))
-    Path(cluster_files.directory_of(spec), "intent.json").write_text(content)
+    Path(cluster_files.get_cluster_data_dir(spec), "intent.json").write_text(content)
     assert bob.resume_cluster().success
     assert "node a" in intent.unpack_entries(record.read_record(spec)["entries"])
 
 
 def test_a_record_of_a_newer_release_is_left_as_it_is(alice, witnesses):
-    path = Path(cluster_files.directory_of(witnesses.spec(head_node(alice.config.load()))), "intent.json")
+    path = Path(cluster_files.get_cluster_data_dir(witnesses.spec(head_node(alice.config.load()))), "intent.json")
     path.write_text('{"format_version": 99}')
     assert alice.stop_cluster().success
     assert path.read_text() == '{"format_version": 99}'
@@ -332,11 +334,11 @@ def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_i
             later(monkeypatch, 1)
             assert bob.stop_cluster().success
         wait_for(lambda: "took the cluster over" in coordinator._lease_loss_reason)
-        assert not coordinator.decide({"anything": "x"}, at_once=True)
+        assert not coordinator.record_decisions({"anything": "x"}, at_once=True)
 
 
 def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses):
-    directory = Path(cluster_files.directory_of(witnesses.spec(head_node(alice.config.load()))))
+    directory = Path(cluster_files.get_cluster_data_dir(witnesses.spec(head_node(alice.config.load()))))
     (directory / "lock").unlink()
     (directory / "lock").mkdir()
     (warning,) = alice.start_cluster().warnings

@@ -63,8 +63,8 @@ def ray(tmp_path, monkeypatch):
         server.raylet = SimpleNamespace(
             role="raylet", node_id="first", address="127.0.0.1", argv=[], options={"--log-dir": str(tmp_path)}
         )
-        monkeypatch.setattr(work, "session_processes", lambda _: [server.raylet])
-        monkeypatch.setattr(job_retries, "session_processes", lambda _: [server.raylet])
+        monkeypatch.setattr(work, "find_session_processes", lambda _: [server.raylet])
+        monkeypatch.setattr(job_retries, "find_session_processes", lambda _: [server.raylet])
         (tmp_path / "config.yaml").write_text(
             f"head: {{dashboard_port: {server.server_port}, ray_args: [--max-worker-port=10003]}}"
         )
@@ -127,9 +127,9 @@ def test_only_a_job_that_succeeded_is_not_run_on_the_next_head(ray, command, sta
 
 def test_a_status_does_not_ask_a_head_that_has_not_got_the_work(ray):
     ray.apply(serve=SERVE)
-    assert [row["state"] for row in work.work_rows(ray.spec, ray.raylet)] == ["RUNNING"]
+    assert [row["state"] for row in work.get_work_status_rows(ray.spec, ray.raylet)] == ["RUNNING"]
     ray.raylet.node_id, ray.status = "second", 500
-    assert [row["state"] for row in work.work_rows(ray.spec, ray.raylet)] == ["NOT_STARTED"]
+    assert [row["state"] for row in work.get_work_status_rows(ray.spec, ray.raylet)] == ["NOT_STARTED"]
 
 
 def test_a_failed_job_is_run_again_by_an_operator(ray):
@@ -150,7 +150,7 @@ def test_a_run_gets_a_new_id_after_an_earlier_one_was_deleted(ray):
 
 
 def reported(ray):
-    return [row["state"] for row in work.work_rows(ray.spec, ray.raylet)]
+    return [row["state"] for row in work.get_work_status_rows(ray.spec, ray.raylet)]
 
 
 def test_a_status_asks_only_for_the_declared_jobs(ray):
@@ -285,10 +285,10 @@ def test_a_failure_is_counted_and_retried_once_whoever_asks(ray):
     run = fail(ray)
     answers = [*check(ray), *check(ray, reported=[run]), *check(ray)]
     assert [(job["attempt"], job["is_reported"]) for job in answers] == [(1, False), (1, True), (1, True)]
-    assert work.work_rows(ray.spec, ray.raylet)[0]["message"] == "a retry is pending after: worker lost"
+    assert work.get_work_status_rows(ray.spec, ray.raylet)[0]["message"] == "a retry is pending after: worker lost"
     assert check(ray, retry=[run]) == check(ray, retry=[run]) == []
     assert states(ray) == ["FAILED", "RUNNING"]
-    (row,) = work.work_rows(ray.spec, ray.raylet)
+    (row,) = work.get_work_status_rows(ray.spec, ray.raylet)
     assert (row["state"], row["attempts"], row["last_error"]) == ("RUNNING", 2, "worker lost")
 
 
@@ -340,4 +340,4 @@ def test_the_error_begins_with_an_exception_that_rays_message_has_cut_off(ray, t
     ray.apply(etl="run")
     (tmp_path / f"job-driver-{fail(ray)}.log").write_text("ray.exceptions.NodeDiedError: it died\n" + "  dump\n" * 99)
     assert check(ray)[0]["error"].startswith("ray.exceptions.NodeDiedError: it died")
-    assert "NodeDiedError" in work.work_rows(ray.spec, ray.raylet)[0]["message"]
+    assert "NodeDiedError" in work.get_work_status_rows(ray.spec, ray.raylet)[0]["message"]

@@ -15,10 +15,10 @@ import pytest
 from sage_cluster.deployment.package import Package, make_package
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.errors import NodeError
-from sage_cluster.on_node.deploy.environ import deployed_environ
+from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.deploy.facts import list_installed_packages
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME
-from sage_cluster.on_node.deploy.store import DeployError, Store, list_process_python_paths
+from sage_cluster.on_node.deploy.store import DeployError, ReleaseStore, list_process_python_paths
 from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE
 from tests.support.nodes import Make, Node
 from tests.support.waiting import wait_for
@@ -27,7 +27,7 @@ from tests.support.wheels import make_wheel
 
 def test_a_first_deployment_sends_all_and_works(node: Node, package: Make) -> None:
     hello = package("hello")
-    answer = node.deploy(hello.with_text("config.yaml", "node: {name: here}\n"))
+    answer = node.deploy(hello.with_text_file("config.yaml", "node: {name: here}\n"))
     assert answer["release"] == f"0001-{hello.name}"
     assert answer["previous"] == ""
     assert answer["files_sent"] == len(hello.files) + 1
@@ -89,7 +89,7 @@ def test_a_rollback_never_leads_to_what_was_rolled_back_from(node: Node, package
 def test_a_rollback_changes_more_than_the_configuration(node: Node, package: Make) -> None:
     """Each worker that is added changes the configuration, which the next deployment sends."""
     for word, text in (("good", "workers: 1"), ("bad", "workers: 1"), ("bad", "workers: 2")):
-        node.deploy(package(word).with_text("config.yaml", text))
+        node.deploy(package(word).with_text_file("config.yaml", text))
     node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "good"
 
@@ -98,7 +98,7 @@ def test_nodes_that_share_a_home_do_not_go_back_to_the_same_project(node: Node, 
     for word in ("good", "bad"):
         for name in ("here", "there"):
             node.node.spec["name"] = name
-            node.deploy(package(word).with_text("config.yaml", f"node: {name}\n"))
+            node.deploy(package(word).with_text_file("config.yaml", f"node: {name}\n"))
     with pytest.raises(NodeError, match="is shared by here and there"):
         node.nodes.rollback(node.node, 60.0, "")
 
@@ -128,7 +128,7 @@ def test_what_is_deployed_does_not_count_as_installed(node: Node, package: Make)
 
 
 def test_a_release_is_tried_without_the_one_before(node: Node, package: Make) -> None:
-    node.deploy(package("old").with_text("site/helper.py", ""))
+    node.deploy(package("old").with_text_file("site/helper.py", ""))
     node.node.spec["env"] = {"PYTHONPATH": str(node.home / "deploy/current/site")}
     with pytest.raises(NodeError, match="No module named 'helper'"):
         node.deploy(package("new", "import helper\ndef main(): pass\n"))
@@ -145,9 +145,9 @@ def test_a_release_that_cannot_be_removed_holds_up_no_deployment(
     with monkeypatch.context() as patch:
         patch.setattr(os, "rmdir", in_use)
         assert [name[:4] for name in node.store.prune(1)] == ["0001"]
-        node.store.remove_partial()
+        node.store.remove_incomplete_files()
     assert [name[:4] for name in node.store.list_installed_releases()] == ["0002"]
-    node.store.remove_partial()
+    node.store.remove_incomplete_files()
     assert len(list(node.store.releases.iterdir())) == 1
 
 
@@ -190,7 +190,7 @@ def test_the_last_releases_are_kept_with_what_they_need(node: Node, package: Mak
 
 def test_a_release_in_use_is_kept_and_a_restart_is_required(node: Node, package: Make) -> None:
     node.deploy(package("old"))
-    environ = deployed_environ(str(node.home), {"PATH": "/bin"})
+    environ = build_release_environ(str(node.home), {"PATH": "/bin"})
     assert environ["PATH"].endswith("/bin:/bin")
     environ[TEMP_DIR_VARIABLE] = node.node.spec["temp_dir"]
     running = subprocess.Popen(["raylet"], executable="/bin/sh", stdin=subprocess.PIPE, env=environ)
@@ -218,7 +218,7 @@ def test_one_deployment_at_a_time(node: Node) -> None:
     with (
         node.store.locked(0.0),
         pytest.raises(DeployError, match=f"another deployment is running on this node: process {os.getpid()}"),
-        Store(str(node.home)).locked(0.2),
+        ReleaseStore(str(node.home)).locked(0.2),
     ):
         raise AssertionError("two deployments at once")
     with node.store.locked(0.0):
@@ -228,7 +228,7 @@ def test_one_deployment_at_a_time(node: Node) -> None:
 def test_somebodys_own_configuration_is_left_alone(node: Node, package: Make) -> None:
     node.home.mkdir()
     (node.home / "config.yaml").write_text("mine\n")
-    answer = node.deploy(package("hello").with_text("config.yaml", "sent\n"))
+    answer = node.deploy(package("hello").with_text_file("config.yaml", "sent\n"))
     assert "left alone" in answer["configuration"]
     assert (node.home / "config.yaml").read_text() == "mine\n"
 
@@ -272,8 +272,8 @@ def test_who_leaves_before_there_is_a_package_has_changed_nothing(node: Node) ->
 
 
 def test_without_a_deployment_the_environment_is_as_it_was(tmp_path: Path) -> None:
-    assert deployed_environ(str(tmp_path), {"PATH": "/bin"}) == {}
-    assert deployed_environ("", {}) == {}
+    assert build_release_environ(str(tmp_path), {"PATH": "/bin"}) == {}
+    assert build_release_environ("", {}) == {}
 
 
 def test_a_repeated_rollback_goes_back_once(node, package):

@@ -13,7 +13,7 @@ import pytest
 
 from sage_cluster.deployment.source_tree import (
     ACCESS_TOKEN_REASON,
-    DENIED_REASON,
+    DENYLISTED_REASON,
     EXTERNAL_LINK_REASON,
     GIT_IGNORED_REASON,
     PRIVATE_KEY_REASON,
@@ -91,7 +91,7 @@ def test_secrets_caches_and_data_stay_even_where_git_does_not_ignore_them(tmp_pa
     assert tree.files == ("setup.py",)
     (out,) = tree.left_out
     assert name.startswith(out.path)
-    assert out.reason == DENIED_REASON
+    assert out.reason == DENYLISTED_REASON
 
 
 SECRETS = """
@@ -242,7 +242,7 @@ def test_tokens_and_environment_files_are_known_by_their_names(tmp_path: Path) -
     others = "env.yaml env.example env.py dev-env.yml token_ids.json added_tokens.json api_token.py compat.txt"
     lay_out(tmp_path, dict.fromkeys(["setup.py", *secrets.split(), *others.split()], "x"))
     tree = read_source_tree(tmp_path)
-    assert {one.path for one in tree.left_out if one.reason == DENIED_REASON} == set(secrets.split())
+    assert {one.path for one in tree.left_out if one.reason == DENYLISTED_REASON} == set(secrets.split())
 
 
 def test_an_access_token_is_known_by_its_content(tmp_path: Path) -> None:

@@ -126,7 +126,7 @@ def test_the_projects_own_file_wins_over_that_of_a_dependency(tmp_path: Path) ->
 
 def test_a_nodes_own_file_does_not_change_the_name(tmp_path: Path) -> None:
     package = make_package(read_wheel(make_wheel(tmp_path)), [])
-    own = package.with_text("config.yaml", "node: a\n")
+    own = package.with_text_file("config.yaml", "node: a\n")
     assert own.name == package.name
     assert ("config.yaml", hashlib.sha256(b"node: a\n").hexdigest(), 8, False) in own.manifest()["files"]
 

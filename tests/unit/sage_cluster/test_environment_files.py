@@ -9,7 +9,7 @@ import pytest
 from sage_cluster.config.schema import Config, DeployConfig
 from sage_cluster.environment.lock import EnvironmentLock, Platform
 from sage_cluster.environment.node import NodeEnvironment
-from sage_cluster.environment.packages import PackageCache, file_digest
+from sage_cluster.environment.packages import PackageCache, compute_file_digest
 from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.nodes.spec import head_node
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
@@ -33,9 +33,9 @@ def test_a_transfer_resumes_and_a_failed_installation_leaves_nothing(tmp_path):
     installer.write_text("#!/bin/sh\necho No space left on device; exit 1\n")
     wheel.write_bytes(bytes(range(256)) * 9000)
     with pytest.raises(NodeError, match=r"a\.whl arrived damaged"):
-        node.install({installer: file_digest(installer), wheel: "0" * 64}, node.inspect())
+        node.install({installer: compute_file_digest(installer), wheel: "0" * 64}, node.inspect())
     with pytest.raises(NodeError, match="No space left"):
-        node.install({installer: "not sent again", wheel: file_digest(wheel)}, node.inspect())
+        node.install({installer: "not sent again", wheel: compute_file_digest(wheel)}, node.inspect())
     assert [path.name for path in (tmp_path / "my home/environments").iterdir()] == [".lock"]
 
 

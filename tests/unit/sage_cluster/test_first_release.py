@@ -16,7 +16,7 @@ from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.on_node.former_directory import resolve_temp_dir
 from sage_cluster.on_node.main import handle_request
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import start
 from sage_cluster.on_node.stop import stop
 from sage_cluster.operations import journal
@@ -91,7 +91,7 @@ def test_a_ray_in_the_former_directory_is_found_and_stopped_but_not_another_clus
     assert handle_request(start, new)["already_running"]
     in_use = resolve_temp_dir(new)
     assert handle_request(stop, new)["was_running"]
-    assert session_processes(str(temp_dir)) == []
+    assert find_session_processes(str(temp_dir)) == []
     assert resolve_temp_dir(in_use)["temp_dir"] == new["temp_dir"]
 
 

@@ -11,7 +11,7 @@ from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.health_check import run_health_check
 from sage_cluster.supervision.health_checks import HealthChecks
-from sage_cluster.supervision.incidents import last_incidents
+from sage_cluster.supervision.incidents import find_last_incidents
 
 GPU = "echo 'GPU 0: Model (UUID: GPU-1)';"
 MIG = "echo '  MIG 1g.5gb     Device  0: (UUID: MIG-1)';"
@@ -70,7 +70,7 @@ class Cluster:
         names = []
         for failing in rounds:
             self.failing = failing.split()
-            names.append(" ".join(node.name for node in self.checks.run_due()))
+            names.append(" ".join(node.name for node in self.checks.run_due_checks()))
         return names
 
 
@@ -118,7 +118,9 @@ def test_silence_changes_nothing_and_an_operators_start_ends_the_quarantine():
 def test_the_incident_names_the_failed_check(was_stopped):
     lost = {"event": "observed", "state": "lost", "reason": "its raylet ended"}
     events = [*[lost] * was_stopped, {"event": "quarantined", "reason": "disk errors"}, lost, {"event": "repaired"}]
-    incident = last_incidents({"node": "a", "time": "now", "monotonic": at, **e} for at, e in enumerate(events))["a"]
+    incident = find_last_incidents({"node": "a", "time": "now", "monotonic": at, **e} for at, e in enumerate(events))[
+        "a"
+    ]
     assert (incident.reason, incident.seconds) == ("disk errors", len(events) - 1)
 
 

@@ -174,7 +174,7 @@ def test_a_file_without_a_last_newline_is_not_spoiled(tmp_path: Path, keys: list
 def test_a_file_that_somebody_locked_is_given_up_with_its_name(
     tmp_path: Path, keys: list[paramiko.PKey], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(host_keys, "LOCK_SECONDS", 0.1)
+    monkeypatch.setattr(host_keys, "LOCK_TIMEOUT_SECONDS", 0.1)
     known = tmp_path / "known_hosts"
     with known.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

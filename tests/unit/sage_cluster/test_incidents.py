@@ -10,7 +10,7 @@ import pytest
 
 from sage_cluster.cli.console import print_incidents
 from sage_cluster.model import Incident
-from sage_cluster.supervision.incidents import last_incidents
+from sage_cluster.supervision.incidents import find_last_incidents
 
 
 def at(second: float) -> str:
@@ -37,19 +37,19 @@ REPAIRED = [
 
 
 def test_an_incident_has_its_three_times() -> None:
-    assert last_incidents(REPAIRED) == {
+    assert find_last_incidents(REPAIRED) == {
         "w1": Incident("its raylet ended", at(1), at(3), "start", at(9), over=at(10), seconds=8.0)
     }
 
 
 def test_one_that_passes_was_repaired_by_nobody() -> None:
     events = [observed(1, "lost", "silent"), observed(4, "running")]
-    assert last_incidents(events) == {"w1": Incident("silent", at(1), over=at(4), seconds=3.0)}
+    assert find_last_incidents(events) == {"w1": Incident("silent", at(1), over=at(4), seconds=3.0)}
 
 
 def test_only_the_last_counts_and_each_node_has_its_own() -> None:
     events = [*REPAIRED, observed(20, "lost", "silent", node="w2"), observed(21, "lost", "its raylet ended again")]
-    assert last_incidents(events) == {
+    assert find_last_incidents(events) == {
         "w1": Incident("its raylet ended again", at(21)),
         "w2": Incident("silent", at(20)),
     }
@@ -57,23 +57,23 @@ def test_only_the_last_counts_and_each_node_has_its_own() -> None:
 
 def test_a_second_repair_ends_the_same_trouble() -> None:
     failed = [*REPAIRED[:5], event(8, "repair failed"), event(12, "decided", action="fence"), event(15, "repaired")]
-    incident = last_incidents(failed)["w1"]
+    incident = find_last_incidents(failed)["w1"]
     assert (incident.decided, incident.action, incident.repaired, incident.seconds) == (at(3), "start", at(15), 14.0)
 
 
 def test_a_quarantine_is_reported() -> None:
     events = [*REPAIRED[:3], event(5, "quarantined"), observed(5, "quarantined")]
-    assert last_incidents(events)["w1"] == Incident("its raylet ended", at(1), at(3), "start", quarantined=at(5))
+    assert find_last_incidents(events)["w1"] == Incident("its raylet ended", at(1), at(3), "start", quarantined=at(5))
 
 
 @pytest.mark.parametrize("end", [event(7, "let go"), event(7, "supervisor stopped", node="")])
 def test_an_incident_that_is_watched_no_more_is_over_without_a_time_taken(end: dict[str, Any]) -> None:
     events = [*REPAIRED[:2], end, observed(50, "running")]
-    assert last_incidents(events)["w1"] == Incident("its raylet ended", at(1), over=at(7))
+    assert find_last_incidents(events)["w1"] == Incident("its raylet ended", at(1), over=at(7))
 
 
 def test_no_events_no_troubles() -> None:
-    assert last_incidents([event(1, "repaired", action="rejoin"), {"event": "begin", "time": at(1)}]) == {}
+    assert find_last_incidents([event(1, "repaired", action="rejoin"), {"event": "begin", "time": at(1)}]) == {}
 
 
 @pytest.fixture

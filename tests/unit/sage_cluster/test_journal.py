@@ -17,7 +17,7 @@ from sage_cluster.cli.main import main
 from sage_cluster.operations import journal as journal_module
 from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.operations import Operations
-from sage_cluster.supervision.incidents import last_incidents
+from sage_cluster.supervision.incidents import find_last_incidents
 
 WRITERS = 4
 EVENTS = 60
@@ -118,15 +118,15 @@ def test_a_line_that_is_no_event_is_passed_over(config: Path, line: str, caplog:
     with caplog.at_level(logging.WARNING):
         assert [event["event"] for event in journal.last()] == ["one", "two"]
     assert f"{journal.path}: unreadable lines were skipped (1)" in caplog.text
-    last_incidents(journal.last())
+    find_last_incidents(journal.last())
     printed = CliRunner().invoke(main, ["--config", str(config), "journal"], catch_exceptions=False)
     assert (printed.exit_code, [line.split()[-1] for line in printed.output.splitlines()][-2:]) == (0, ["one", "two"])
 
 
 def test_an_observation_that_does_not_say_of_what_is_no_trouble() -> None:
     event = {"time": "t", "monotonic": 1.0, "event": "observed", "node": "a"}
-    assert last_incidents([event]) == {}
-    assert last_incidents([{**event, "state": "lost"}])["a"].reason == ""
+    assert find_last_incidents([event]) == {}
+    assert find_last_incidents([{**event, "state": "lost"}])["a"].reason == ""
 
 
 def test_a_journal_that_cannot_be_written_is_a_warning_and_the_lock_is_let_go(

@@ -5,16 +5,16 @@ import json
 import pytest
 
 from sage_cluster import ConfigManager
-from sage_cluster.config.check import failover_note
+from sage_cluster.config.check import get_keepalive_advice
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.keepalive import KEEPALIVE_INTERVAL_KEY, KEEPALIVE_TIMEOUT_KEY, SYSTEM_CONFIG_OPTION
-from sage_cluster.on_node.start import ray_start_command
+from sage_cluster.on_node.start import build_ray_start_argv
 
 
 def system_config(node):
-    last = ray_start_command(node.spec, RayEnvironment("ray", "python", (), node.spec["env"]), "192.0.2.1")[-1]
+    last = build_ray_start_argv(node.spec, RayEnvironment("ray", "python", (), node.spec["env"]), "192.0.2.1")[-1]
     return json.loads(last.partition("=")[2]) if last.startswith(SYSTEM_CONFIG_OPTION) else {}
 
 
@@ -24,13 +24,13 @@ def test_a_new_file_sets_it_on_the_head_only(tmp_path):
     manager.set("workers_ssh_hosts", "worker")
     assert system_config(head_node(manager.load()))[KEEPALIVE_INTERVAL_KEY] == 10_000
     assert not system_config(worker_nodes(manager.load())[0])
-    assert not failover_note(manager.load())
+    assert not get_keepalive_advice(manager.load())
 
 
 def test_an_existing_file_only_gets_a_note():
     config = Config.model_validate({"workers_ssh_hosts": "worker"})
     assert not system_config(head_node(config))
-    assert "cluster.keepalive" in failover_note(config)
+    assert "cluster.keepalive" in get_keepalive_advice(config)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from sage_cluster import ConfigManager
-from sage_cluster.deployment.local_work import pack_work
+from sage_cluster.deployment.local_work import pack_workload_files
 from sage_cluster.on_node.work_packages import reuse_uploads
 from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX
 from sage_cluster.work_manager import load_declared_work, prepare_work
@@ -31,7 +31,7 @@ def test_paths_are_relative_to_the_file_that_names_them(config):
 
 
 def test_a_path_from_the_record_is_not_read_and_keeps_its_last_upload(config):
-    packed = pack_work(config, {"serve": None, "jobs": {}}, load_declared_work(config))
+    packed = pack_workload_files(config, {"serve": None, "jobs": {}}, load_declared_work(config))
     assert not packed.archives
     assert set(reuse_uploads(packed.declared, None)) == {"job a", "application default"}
     uploaded = prepare_work(config).declared

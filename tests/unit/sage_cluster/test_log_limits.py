@@ -9,7 +9,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node.log_limits import TRUNCATION_NOTICE, large_log_warnings
+from sage_cluster.on_node.log_limits import TRUNCATION_NOTICE, get_log_size_warnings
 from sage_cluster.on_node.session_files import remove_sessions
 
 
@@ -67,4 +67,4 @@ def test_only_new_configurations_have_limits(tmp_path):
 @pytest.mark.parametrize(("limit", "disk", "warns"), [(None, 10**9, False), (99, 10**9, True), (None, 300, True)])
 def test_large_logs_are_named(tmp_path, limit, disk, warns):
     (tmp_path / "worker.out").write_bytes(bytes(100))
-    assert ("worker.out" in str(large_log_warnings(str(tmp_path), limit, disk))) == warns
+    assert ("worker.out" in str(get_log_size_warnings(str(tmp_path), limit, disk))) == warns

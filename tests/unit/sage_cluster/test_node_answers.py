@@ -69,7 +69,7 @@ class Pool:
         output = self._bad if target.host == "bad" else json.dumps(PROBE)
         return CommandResult(0, f"Welcome!{ANSWER_PREFIX}{argv[7]}{output}\n", "", 0.1)
 
-    def ask_again(self, *_: object, **_options: object) -> None:
+    def query_persistent_command(self, *_: object, **_options: object) -> None:
         """No command is kept."""
 
 

@@ -29,14 +29,14 @@ def beats(*running: str, **more: Any) -> dict[str, Any]:
 
 
 def record(role: str = "worker", last: dict[str, Any] | None = None, **more: Any) -> NodeRecord:
-    made = NodeRecord("worker-1", role, known_since=NOW - 60, **more)
+    made = NodeRecord("worker-1", role, monitored_since=NOW - 60, **more)
     if last is not None:
         made.heartbeat, made.heartbeat_at = last, more.get("heartbeat_at", NOW - 0.5)
     return made
 
 
 def test_a_node_that_was_only_just_met_is_new_until_it_is_heard_or_late() -> None:
-    met = NodeRecord("worker-1", "worker", known_since=NOW)
+    met = NodeRecord("worker-1", "worker", monitored_since=NOW)
     assert met.is_new(NOW + 2.5, SETTINGS)
     assert not met.is_new(NOW + 2.6, SETTINGS)
     met.update({"heartbeat": beats("raylet")}, NOW)
@@ -44,7 +44,7 @@ def test_a_node_that_was_only_just_met_is_new_until_it_is_heard_or_late() -> Non
 
 
 def test_a_worker_that_joined_before_rays_answer_knows_it_is_no_incident() -> None:
-    met = NodeRecord("worker-1", "worker", known_since=NOW - 1)
+    met = NodeRecord("worker-1", "worker", monitored_since=NOW - 1)
     met.update({"heartbeat": beats("raylet")}, NOW)
     assert assess_health(met, {"head": "ALIVE"}, NOW, SETTINGS).state is Health.RUNNING
     met.update({"heartbeat": beats("raylet")}, NOW + 2)
@@ -104,14 +104,14 @@ def test_silence_says_how_long_and_why() -> None:
 
 
 def test_a_node_just_repaired_keeps_its_state_until_it_is_heard_or_silent_for_too_long() -> None:
-    node = NodeRecord("worker-1", "worker", known_since=NOW - 1, state=Health.RECOVERING, reason="a repair")
+    node = NodeRecord("worker-1", "worker", monitored_since=NOW - 1, state=Health.RECOVERING, reason="a repair")
     assert assess_health(node, ALIVE, NOW, SETTINGS).state is Health.RECOVERING
     assert assess_health(node, ALIVE, NOW + 5, SETTINGS).state is Health.LOST
 
 
 def test_a_node_that_ray_does_not_know_yet_has_a_moment_to_join() -> None:
     node = record(last=beats("raylet"), state=Health.RECOVERING, reason="a repair")
-    node.known_since = NOW - 1
+    node.monitored_since = NOW - 1
     assert assess_health(node, {}, NOW, SETTINGS).state is Health.RECOVERING
     assert assess_health(node, {}, NOW + 1.5, SETTINGS).state is Health.SUSPECT
 

@@ -10,7 +10,7 @@ import pytest
 from sage_cluster.errors import NodeError, SageError
 from sage_cluster.model import ClusterStatus, NodeResult, NodeState, NodeStatus, OperationResult
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.nodes.status import NodeTableIndex, head_status, node_status, unknown_nodes
+from sage_cluster.nodes.status import NodeTableIndex, build_head_status, build_node_status, unknown_nodes
 from sage_cluster.ssh.connection import Target
 
 NO_ANSWER = NodeError("no answer within 10 s", where="n")
@@ -65,15 +65,18 @@ def row(node_id: str, state: str = "ALIVE", name: str = "n") -> dict[str, Any]:
     ],
 )
 def test_the_state(role: str, seen: dict[str, Any] | SageError, rows: list[dict[str, Any]], state: NodeState) -> None:
-    assert node_status(node(role), seen, NodeTableIndex(rows)).state is state
+    assert build_node_status(node(role), seen, NodeTableIndex(rows)).state is state
 
 
 def test_why_ray_gave_a_running_node_up_is_its_problem() -> None:
-    assert node_status(node(), probe(RAYLET), NodeTableIndex([row("abc", "DEAD")])).problem == "n: Ray gave it up: why"
+    assert (
+        build_node_status(node(), probe(RAYLET), NodeTableIndex([row("abc", "DEAD")])).problem
+        == "n: Ray gave it up: why"
+    )
 
 
 def test_a_status_carries_what_both_said() -> None:
-    status = node_status(node(), probe(RAYLET), NodeTableIndex([row("abc")]))
+    status = build_node_status(node(), probe(RAYLET), NodeTableIndex([row("abc")]))
     assert status == NodeStatus(
         name="n",
         host="n",
@@ -93,20 +96,23 @@ def test_a_status_carries_what_both_said() -> None:
 
 
 def test_a_cut_off_node_is_known_by_what_ray_last_knew() -> None:
-    status = node_status(node(), NO_ANSWER, NodeTableIndex([row("abc")]))
+    status = build_node_status(node(), NO_ANSWER, NodeTableIndex([row("abc")]))
     assert (status.node_id, status.address, status.ray_state) == ("abc", "10.0.0.7", "ALIVE")
     assert status.problem == "n: no answer within 10 s"
 
 
 def test_the_heads_own_probe_carries_rays_view() -> None:
-    assert head_status(node("head"), probe(RAYLET, GCS, nodes=[row("abc")])).state is NodeState.RUNNING
-    assert head_status(node("head"), NO_ANSWER).state is NodeState.UNREACHABLE
-    deaf = head_status(node("head"), probe(RAYLET, GCS, ray_problem="the GCS is deaf"))
+    assert build_head_status(node("head"), probe(RAYLET, GCS, nodes=[row("abc")])).state is NodeState.RUNNING
+    assert build_head_status(node("head"), NO_ANSWER).state is NodeState.UNREACHABLE
+    deaf = build_head_status(node("head"), probe(RAYLET, GCS, ray_problem="the GCS is deaf"))
     assert (deaf.state, deaf.problem) == (NodeState.UNREGISTERED, "the GCS is deaf")
 
 
 def strangers(rows: list[dict[str, Any]]) -> list[str]:
-    return [unknown.name for unknown in unknown_nodes(rows, [node_status(node(), probe(RAYLET), NodeTableIndex(rows))])]
+    return [
+        unknown.name
+        for unknown in unknown_nodes(rows, [build_node_status(node(), probe(RAYLET), NodeTableIndex(rows))])
+    ]
 
 
 def test_unknown_nodes_are_alive_and_none_of_ours() -> None:

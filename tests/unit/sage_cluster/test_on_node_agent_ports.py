@@ -14,7 +14,7 @@ from sage_cluster.on_node.ray_arguments import (
     get_option_value,
     get_port_option,
 )
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import RayStartFailedError, start
 from tests.support.ray_program import fake_ray, head_spec
 from tests.support.sessions import SESSION
@@ -42,7 +42,7 @@ def release(monkeypatch):
     [("2.53.0", False), ("2.54.0", True), ("2.61.3", True), ("2.62.0", False), ("3.0.0.dev0", False), ("", False)],
 )
 def test_only_releases_with_the_known_port_files_are_affected(version, expected):
-    assert agent_ports.is_affected(version) is expected
+    assert agent_ports.needs_port_file_workaround(version) is expected
 
 
 def test_the_raylet_gets_its_file_and_the_start_waits_for_the_agents(tmp_path, temp_dir, release):
@@ -59,7 +59,7 @@ def test_agents_that_never_start_fail_the_start(tmp_path, temp_dir, release):
     release("2.60.1")
     with pytest.raises(RayStartFailedError, match="agents were not ready in time"):
         start(head_spec(temp_dir, fake_ray(tmp_path, WAITS_FOR_THE_FILE), timeout=8.0))
-    assert session_processes(str(temp_dir)) == []
+    assert find_session_processes(str(temp_dir)) == []
 
 
 def test_another_release_gets_a_plain_start(tmp_path, temp_dir, release):
@@ -77,7 +77,7 @@ def test_given_ports_stay_and_chosen_ones_avoid_them(tmp_path):
         AGENT_PORT_OPTION,
         "0",
     ]
-    arguments = agent_ports.with_fixed_ports(head_spec(tmp_path, ""), given)
+    arguments = agent_ports.add_agent_port_arguments(head_spec(tmp_path, ""), given)
     assert arguments[:4] == given[:4]
     chosen = [int(word.partition("=")[2]) for word in arguments[4:]]
     assert len(set(chosen)) == 3
@@ -86,14 +86,14 @@ def test_given_ports_stay_and_chosen_ones_avoid_them(tmp_path):
 
 def test_a_port_in_use_is_passed_over(tmp_path):
     spec, option = head_spec(tmp_path, ""), OTHER_AGENT_PORT_OPTIONS[0]
-    first = get_port_option(agent_ports.with_fixed_ports(spec, []), option)
+    first = get_port_option(agent_ports.add_agent_port_arguments(spec, []), option)
     with socket.create_server(("127.0.0.1", first)):
-        assert f"={first}" not in " ".join(agent_ports.with_fixed_ports(spec, []))
+        assert f"={first}" not in " ".join(agent_ports.add_agent_port_arguments(spec, []))
 
 
 def test_without_free_ports_the_arguments_stay(tmp_path):
     given = ["--max-worker-port=65535"]
-    assert agent_ports.with_fixed_ports(head_spec(tmp_path, ""), given) == given
+    assert agent_ports.add_agent_port_arguments(head_spec(tmp_path, ""), given) == given
 
 
 def test_the_error_begins_with_the_line_at_which_the_raylet_aborted(tmp_path, temp_dir):

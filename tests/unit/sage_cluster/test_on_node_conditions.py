@@ -19,7 +19,7 @@ import pytest
 from sage_cluster.on_node import conditions, default_address, logind, processes, state_files
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.raylet_health import raylet_health
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import plan_start, start
 from sage_cluster.on_node.stop import stop
 from tests.support.ports import free_port
@@ -41,7 +41,7 @@ def test_a_raylet_whose_files_were_deleted_is_not_healthy(short_dir, deleted):
     fakes, session = Fakes(), short_dir / SESSION
     make_session(short_dir, SESSION)
     fakes.raylet(short_dir, f"--log_dir={session}/logs")
-    (raylet,) = session_processes(str(short_dir))
+    (raylet,) = find_session_processes(str(short_dir))
     try:
         assert raylet_health(str(short_dir), raylet) == "unknown", "it has not bound its socket yet"
         with socket.socket(socket.AF_UNIX) as bound:
@@ -57,7 +57,7 @@ def test_a_raylet_whose_files_were_deleted_is_not_healthy(short_dir, deleted):
     ("free", "total", "is_warned"), [(20e6, 2e9, True), (40e9, 1e12, True), (60e9, 1e12, False), (300e6, 1e9, False)]
 )
 def test_a_nearly_full_disk_is_named_with_its_free_space(tmp_path, monkeypatch, free, total, is_warned):
-    monkeypatch.setattr(conditions, "disk_space", lambda _: (free, total))
+    monkeypatch.setattr(conditions, "get_disk_space", lambda _: (free, total))
     warnings = conditions.get_storage_warnings(head_spec(tmp_path, ""), None)
     assert [f"temp_dir {tmp_path} is nearly full: {free / 1e6:.0f} MB" in one for one in warnings] == [True] * is_warned
 
@@ -72,7 +72,7 @@ def test_a_nearly_full_disk_is_named_with_its_free_space(tmp_path, monkeypatch, 
     ],
 )
 def test_an_object_store_on_the_disk_is_a_warning(tmp_path, monkeypatch, directory, more, is_warned):
-    monkeypatch.setattr(conditions, "disk_space", lambda _: (10**9, 10**9))
+    monkeypatch.setattr(conditions, "get_disk_space", lambda _: (10**9, 10**9))
     raylet = directory and SimpleNamespace(options={"--plasma-directory": directory})
     warnings = conditions.get_storage_warnings(head_spec(tmp_path, "", **more), raylet)
     assert ["/dev/shm has only 1000 MB" in one for one in warnings] == [True] * is_warned
@@ -92,11 +92,15 @@ def test_an_object_store_on_the_disk_is_a_warning(tmp_path, monkeypatch, directo
 )
 def test_what_logind_does_at_logout_is_a_warning(tmp_path, monkeypatch, answers, group, warning):
     (tmp_path / "cgroup").write_text(f"0::/user.slice/{group}\n")
-    for name, path in {"SEATS_DIRECTORY": tmp_path, "LINGER_DIR": tmp_path, "OWN_GROUPS": tmp_path / "cgroup"}.items():
+    for name, path in {
+        "SEATS_DIRECTORY": tmp_path,
+        "LINGER_DIR": tmp_path,
+        "PROC_CGROUP_PATH": tmp_path / "cgroup",
+    }.items():
         monkeypatch.setattr(logind, name, path)
     monkeypatch.setattr(logind, "run", lambda *_: SimpleNamespace(stdout=answers.replace("|", "\n")))
     monkeypatch.setattr(pwd, "getpwuid", lambda _: SimpleNamespace(pw_name="ann", pw_uid=1000))
-    assert [warning in one for one in logind.logout_warnings()] == [True] * bool(warning)
+    assert [warning in one for one in logind.get_logout_warnings()] == [True] * bool(warning)
 
 
 def test_start_and_stop_work_without_pidfd(tmp_path, monkeypatch):

@@ -12,10 +12,10 @@ from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.gcs_storage import (
     STORAGE_DIR_NAME,
     StorageNotSupportedError,
+    build_gcs_storage_environ,
     remove_storage,
-    storage_environ,
 )
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import start
 from sage_cluster.on_node.state_files import get_state_directory
 from sage_cluster.on_node.stop import force_stop, stop
@@ -38,7 +38,7 @@ def ray_that_says(tmp_path: Path, answer: str) -> str:
 
 
 def test_the_ray_of_this_project_can_keep_the_tables() -> None:
-    assert storage_environ("/tmp/ray", RayEnvironment("ray", sys.executable, (), {})) == {
+    assert build_gcs_storage_environ("/tmp/ray", RayEnvironment("ray", sys.executable, (), {})) == {
         "RAY_gcs_storage": "rocksdb",
         "RAY_gcs_storage_path": f"{get_state_directory('/tmp/ray')}/{STORAGE_DIR_NAME}",
     }
@@ -52,7 +52,7 @@ def test_only_a_recovery_begins_with_old_tables(
     ray = ray_that_says(tmp_path, "echo 2.60.0 True")
     start(head_spec(temp_dir, ray, recover=recover, gcs_storage=keep))
     assert (temp_dir / STORAGE_DIR_NAME).exists() is left
-    environ = session_processes(str(temp_dir))[0].environ
+    environ = find_session_processes(str(temp_dir))[0].environ
     assert (f"RAY_gcs_storage_path={temp_dir}/{STORAGE_DIR_NAME}" in environ) is keep
     assert ("RAY_gcs_storage=rocksdb" in environ) is keep
 
@@ -78,7 +78,7 @@ def test_a_ray_without_such_tables_is_refused_before_anything_is_touched(
         start(head_spec(temp_dir, ray_that_says(tmp_path, answer), gcs_storage=True))
     assert "set recovery.keep_workers to false" in str(caught.value)
     assert (temp_dir / STORAGE_DIR_NAME).exists()
-    assert session_processes(str(temp_dir)) == []
+    assert find_session_processes(str(temp_dir)) == []
 
 
 def test_a_stop_forgets_the_tables(temp_dir: Path) -> None:

@@ -21,7 +21,7 @@ STARTED = {"node_id": "abc", "address": "127.0.0.1", "raylet_pid": os.getpid()}
 def start(temp_dir: Path, port: int, timeout: float, monkeypatch: pytest.MonkeyPatch, role: str = "dashboard") -> Any:
     """Where `ray start` ended well, Ray calls the head ALIVE, and a process of this role runs."""
     monkeypatch.setattr(start_module, "start_node", lambda _: STARTED)
-    monkeypatch.setattr(start_module, "session_processes", lambda _: [SimpleNamespace(role=role)])
+    monkeypatch.setattr(start_module, "find_session_processes", lambda _: [SimpleNamespace(role=role)])
     monkeypatch.setattr(start_module, "query_ray", lambda *_, **__: [])
     spec: Any = {
         "temp_dir": str(temp_dir),

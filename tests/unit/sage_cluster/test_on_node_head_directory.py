@@ -66,7 +66,7 @@ def test_the_heads_directory_is_imposed_before_2_55(worker, heads, version, is_i
 
 
 def test_without_the_version_check_the_workers_own_ray_decides(worker, heads, monkeypatch):
-    monkeypatch.setattr(head_directory, "ray_versions", lambda _: {"ray": "2.50.1"})
+    monkeypatch.setattr(head_directory, "query_ray_versions", lambda _: {"ray": "2.50.1"})
     assert head_directory.get_inherited_temp_dir({**worker(), "head_versions": {}}, None) == str(heads)
 
 
@@ -126,7 +126,7 @@ def test_workers_on_one_machine_take_turns_to_start(worker, heads):
         finally:
             os.close(descriptor)
 
-    with head_directory.linked_session(str(heads), one, 0.0):
+    with head_directory.link_and_lock_session(str(heads), one, 0.0):
         assert not is_free()
     assert is_free()
 

@@ -8,7 +8,12 @@ from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.environment import environment_of
-from sage_cluster.on_node.interfaces import GLOO_INTERFACE_VARIABLE, INTERFACE_VARIABLE, find_interface, gloo_variables
+from sage_cluster.on_node.interfaces import (
+    GLOO_INTERFACE_VARIABLE,
+    INTERFACE_VARIABLE,
+    find_interface,
+    get_gloo_variables,
+)
 
 
 @pytest.mark.parametrize(("address", "name"), [("127.0.0.1", "lo"), ("203.0.113.9", ""), ("2001:db8::9", ""), ("", "")])
@@ -27,7 +32,7 @@ def test_the_interface_of_an_address(address, name):
 )
 def test_gloo_is_kept_off_the_loopback(monkeypatch, resolved, environ, added):
     monkeypatch.setattr(ports, "resolve", lambda _: resolved)
-    assert gloo_variables(environ) == added
+    assert get_gloo_variables(environ) == added
 
 
 def test_env_and_setup_commands_see_both(tmp_path):

@@ -13,7 +13,7 @@ import pytest
 
 from sage_cluster.on_node import node_lock as lock_module
 from sage_cluster.on_node.node_lock import NodeBusyError, node_lock
-from sage_cluster.on_node.processes import all_processes, read_process
+from sage_cluster.on_node.processes import list_all_processes, read_process
 
 HOLD = (
     "import sys; from sage_cluster.on_node.node_lock import node_lock\n"
@@ -120,7 +120,7 @@ def test_another_user_can_neither_be_in_the_way_nor_be_ended(
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, user=NOBODY) as foreign:
         assert foreign.stdout
         foreign.stdout.readline()
-        assert [p.pid for p in all_processes() if p.command == mark] == [foreign.pid]
+        assert [p.pid for p in list_all_processes() if p.command == mark] == [foreign.pid]
         monkeypatch.setattr(lock_module, "_get_start_order", lambda process: (process.pid == foreign.pid) == age)
         with node_lock(str(tmp_path)):
             assert foreign.poll() is None

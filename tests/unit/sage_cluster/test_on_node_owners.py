@@ -20,7 +20,7 @@ from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe
 from sage_cluster.on_node.processes import read_process, send_signals
-from sage_cluster.on_node.session_files import remove_sessions, session_directories
+from sage_cluster.on_node.session_files import list_session_directories, remove_sessions
 from sage_cluster.on_node.sessions import ForeignRayError
 from sage_cluster.on_node.start import plan_start, start
 from sage_cluster.on_node.stop import kill_raylet, plan_stop, stop
@@ -155,7 +155,7 @@ def test_sessions_of_another_user_stay(tmp_path: Path) -> None:
     make_session(tmp_path, SESSION)
     make_session(tmp_path, OTHER_SESSION)
     os.chown(tmp_path / OTHER_SESSION, NOBODY, NOBODY)
-    assert session_directories(str(tmp_path)) == [tmp_path / SESSION]
+    assert list_session_directories(str(tmp_path)) == [tmp_path / SESSION]
     assert remove_sessions(str(tmp_path), "", 5) == [SESSION]
     assert (tmp_path / OTHER_SESSION).is_dir()
 

@@ -103,7 +103,7 @@ def test_a_worker_gives_the_head_no_address_that_only_it_can_use(
 
 
 def test_the_port_of_rays_client_is_reported_with_its_owner(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ports, "port_owner", lambda port: "process 7 (x)" if port == 10001 else "")
+    monkeypatch.setattr(ports, "describe_port_owner", lambda port: "process 7 (x)" if port == 10001 else "")
     monkeypatch.setattr(preflight, "_supports_ray_client", lambda _: True)
     spec: Any = head_spec(Path("/none"), "")
     with pytest.raises(StartError, match=r"port 10001 \(head.ray_client_server_port\) is taken by process 7"):
@@ -125,7 +125,7 @@ def test_a_port_of_root_is_not_called_another_users(monkeypatch: pytest.MonkeyPa
             raise PermissionError
         return ""
 
-    monkeypatch.setattr(ports, "port_owner", owner)
+    monkeypatch.setattr(ports, "describe_port_owner", owner)
     monkeypatch.setattr(preflight, "_supports_ray_client", lambda _: True)
     spec: Any = head_spec(Path("/none"), "", **{"dashboard": True, key: 80})
     with pytest.raises(StartError, match=rf"port 80 \(head.{key}\) is for root alone"):
@@ -137,7 +137,7 @@ def test_a_dry_run_looks_into_a_directory_that_is_written_with_a_slash(
 ) -> None:
     monkeypatch.setattr(preflight, "MIN_FREE_BYTES", 2**62)
     with pytest.raises(StartError, match="is full"):
-        preflight.check_planned_directory(f"{tmp_path}/")
+        preflight.check_directory_creatable(f"{tmp_path}/")
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_the_second_node_of_a_machine_lets_ray_choose_its_ports(
     monkeypatch: pytest.MonkeyPatch, neighbours: bool, given: list[str], expected: list[str]
 ) -> None:
     monkeypatch.setattr(start_module, "has_other_local_nodes", lambda _: neighbours)
-    monkeypatch.setattr(start_module, "port_owner", lambda _: "")
+    monkeypatch.setattr(start_module, "describe_port_owner", lambda _: "")
     spec: Any = worker_spec(Path("/none"), "", 6379, ray_args=given)
     assert start_module._get_free_port_arguments(spec) == expected
 
@@ -231,7 +231,7 @@ def test_a_directory_carries_the_name_of_who_logs_in() -> None:
 
 
 def test_a_missing_route_is_not_blamed_on_a_firewall(monkeypatch):
-    monkeypatch.setattr("sage_cluster.on_node.ports.connection_problem", lambda *_: "Network is unreachable")
+    monkeypatch.setattr("sage_cluster.on_node.ports.get_connection_error", lambda *_: "Network is unreachable")
     problem = find_unreachable_raylets(
         [{"node_id": "a", "address": "192.0.2.1", "ports": [1], "worker_port": 2}], "10.0.0.1"
     )["a"]

@@ -7,7 +7,13 @@ import socket
 
 import pytest
 
-from sage_cluster.on_node.ports import connection_problem, get_source_address, listening_ports, port_owner, resolve
+from sage_cluster.on_node.ports import (
+    describe_port_owner,
+    find_listening_ports,
+    get_connection_error,
+    get_source_address,
+    resolve,
+)
 from tests.support.ports import free_port
 from tests.support.processes import LISTEN, Fakes
 
@@ -15,12 +21,12 @@ from tests.support.processes import LISTEN, Fakes
 @pytest.mark.parametrize(("family", "address"), [("AF_INET", "127.0.0.1"), ("AF_INET", "0.0.0.0"), ("AF_INET6", "::")])
 def test_a_taken_port_is_reported_with_its_owner(fakes: Fakes, family: str, address: str) -> None:
     owner = fakes.run("some-server", family, address, source=LISTEN)
-    found = port_owner(int(fakes.output))
+    found = describe_port_owner(int(fakes.output))
     assert found.startswith(f"process {owner.pid} (some-server ")
 
 
 def test_a_free_port_has_no_owner() -> None:
-    assert port_owner(free_port()) == ""
+    assert describe_port_owner(free_port()) == ""
 
 
 def test_a_port_whose_server_just_ended_is_free() -> None:
@@ -32,7 +38,7 @@ def test_a_port_whose_server_just_ended_is_free() -> None:
         port = server.getsockname()[1]
         with socket.create_connection(("127.0.0.1", port), 5):
             server.accept()[0].close()
-    assert port_owner(port) == ""
+    assert describe_port_owner(port) == ""
 
 
 def test_ports_are_given_to_the_processes_that_listen(fakes: Fakes) -> None:
@@ -40,9 +46,9 @@ def test_ports_are_given_to_the_processes_that_listen(fakes: Fakes) -> None:
     port = int(fakes.output)
     fakes.run("python", "AF_INET", "127.0.0.1", source=LISTEN)
     second_port = int(fakes.output)
-    assert listening_ports({first}) == {port: first}
-    assert second_port not in listening_ports({first})
-    assert listening_ports(set()) == {}
+    assert find_listening_ports({first}) == {port: first}
+    assert second_port not in find_listening_ports({first})
+    assert find_listening_ports(set()) == {}
 
 
 def test_a_connection_is_no_listening_port() -> None:
@@ -50,7 +56,7 @@ def test_a_connection_is_no_listening_port() -> None:
         server.bind(("127.0.0.1", 0))
         server.listen()
         with socket.create_connection(server.getsockname(), 5) as client:
-            found = listening_ports({os.getpid()})
+            found = find_listening_ports({os.getpid()})
             assert server.getsockname()[1] in found
             assert client.getsockname()[1] not in found
 
@@ -59,15 +65,15 @@ def test_a_process_that_is_gone_listens_on_nothing(fakes: Fakes) -> None:
     process = fakes.run("python")
     process.kill()
     process.wait()
-    assert listening_ports({process.pid}) == {}
+    assert find_listening_ports({process.pid}) == {}
 
 
 def test_connecting() -> None:
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         server.listen()
-        assert connection_problem("127.0.0.1", server.getsockname()[1], 5.0) == ""
-    assert connection_problem("127.0.0.1", free_port(), 5.0) == "Connection refused"
+        assert get_connection_error("127.0.0.1", server.getsockname()[1], 5.0) == ""
+    assert get_connection_error("127.0.0.1", free_port(), 5.0) == "Connection refused"
 
 
 def test_a_port_that_does_not_answer_ends_at_the_deadline() -> None:
@@ -76,7 +82,7 @@ def test_a_port_that_does_not_answer_ends_at_the_deadline() -> None:
         server.listen(0)
         # The queue of a server that accepts nothing takes one; the next hangs.
         with socket.create_connection(server.getsockname(), 5):
-            assert connection_problem("127.0.0.1", server.getsockname()[1], 0.2) == "timed out"
+            assert get_connection_error("127.0.0.1", server.getsockname()[1], 0.2) == "timed out"
 
 
 def test_resolving() -> None:

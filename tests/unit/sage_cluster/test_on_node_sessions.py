@@ -13,8 +13,8 @@ import pytest
 
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.on_node.processes import is_alive
-from sage_cluster.on_node.session_files import remove_sessions, session_directories
-from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE, session_processes
+from sage_cluster.on_node.session_files import list_session_directories, remove_sessions
+from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE, find_session_processes
 from sage_cluster.on_node.stop import kill_raylet
 from tests.support.processes import SLEEP, Fakes
 from tests.support.sessions import OTHER_SESSION, SESSION, make_session, pids
@@ -36,7 +36,7 @@ PARENT = (
 )
 def test_a_process_belongs_by_rays_own_options(fakes: Fakes, tmp_path: Path, name: str, option: str, role: str) -> None:
     made = fakes.run(name, option.format(f"{tmp_path}/{SESSION}"), "--node_ip_address=10.0.0.7")
-    (found,) = session_processes(str(tmp_path))
+    (found,) = find_session_processes(str(tmp_path))
     assert (found.pid, found.role, found.session, found.address) == (made.pid, role, SESSION, "10.0.0.7")
 
 
@@ -48,7 +48,9 @@ def test_an_agent_that_outlives_its_raylet_is_known_by_its_log(fakes: Fakes, tmp
     fakes.run("tail", source=log)
     fakes.run("ray::LogAgent.read", source=log)  # an actor of another cluster
     fakes.run("ray::DashboardAgent")
-    assert [(p.pid, p.role, p.session) for p in session_processes(str(tmp_path))] == [(agent.pid, "agent", SESSION)]
+    assert [(p.pid, p.role, p.session) for p in find_session_processes(str(tmp_path))] == [
+        (agent.pid, "agent", SESSION)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -64,7 +66,7 @@ def test_rays_scripts_are_known_by_their_file(fakes: Fakes, tmp_path: Path, scri
     path.parent.mkdir(parents=True)
     path.write_text(SLEEP)
     made = fakes.command([sys.executable, "-u", str(path), f"--logs-dir={tmp_path}/{SESSION}/logs"])
-    assert [(p.pid, p.role) for p in session_processes(str(tmp_path))] == [(made.pid, role)]
+    assert [(p.pid, p.role) for p in find_session_processes(str(tmp_path))] == [(made.pid, role)]
 
 
 def test_children_belong_however_deep(fakes: Fakes, tmp_path: Path) -> None:
@@ -79,7 +81,7 @@ def test_children_belong_however_deep(fakes: Fakes, tmp_path: Path) -> None:
         assert len(family) == 3
         wait_for(lambda: set(pids(tmp_path)), family)  # the last one may have begun a moment ago
     finally:
-        for process in session_processes(str(tmp_path)):
+        for process in find_session_processes(str(tmp_path)):
             if process.pid != top.pid:
                 os.kill(process.pid, signal.SIGKILL)
 
@@ -142,7 +144,7 @@ def test_a_follower_of_a_log_with_the_file_open_does_not_belong(fakes: Fakes, tm
 
 def test_a_trailing_slash_of_the_directory_makes_no_difference(fakes: Fakes, tmp_path: Path) -> None:
     raylet = fakes.raylet(tmp_path)
-    assert [(p.pid, p.session) for p in session_processes(f"{tmp_path}/")] == [(raylet, SESSION)]
+    assert [(p.pid, p.session) for p in find_session_processes(f"{tmp_path}/")] == [(raylet, SESSION)]
 
 
 def test_the_raylet_comes_first_and_the_gcs_second(fakes: Fakes, tmp_path: Path) -> None:
@@ -156,8 +158,8 @@ def test_a_zombie_is_neither_found_nor_alive(tmp_path: Path) -> None:
     options = [f"--session-dir={tmp_path}/{SESSION}"]
     zombie = subprocess.Popen(["raylet", "-c", "read _", *options], executable="/bin/sh", stdin=subprocess.PIPE)
     # Popen returns in the midst of exec, when the kernel does not yet tell the new words.
-    wait_for(lambda: len(session_processes(str(tmp_path))), 1)
-    (found,) = session_processes(str(tmp_path))
+    wait_for(lambda: len(find_session_processes(str(tmp_path))), 1)
+    (found,) = find_session_processes(str(tmp_path))
     assert is_alive(found)
     os.kill(zombie.pid, signal.SIGKILL)
     stat = Path(f"/proc/{zombie.pid}/stat")
@@ -170,7 +172,7 @@ def test_a_zombie_is_neither_found_nor_alive(tmp_path: Path) -> None:
 
 def test_another_process_with_the_same_pid_is_not_the_one(fakes: Fakes, tmp_path: Path) -> None:
     fakes.raylet(tmp_path)
-    (found,) = session_processes(str(tmp_path))
+    (found,) = find_session_processes(str(tmp_path))
     assert is_alive(found)
     found.start -= 1
     assert not is_alive(found)
@@ -190,7 +192,7 @@ def test_the_caller_and_its_ancestors_do_not_belong(tmp_path: Path) -> None:
     assert json.loads(done.stdout.removeprefix(ANSWER_PREFIX)) == {"pid": None}
     probe = (
         "import json, sys; sys.path.insert(0, sys.argv[1]); from sage_cluster.on_node.sessions import *; "
-        "print(len(session_processes(sys.argv[2])))"
+        "print(len(find_session_processes(sys.argv[2])))"
     )
     libraries = str(Path(sys.modules["sage_cluster"].__file__ or "").parents[1])
     counted = subprocess.run(
@@ -243,7 +245,7 @@ def test_no_link_is_followed_and_no_other_name_touched(tmp_path: Path) -> None:
     (temp_dir / SESSION / "sockets" / "out").symlink_to(precious)
     for name in ("my_session_2026", "sessions", "notes.txt"):
         (temp_dir / name).mkdir()
-    assert session_directories(str(temp_dir)) == [temp_dir / SESSION]
+    assert list_session_directories(str(temp_dir)) == [temp_dir / SESSION]
     assert remove_sessions(str(temp_dir), str(tmp_path / "logs"), 5) == [SESSION]
     assert {p.name for p in temp_dir.iterdir()} == {"my_session_2026", "sessions", "notes.txt", OTHER_SESSION}
     assert (precious / "data" / "logs" / "raylet.out").read_text() == "it ran\n"
@@ -276,7 +278,7 @@ def test_a_link_among_the_kept_logs_does_not_stop_the_clearing(tmp_path: Path) -
 
 
 def test_a_directory_that_is_not_there_has_no_sessions(tmp_path: Path) -> None:
-    assert session_directories(str(tmp_path / "none")) == []
+    assert list_session_directories(str(tmp_path / "none")) == []
     assert remove_sessions(str(tmp_path / "none"), "", 5) == []
 
 

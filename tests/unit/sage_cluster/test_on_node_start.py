@@ -12,8 +12,8 @@ import pytest
 from sage_cluster.on_node import start as start_module
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, RayEnvironment
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE, session_processes
-from sage_cluster.on_node.start import RayStartFailedError, plan_start, ray_start_command, start
+from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE, find_session_processes
+from sage_cluster.on_node.start import RayStartFailedError, build_ray_start_argv, plan_start, start
 from tests.support.ports import free_port
 from tests.support.processes import LISTEN, Fakes
 from tests.support.programs import make_program
@@ -24,7 +24,7 @@ from tests.support.sessions import OTHER_SESSION, SESSION, make_session, pids
 @pytest.fixture(autouse=True)
 def nothing_else_runs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Hide the fake raylets of parallel tests, which would cause other ports and a warning."""
-    monkeypatch.setattr(start_module.preflight, "other_ray_warnings", lambda _: [])
+    monkeypatch.setattr(start_module.preflight, "get_other_cluster_warnings", lambda _: [])
     monkeypatch.setattr(start_module, "has_other_local_nodes", lambda _: False)
 
 
@@ -58,7 +58,7 @@ ENVIRONMENT = RayEnvironment("/opt/ray/bin/ray", "/opt/ray/bin/python", (), {})
 )
 def test_the_heads_command(tmp_path: Path, more: dict[str, Any], expected: list[str]) -> None:
     spec = head_spec(tmp_path, "", head_port=6380, **more)
-    assert ray_start_command(spec, ENVIRONMENT, "10.0.0.1") == [
+    assert build_ray_start_argv(spec, ENVIRONMENT, "10.0.0.1") == [
         "/opt/ray/bin/ray",
         "start",
         "--node-ip-address=10.0.0.1",
@@ -72,7 +72,7 @@ def test_the_heads_command(tmp_path: Path, more: dict[str, Any], expected: list[
 
 
 def test_a_workers_command_names_the_heads_address_and_no_dashboard(tmp_path: Path) -> None:
-    command = ray_start_command(worker_spec(tmp_path, "", 6380, dashboard=True), ENVIRONMENT, "10.0.0.2")
+    command = build_ray_start_argv(worker_spec(tmp_path, "", 6380, dashboard=True), ENVIRONMENT, "10.0.0.2")
     assert "--address=127.0.0.1:6380" in command
     assert "--node-ip-address=10.0.0.2" in command
     assert not [word for word in command if "dashboard" in word or word in ("--head", "--port=6380")]
@@ -81,7 +81,7 @@ def test_a_workers_command_names_the_heads_address_and_no_dashboard(tmp_path: Pa
 def test_what_a_node_offers_is_in_the_command(tmp_path: Path) -> None:
     offers = {"num_cpus": 2, "num_gpus": 0, "memory": 3, "object_store_memory": 4}
     more: dict[str, Any] = {**offers, "resources": {"fast disk": 0.5}, "labels": {"zone": "east", "a/b": "c"}}
-    command = ray_start_command(worker_spec(tmp_path, "", 6380, **more, ray_args=["-v"]), ENVIRONMENT, "10.0.0.2")
+    command = build_ray_start_argv(worker_spec(tmp_path, "", 6380, **more, ray_args=["-v"]), ENVIRONMENT, "10.0.0.2")
     amounts = ["--num-cpus=2", "--num-gpus=0", "--memory=3", "--object-store-memory=4"]
     assert command[-7:] == [*amounts, '--resources={"fast disk": 0.5}', "--labels=zone=east,a/b=c", "-v"]
 
@@ -109,13 +109,13 @@ def test_a_head_starts_and_answers_with_its_raylets_identity(
     monkeypatch.setattr("sage_cluster.on_node.addresses.is_local", lambda _: True)
     spec = head_spec(temp_dir, fake_ray(tmp_path, "raylet; gcs"), ssh_address="10.9.8.7")
     answer = start(spec)
-    raylet = session_processes(str(temp_dir))[0]
+    raylet = find_session_processes(str(temp_dir))[0]
     # "localhost" is the head's own idea of itself: the others reach it where SSH did.
     assert answer.pop("clock")
     assert answer == {
         "already_running": False,
         "cleared": [],
-        "command": ray_start_command(spec, RayEnvironment(spec["ray_command"], "", (), {}), "10.9.8.7"),
+        "command": build_ray_start_argv(spec, RayEnvironment(spec["ray_command"], "", (), {}), "10.9.8.7"),
         "node_id": "abc",
         "session": SESSION,
         "address": "10.9.8.7",

@@ -14,7 +14,7 @@ from sage_cluster.on_node.start import start
 from sage_cluster.on_node.versions import (
     VersionMismatchError,
     check_versions,
-    ray_versions,
+    query_ray_versions,
     versions_from_environ,
     versions_to_environ,
 )
@@ -37,7 +37,7 @@ def environment(directory: Path, first_line: str, ray: str, says: str = "9.9.9")
 
 
 def test_the_python_that_the_program_names_is_queried(tmp_path: Path) -> None:
-    assert ray_versions(environment(tmp_path, "", "2.60.0")) == {"ray": "2.60.0", "python": HERE}
+    assert query_ray_versions(environment(tmp_path, "", "2.60.0")) == {"ray": "2.60.0", "python": HERE}
 
 
 def test_ray_is_not_loaded_for_its_version(tmp_path: Path) -> None:
@@ -47,22 +47,25 @@ def test_ray_is_not_loaded_for_its_version(tmp_path: Path) -> None:
     (tmp_path / "ray/_version.py").write_text('commit = "abc"\nversion = "1.2.3"\n')
     program = make_program(tmp_path / "bin/ray", f"#!{sys.executable}\n")
     environment = RayEnvironment(str(program), sys.executable, (), {"PYTHONPATH": str(tmp_path)})
-    assert ray_versions(environment) == {"ray": "1.2.3", "python": HERE}
+    assert query_ray_versions(environment) == {"ray": "1.2.3", "python": HERE}
 
 
 def test_a_python_found_by_env_is_queried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    assert ray_versions(environment(tmp_path, "/usr/bin/env python", "2.60.0"))["ray"] == "2.60.0"
+    assert query_ray_versions(environment(tmp_path, "/usr/bin/env python", "2.60.0"))["ray"] == "2.60.0"
 
 
 def test_a_program_that_names_no_python_is_queried_itself(tmp_path: Path) -> None:
-    assert ray_versions(environment(tmp_path, "/bin/sh", "2.60.0", says="2.0.0")) == {"ray": "2.0.0", "python": HERE}
+    assert query_ray_versions(environment(tmp_path, "/bin/sh", "2.60.0", says="2.0.0")) == {
+        "ray": "2.0.0",
+        "python": HERE,
+    }
 
 
 def test_a_program_whose_python_knows_no_ray_is_queried_itself(tmp_path: Path) -> None:
     script = environment(tmp_path, "", "")
     Path(script.python).write_text(f'#!/bin/sh\n[ "$1" = -c ] || exec /bin/sh "$@"\n{_answers(script.python)}')
-    assert ray_versions(script) == {"ray": "9.9.9", "python": HERE}
+    assert query_ray_versions(script) == {"ray": "9.9.9", "python": HERE}
 
 
 def _answers(program: str) -> str:
@@ -72,7 +75,7 @@ def _answers(program: str) -> str:
 def test_a_version_that_nobody_tells_is_refused_with_the_reason(tmp_path: Path) -> None:
     program = make_program(tmp_path / "ray", "#!/bin/sh\necho 'libfoo is missing' >&2; exit 3\n")
     with pytest.raises(VersionMismatchError, match=r"cannot be determined: .*/ray --version: libfoo is missing"):
-        ray_versions(RayEnvironment(str(program), str(python(tmp_path, "")), (), {}))
+        query_ray_versions(RayEnvironment(str(program), str(python(tmp_path, "")), (), {}))
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.on_node import watch as watch_module
 from sage_cluster.on_node.processes import read_process
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process
-from sage_cluster.on_node.watch import Watch, watch
+from sage_cluster.on_node.watch import RayProcessMonitor, watch
 from tests.support.waiting import wait_for
 
 FRAME = f"{ANSWER_PREFIX}00ff"
@@ -83,10 +83,10 @@ def test_a_watch_ends_at_once_when_its_controller_leaves(watching: subprocess.Po
     assert watching.wait(0.9) == 0
 
 
-def watch_of(pid: int, program: str, temp_dir: Path) -> Watch:
+def watch_of(pid: int, program: str, temp_dir: Path) -> RayProcessMonitor:
     """A watch that has found this process, and takes it for one of Ray's programs."""
     spec: Any = {"temp_dir": str(temp_dir), "role": "head", "dashboard": True}
-    made, found = Watch(spec), read_process(pid)
+    made, found = RayProcessMonitor(spec), read_process(pid)
     assert found
     made._known[0] = Process(found, (program,), str(temp_dir))
     return made
@@ -127,7 +127,7 @@ def test_a_dashboard_whose_command_was_written_in_part_ends_no_watch(tmp_path: P
     watch_of(os.getpid(), "gcs_server", tmp_path)._respawn_dashboard()
 
 
-def add_dashboard(watching: Watch, *options: str) -> None:
+def add_dashboard(watching: RayProcessMonitor, *options: str) -> None:
     found = read_process(os.getpid())
     assert found
     watching._known[1] = Process(found, ("python", "/ray/dashboard/dashboard.py", *options), "/none")

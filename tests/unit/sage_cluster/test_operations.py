@@ -23,7 +23,7 @@ from sage_cluster.operation import Operation
 from sage_cluster.operations import journal
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state import lock as lock_module
-from sage_cluster.state.holder import current_holder
+from sage_cluster.state.holder import make_holder_for_this_process
 
 HOLD = (
     "import sys; from pathlib import Path; from sage_cluster.operations.operations import Operations\n"
@@ -106,7 +106,7 @@ def test_one_that_is_just_beginning_is_named(config: Path) -> None:
     lock = config.with_name(f".{config.name}.operation")
     with lock.open("w+") as beginning:
         fcntl.flock(beginning, fcntl.LOCK_EX)
-        holder = current_holder(Operation.of("start cluster"))
+        holder = make_holder_for_this_process(Operation.of("start cluster"))
 
         def report() -> None:
             beginning.write(json.dumps(holder))
@@ -300,7 +300,7 @@ def test_a_torn_operation_is_reported_until_the_next_one_begins_and_then_by_the_
 def test_a_process_that_got_the_pid_of_a_torn_operation_is_not_taken_for_it(config: Path) -> None:
     operations = Operations(config)
     lock = config.with_name(".config.yaml.operation")
-    holder = {**current_holder(Operation.of("start cluster")), "start": 1}
+    holder = {**make_holder_for_this_process(Operation.of("start cluster")), "start": 1}
     lock.write_text(json.dumps(holder))
     assert operations.current() is None
     assert operations.interrupted() == holder

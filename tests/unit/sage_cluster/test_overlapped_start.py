@@ -16,7 +16,7 @@ from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import make_message_reader
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.launcher import Launcher, launcher_prefix
+from sage_cluster.on_node.launcher import Launcher, get_launcher_prefix
 from sage_cluster.on_node.start import STAGE_BEGUN, STAGE_REGISTERED
 from tests.support.played_nodes import play_nodes
 from tests.support.waiting import wait_for
@@ -40,7 +40,7 @@ def nodes(monkeypatch):
         return answer
 
     monkeypatch.setattr(RayNodes, "start_head", start_head)
-    monkeypatch.setattr(RayNodes, "hold_start", lambda _, node, __: played.prepared.append(node.name))
+    monkeypatch.setattr(RayNodes, "prepare_worker_start", lambda _, node, __: played.prepared.append(node.name))
     return played
 
 
@@ -130,7 +130,7 @@ def test_a_wrapper_gets_no_launcher(ray, tmp_path, script):
 
 def launched(ray, directory):
     environment, environ = ray
-    argv = [*launcher_prefix(environment, environ), environment.ray, "start", "x"]
+    argv = [*get_launcher_prefix(environment, environ), environment.ray, "start", "x"]
     return subprocess.run(argv, env=environ, cwd=directory, input="", capture_output=True, text=True, check=False)
 
 

@@ -37,7 +37,7 @@ def test_old_work_members_and_pause_do_not_return(cluster, monkeypatch, has_epoc
     bob = cluster.operator("bob", CONFIG)
     with monkeypatch.context() as patch:
         if not has_epoch:
-            patch.setattr(EntryCache, "ensure_epoch", lambda *_: None)
+            patch.setattr(EntryCache, "ensure_creation_time", lambda *_: None)
         run(cluster.operator("alice", WITH_JOB), "start", "scale add c")
         run(bob, "pause")
     cluster.reinstall("head", "a", "b", "c")

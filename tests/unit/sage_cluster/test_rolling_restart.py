@@ -31,7 +31,7 @@ class Cluster:
         self.most_away = 0
         self.journal: list[str] = []
 
-    def running_head(self) -> tuple[dict[str, Any], dict[str, str]]:
+    def probe_running_head(self) -> tuple[dict[str, Any], dict[str, str]]:
         if not self.head_runs:
             raise NodeError("the head does not run")
         rows = [{"node_name": name, "node_id": f"id-{name}", "state": "ALIVE"} for name in sorted(self.alive)]
@@ -50,7 +50,7 @@ class Cluster:
 
     def start(self, nodes: list[RayNode]) -> tuple[NodeResult, ...]:
         (node,) = nodes
-        self.running_head()
+        self.probe_running_head()
         self.did.append(f"start {node.name}")
         if node.name in self.will_not_start:
             return (NodeResult(node.name, False, "starting", error=f"{node.name}: no room"),)

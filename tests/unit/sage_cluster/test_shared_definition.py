@@ -201,7 +201,7 @@ def test_secrets_are_only_in_private_files(cluster, alice, bob):
 def test_a_forged_record_reaches_neither_the_controller_nor_another_machine(cluster, alice, bob):
     forged = {("recovery", "on_event"): "id", ("member", "x"): {"host": "x", "port": 22, "key_path": "/key"}}
     with alice.operations.exclusive("forge"):
-        alice.operations.coordination.define(forged)
+        alice.operations.coordination.update_shared_config(forged)
     assert "x: only the cluster's record names this worker" in bob.start_cluster().message
     config = bob.operations.coordination.config.load()
     assert (config.recovery.on_event, config.workers[-1].key_path, "x" in cluster.running()) == (None, None, False)

@@ -17,7 +17,7 @@ import pytest
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.errors import StaleConnectionError
 from sage_cluster.ssh import pool as pool_module
-from sage_cluster.ssh.connection import SshConnection, Target, _Reader, _SessionRefusedError
+from sage_cluster.ssh.connection import SshConnection, Target, _OutputReader, _SessionRefusedError
 from sage_cluster.ssh.pool import SshPool
 from tests.support.waiting import wait_for
 
@@ -154,7 +154,7 @@ def test_a_letter_that_arrives_in_two_pieces_is_passed_on_whole() -> None:
 
     channel: Any = Channel()
     passed_on: list[str] = []
-    reader = _Reader(channel, 0.0, passed_on.append)
+    reader = _OutputReader(channel, 0.0, passed_on.append)
     while reader._read_chunks():
         pass
     assert "".join(passed_on) == "é雷"
@@ -182,7 +182,7 @@ def test_output_that_comes_right_after_the_status_is_not_lost() -> None:
             return os.read(output, size)
 
     channel: Any = Channel()
-    reader = _Reader(channel, time.monotonic() + 10, None)
+    reader = _OutputReader(channel, time.monotonic() + 10, None)
     threading.Timer(0.2, lambda: os.write(writer, b"late")).start()
     assert reader.read()
     assert reader.text("stdout") == "late"

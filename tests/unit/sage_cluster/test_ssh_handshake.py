@@ -122,7 +122,7 @@ def test_a_silent_address_leaves_time_for_the_next(monkeypatch: pytest.MonkeyPat
             waiting.connect_ex(silent.getsockname())
         tcp = (socket.AF_INET, socket.SOCK_STREAM, 0, "")
         monkeypatch.setattr(handshake, "_resolve", lambda *_: [(*tcp, one.getsockname()) for one in (silent, server)])
-        with handshake._dial(Target("a"), Route("a", 22, "", ()), Deadline(2.0)) as sock:
+        with handshake._connect_tcp(Target("a"), Route("a", 22, "", ()), Deadline(2.0)) as sock:
             assert sock.getpeername() == server.getsockname()
 
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from sage_cluster.config.check import setting_warnings
+from sage_cluster.config.check import iter_setting_warnings
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.clock import warn_on_clock_skew
 from sage_cluster.on_node import addresses, cgroups, conditions, ports, preflight, resources, versions
@@ -59,7 +59,7 @@ def machine(tmp_path, monkeypatch):
 )
 def test_resources_are_compared_with_the_machine(machine, files, settings, expected):
     machine(files)
-    warnings = "".join(resources.resource_warnings(head_spec(NOWHERE, "", **settings)))
+    warnings = "".join(resources.get_resource_warnings(head_spec(NOWHERE, "", **settings)))
     assert expected in warnings if expected else not warnings
 
 
@@ -74,7 +74,9 @@ def test_more_gpus_than_are_visible_are_refused():
 def test_config_check_warns_of_gpus_and_ports():
     head = {"num_gpus": 1, "env": {"CUDA_VISIBLE_DEVICES": ""}}
     worker = {"num_cpus": 2, "ray_args": ["--worker-port-list=12000,12001"]}
-    gpus, few = setting_warnings(Config.model_validate({"head": head, "worker": worker, "workers_ssh_hosts": "a,b"}))
+    gpus, few = iter_setting_warnings(
+        Config.model_validate({"head": head, "worker": worker, "workers_ssh_hosts": "a,b"})
+    )
     assert "lists 0" in gpus
     assert few.startswith("a, b: ray_args allow 2 worker ports")
 
@@ -99,19 +101,19 @@ def test_the_advice_follows_the_cause(monkeypatch, output, kills, load, expected
 
 def test_only_oom_kills_since_the_start_count(machine, tmp_path):
     machine({"memory.events": "oom 9\noom_kill 3", "session_latest/logs": ""})
-    conditions.record_oom_kills(str(tmp_path), cgroups.oom_kills())
-    assert not conditions.oom_warnings(str(tmp_path))
+    conditions.record_oom_kills(str(tmp_path), cgroups.count_oom_kills())
+    assert not conditions.get_oom_warnings(str(tmp_path))
     machine({"memory.events": "oom_kill 5"})
-    assert "OOM kills: 2" in conditions.oom_warnings(str(tmp_path))[0]
+    assert "OOM kills: 2" in conditions.get_oom_warnings(str(tmp_path))[0]
 
 
 @pytest.mark.parametrize(("blocks", "inodes", "expected"), [(1, 999, "is full"), (10**9, 0, "0 free inodes")])
 def test_the_disk_of_a_missing_directory_is_checked(tmp_path, monkeypatch, blocks, inodes, expected):
     disk = SimpleNamespace(f_bavail=blocks, f_frsize=1, f_files=999, f_favail=inodes, f_flag=os.ST_NOEXEC)
     monkeypatch.setattr(os, "statvfs", lambda _: disk)
-    assert conditions.noexec_warnings(str(tmp_path / "ray"))
+    assert conditions.get_noexec_warnings(str(tmp_path / "ray"))
     with pytest.raises(StartError, match=expected):
-        preflight.check_planned_directory(str(tmp_path / "ray"))
+        preflight.check_directory_creatable(str(tmp_path / "ray"))
 
 
 @pytest.mark.parametrize("ssh_address", ["192.0.2.5", "192.0.2.8", "127.0.0.1"])
@@ -120,7 +122,7 @@ def test_the_head_does_not_take_another_machines_address(monkeypatch, ssh_addres
     monkeypatch.setattr(ports, "get_source_address", lambda *_: "192.0.2.5")
     spec = head_spec(NOWHERE, "", head_host="192.0.2.9", ssh_address=ssh_address)
     assert addresses.choose_node_address(spec) == "192.0.2.5"
-    assert "head.bind_host" in addresses.address_warnings(spec, "192.0.2.5")[0]
+    assert "head.bind_host" in addresses.get_address_warnings(spec, "192.0.2.5")[0]
     with pytest.raises(StartError, match="not an address of this machine"):
         addresses.choose_node_address({**spec, "bind_host": "192.0.2.9"})
 
@@ -131,7 +133,7 @@ def test_an_address_that_is_forwarded_here_is_accepted(monkeypatch):
 
 
 def test_only_a_worker_on_the_heads_machine_may_have_its_address():
-    spec = worker_spec(NOWHERE, "", free_port(), head_network=addresses.network_id())
+    spec = worker_spec(NOWHERE, "", free_port(), head_network=addresses.get_network_namespace_id())
     addresses.check_route_to_planned_head(spec)
     with pytest.raises(StartError, match="has that address itself"):
         addresses.check_route_to_planned_head({**spec, "head_network": "another"})
@@ -147,7 +149,7 @@ def test_only_a_worker_on_the_heads_machine_may_have_its_address():
     ],
 )
 def test_rays_switch_allows_another_patch_level(monkeypatch, ray, python, level, error):
-    monkeypatch.setattr(versions, "ray_versions", lambda _: {"ray": ray, "python": python})
+    monkeypatch.setattr(versions, "query_ray_versions", lambda _: {"ray": ray, "python": python})
     spec = worker_spec(NOWHERE, "", 1, head_versions={"ray": ray, "python": "3.11.7"})
     environment = RayEnvironment("ray", "python", (), {versions.MATCH_LEVEL_VARIABLE: level})
     if error:
@@ -166,7 +168,7 @@ def test_a_dry_run_names_a_read_only_file_system(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "access", lambda *_: False)
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY))
     with pytest.raises(StartError, match=r"read-only file system.*change temp_dir"):
-        preflight.check_planned_directory(f"{tmp_path}/ray")
+        preflight.check_directory_creatable(f"{tmp_path}/ray")
 
 
 @pytest.mark.parametrize(("soft", "hard", "raised"), [(1024, 524288, 65536), (1024, 4096, 4096), (99999, 99999, 99999)])

@@ -30,7 +30,13 @@ from sage_cluster.errors import ClusterBusyError, SageError
 from sage_cluster.operation import Operation
 from sage_cluster.operations.operations import Operations
 from sage_cluster.state import lock as lock_module
-from sage_cluster.state.holder import current_holder, get_process_start_time, is_alive, parse_holder, send_signal
+from sage_cluster.state.holder import (
+    get_process_start_time,
+    is_alive,
+    make_holder_for_this_process,
+    parse_holder,
+    send_signal,
+)
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.lock import Lock, LockTimeoutError
 from sage_cluster.state.paths import StatePaths
@@ -61,7 +67,7 @@ def full_disk(*_: Any) -> int:
 
 def holder_of(process: subprocess.Popen[bytes]) -> dict[str, Any]:
     return {
-        **current_holder(Operation.of("supervise")),
+        **make_holder_for_this_process(Operation.of("supervise")),
         "pid": process.pid,
         "start": get_process_start_time(process.pid),
     }
@@ -124,7 +130,7 @@ def test_configurations_side_by_side_share_no_file(tmp_path: Path) -> None:
 
 
 def test_a_holder_is_distinguished_from_another_process_with_its_number() -> None:
-    holder = current_holder(Operation.of("work"))
+    holder = make_holder_for_this_process(Operation.of("work"))
     assert parse_holder(json.dumps(holder)) == holder
     assert is_alive(holder)
     assert not is_alive({**holder, "start": holder["start"] - 1})
@@ -140,7 +146,7 @@ def test_a_holder_is_distinguished_from_another_process_with_its_number() -> Non
         "{",
         '{"pid": 1}',
         "[" * 100_000,
-        json.dumps({**current_holder(Operation.of("x")), "pid": -1}),
+        json.dumps({**make_holder_for_this_process(Operation.of("x")), "pid": -1}),
         "\x00" * 40,
     ],
 )
@@ -159,7 +165,7 @@ def test_a_process_that_has_ended_is_no_holder_though_nobody_took_note(stranger:
     holder = holder_of(stranger)
     stranger.kill()
     os.waitid(os.P_PID, stranger.pid, os.WEXITED | os.WNOWAIT)
-    assert not is_alive(parse_holder(json.dumps(holder)) or current_holder(Operation.of("nothing")))
+    assert not is_alive(parse_holder(json.dumps(holder)) or make_holder_for_this_process(Operation.of("nothing")))
 
 
 def test_a_lock_removed_while_it_is_waited_for_is_no_second_lock(tmp_path: Path) -> None:
@@ -201,7 +207,7 @@ def test_a_lock_names_its_holder_on_a_full_disk_too(tmp_path: Path, monkeypatch:
 
 def test_an_operation_of_another_machine_counts_as_running(config: Path) -> None:
     path = StatePaths.beside(config).operation_lock
-    holder = {**current_holder(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
+    holder = {**make_holder_for_this_process(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     path.write_text(json.dumps(holder))
     operations = Operations(config)
     assert (operations.current(), operations.interrupted()) == (holder, None)
@@ -360,7 +366,7 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
     Membership(config).mark_wanted(["127.0.0.1"])
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
-        path.write_text(json.dumps({**current_holder(Operation.of("supervise")), "host": "elsewhere"}))
+        path.write_text(json.dumps({**make_holder_for_this_process(Operation.of("supervise")), "host": "elsewhere"}))
         manager = ClusterManager(ConfigManager(config))
         stopped = manager.stop_cluster()
     assert "the supervisor is process" in stopped.message
@@ -370,7 +376,7 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
 
 
 def test_the_status_names_an_operation_of_another_machine(config: Path) -> None:
-    holder = {**current_holder(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
+    holder = {**make_holder_for_this_process(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     StatePaths.beside(config).operation_lock.write_text(json.dumps(holder))
     (warning,) = ClusterManager(ConfigManager(config)).status_cluster().warnings
     assert warning.startswith("'start cluster' by process 1 on elsewhere since ")

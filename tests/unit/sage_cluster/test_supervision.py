@@ -47,7 +47,7 @@ def test_only_a_killed_supervisor_has_died(config_path: Path) -> None:
 
 
 def test_one_that_had_to_be_killed_by_its_end_is_not_missed(config_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(process, "STOP_SECONDS", 0.5)
+    monkeypatch.setattr(process, "STOP_TIMEOUT_SECONDS", 0.5)
     supervision = SupervisorProcess(config_path)
     program = (
         "import signal, sys; from pathlib import Path; from sage_cluster.state.lock import Lock\n"

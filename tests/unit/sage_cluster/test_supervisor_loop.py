@@ -25,7 +25,7 @@ from sage_cluster.operations.journal import Journal
 from sage_cluster.ssh.connection import Target
 from sage_cluster.supervision import supervisor as supervisor_module
 from sage_cluster.supervision.health import Repair
-from sage_cluster.supervision.incidents import last_incidents
+from sage_cluster.supervision.incidents import find_last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.supervision.repair import RepairOutcome
 from sage_cluster.supervision.supervisor import Supervisor
@@ -67,7 +67,7 @@ class Watcher(threading.Thread):
     def stop(self, successor: RayNode | None = None) -> None:
         self.ended.set()
 
-    def watches(self, node: RayNode, heartbeat_seconds: float) -> bool:
+    def has_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
         return (self.node, self.heartbeat_seconds) == (node, heartbeat_seconds)
 
     def request(self, line: str) -> None:
@@ -170,7 +170,7 @@ def test_any_part_that_fails_is_reported_once_and_begun_anew(running: Running, m
     def fail(*_: Any) -> None:
         raise ZeroDivisionError("once more")
 
-    for part in ("_judge", "_sync_watchers", "_operator_is_active"):
+    for part in ("_assess_nodes", "_sync_watchers", "_operator_is_active"):
         with monkeypatch.context() as patched:
             before = len(running.events("supervisor error"))
             patched.setattr(running.supervisor, part, fail)
@@ -265,7 +265,7 @@ def test_who_waited_for_an_operation_goes_before_a_repair(running: Running, monk
     busy = iter([True, False, False])
     monkeypatch.setattr(supervisor, "_operator_is_active", lambda: next(busy))
     monkeypatch.setattr(supervisor, "_sync_watchers", lambda: None)
-    monkeypatch.setattr(supervisor, "_judge", lambda *_: judged.append("all"))
+    monkeypatch.setattr(supervisor, "_assess_nodes", lambda *_: judged.append("all"))
     supervisor._rest = Deadline(0)
     for expected in ([], [], ["all"]):
         supervisor._tick()
@@ -324,7 +324,7 @@ def test_the_next_repair_is_due_some_time_after_the_end_of_the_last_one(running:
     supervisor = running.supervisor
     settings = supervisor._settings.model_copy(update={"backoff": 50.0})
     supervisor._apply_repair_outcome({"w1": Repair.START}, RepairOutcome({"w1": "no room"}), settings)
-    assert supervisor._records["w1"].next_attempt > time.monotonic()
+    assert supervisor._records["w1"].next_repair_time > time.monotonic()
 
 
 def test_a_watch_that_fails_in_an_unforeseen_way_stands_in_the_journal_once(running: Running) -> None:
@@ -531,7 +531,7 @@ def test_a_repaired_node_does_not_wait_for_the_next_assessment_of_all_nodes(runn
         return RepairOutcome({"w1": "started"})
 
     monkeypatch.setattr(Repairer, "repair", repair)
-    wait_for(running.supervisor._team.may_repair)
+    wait_for(running.supervisor._components.may_repair)
     monkeypatch.setattr(supervisor_module, "IDLE_TIME_FACTOR", 1e12)
     monkeypatch.setattr(supervisor_module, "MAX_IDLE_SECONDS", 3600)
     wait_for(lambda: running.supervisor._rest.left() > 600)
@@ -584,7 +584,7 @@ def test_a_pause_that_takes_long_to_write_down_is_one(running: Running, monkeypa
 @pytest.mark.slow
 def test_a_pause_while_it_hears_loses_no_node_either(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     """It is most of the time in there, and judges right after it."""
-    signals, paused = running.supervisor._signals, threading.Event()
+    signals, paused = running.supervisor._event_queue, threading.Event()
     update = signals.update
 
     def stopped(records: Any, seconds: float) -> set[str]:
@@ -642,7 +642,7 @@ def test_workers_that_restart_with_their_head_have_no_incident(running, monkeypa
     Watcher.says = {}
     release.set()
     wait_for(lambda: set(running.states().values()), {"running"})
-    assert set(last_incidents(Journal(running.path).last(1000))) == {"head", "w2"}
+    assert set(find_last_incidents(Journal(running.path).last(1000))) == {"head", "w2"}
 
 
 def test_pid_reports_that_no_supervisor_is_running(tmp_path):

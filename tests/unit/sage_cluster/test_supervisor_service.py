@@ -48,7 +48,7 @@ def test_an_argument_of_a_unit_means_itself():
 def test_without_systemd_the_error_names_the_alternative(tmp_path, monkeypatch):
     monkeypatch.setattr(systemd, "SYSTEMD_RUNTIME_DIR", str(tmp_path / "none"))
     with pytest.raises(systemd.SystemdError, match="supervise --service"):
-        systemd.prepare()
+        systemd.ensure_services_start_at_boot()
 
 
 def test_the_local_service_finds_the_programs_of_the_operator_s_path(tmp_path, monkeypatch):
@@ -59,7 +59,7 @@ def test_the_local_service_finds_the_programs_of_the_operator_s_path(tmp_path, m
     units = []
     monkeypatch.setenv("PATH", f"{proxy.parent}:{os.defpath}")
     monkeypatch.setattr(sys, "executable", str(python))
-    monkeypatch.setattr(systemd, "prepare", lambda: None)
+    monkeypatch.setattr(systemd, "ensure_services_start_at_boot", lambda: None)
     monkeypatch.setattr(systemd, "install", lambda _, argv: units.append(argv))
     monkeypatch.setattr(service.SupervisorProcess, "is_service", lambda _: True)
     service.LocalService(SimpleNamespace(config=ConfigManager(tmp_path / "config.yaml"))).install()

@@ -10,7 +10,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.deployment.archive import pack_archive
-from sage_cluster.deployment.source_tree import read_source_tree, upload_too_large_error
+from sage_cluster.deployment.source_tree import make_upload_too_large_error, read_source_tree
 from sage_cluster.errors import DeploymentError
 from tests.support.projects import lay_out
 
@@ -77,6 +77,6 @@ def test_too_much_is_refused_with_the_limit_and_the_largest_files(tmp_path, read
 
 def test_a_directory_of_many_small_files_is_named_in_place_of_larger_sources(tmp_path):
     files = {f"assets/icons/{number}.png": "x" for number in range(50)} | {"app.py": "xxx"}
-    assert upload_too_large_error(lay_out(tmp_path, files), files, "1 MiB").fix.endswith(
+    assert make_upload_too_large_error(lay_out(tmp_path, files), files, "1 MiB").fix.endswith(
         "such as assets/icons/ (0 MiB)"
     )

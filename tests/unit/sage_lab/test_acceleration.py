@@ -67,7 +67,7 @@ def test_kvm_is_chosen_without_a_kernel_image_as_soon_as_the_guest_prints(qemu):
 )
 def test_a_guest_that_fails_is_reported_with_the_reason(qemu, script, found):
     qemu(script)
-    finding = vm.kvm()
+    finding = vm.check_kvm()
     assert not finding.good
     assert found in finding.found
 
@@ -82,30 +82,30 @@ def test_a_silent_guest_is_ended_at_the_deadline(qemu, monkeypatch):
 
 def test_libvirt_boots_the_disk_for_a_user_who_may_not_open_the_device(virsh, tmp_path):
     virsh(f"grep -q \"$PWD/disk.img\" guest.xml && grep -ao '{BOOT_MESSAGE}' disk.img >>console")
-    assert vm.kvm().good
+    assert vm.check_kvm().good
     assert (tmp_path / "destroy").exists()
 
 
 def test_a_guest_that_libvirt_pauses_is_reported_with_its_log(virsh):
     virsh("true", state="paused")
-    assert "it stopped, see /var/log/libvirt/qemu/sage-lab-" in vm.kvm().found
+    assert "it stopped, see /var/log/libvirt/qemu/sage-lab-" in vm.check_kvm().found
 
 
 def test_a_refusal_by_libvirt_is_not_blamed_on_the_processor(virsh):
     virsh("echo 'error: authentication unavailable' >&2; exit 1")
-    finding = vm.kvm()
+    finding = vm.check_kvm()
     assert "authentication unavailable" in finding.found
     assert "libvirtd" in finding.fix
 
 
 def test_kvm_that_cannot_be_tried_is_reported_with_the_fix(qemu, tmp_path, monkeypatch):
     monkeypatch.setattr("sage_lab.machine.commands.SYSTEM_PATH", "/nonexistent")
-    assert vm.kvm().fix == "apt-get install qemu-system-x86"
+    assert vm.check_kvm().fix == "apt-get install qemu-system-x86"
     monkeypatch.setattr(acceleration, "KVM_DEVICE", tmp_path / "gone")
-    assert "modprobe kvm" in vm.kvm().fix
+    assert "modprobe kvm" in vm.check_kvm().fix
 
 
 def test_a_device_that_only_root_may_open_is_reported_with_the_command(virsh, monkeypatch):
     virsh("echo 'error: Permission denied' >&2; exit 1")
     monkeypatch.setattr(acceleration, "is_kvm_root_only", lambda: True)
-    assert "sudo chmod 660 /dev/kvm" in vm.kvm().fix
+    assert "sudo chmod 660 /dev/kvm" in vm.check_kvm().fix

@@ -19,10 +19,10 @@ def doctor(monkeypatch):
     def run(*arguments, has_runc):
         runc = Finding("container lab", "runc", has_runc, "1.1" if has_runc else "missing", "install runc")
         monkeypatch.delenv("SAGE_ACCELERATION", raising=False)
-        monkeypatch.setattr(user_namespace, "is_root", lambda: True)
+        monkeypatch.setattr(user_namespace, "is_real_root", lambda: True)
         monkeypatch.setattr(container, "check_requirements", lambda _: [runc])
         monkeypatch.setattr(vm, "check_requirements", lambda _: [Finding("VM lab", "KVM", good=False, found="missing")])
-        monkeypatch.setattr(packages, "install_commands", lambda _: {} if has_runc else {runc.group: "get runc"})
+        monkeypatch.setattr(packages, "build_install_commands", lambda _: {} if has_runc else {runc.group: "get runc"})
         return CliRunner().invoke(main, ["doctor", *arguments])
 
     return run
@@ -51,10 +51,13 @@ def test_workers_and_a_topology_exclude_each_other(doctor):
 @pytest.mark.parametrize("broken", ["", "kvm", "libvirtd", "libvirt_plugin", "user_namespaces"])
 def test_a_runner_that_demands_kvm_fails_on_each_missing_requirement(monkeypatch, broken):
     monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
-    monkeypatch.setattr(user_namespace, "is_root", lambda: False)
-    monkeypatch.setattr(packages, "install_commands", lambda _: {})
-    for check in ("vagrant", "libvirt_plugin", "box", "kvm", "libvirtd", "user_namespaces", "memory", "_check_disk"):
-        monkeypatch.setattr(vm, check, lambda *_, check=check: Finding("VM lab", check, check != broken, "checked"))
+    monkeypatch.setattr(user_namespace, "is_real_root", lambda: False)
+    monkeypatch.setattr(packages, "build_install_commands", lambda _: {})
+    monkeypatch.setattr(vm, "_check_disk", lambda *_: Finding("VM lab", "disk", True, "checked"))
+    for check in ("vagrant", "libvirt_plugin", "vagrant_box", "kvm", "libvirtd", "user_namespaces", "vm_memory"):
+        monkeypatch.setattr(
+            vm, f"check_{check}", lambda *_, check=check: Finding("VM lab", check, check != broken, "checked")
+        )
     result = CliRunner().invoke(main, ["doctor"])
     assert result.exit_code == (1 if broken else 0)
     assert result.stdout.endswith(f"{'cannot' if broken else 'can'} run a VM lab\n")
@@ -65,4 +68,4 @@ def test_a_missing_virsh_is_not_blamed_on_the_users_groups(tmp_path, monkeypatch
     monkeypatch.setattr(vm, "LIBVIRT_SOCKET", "socket")
     monkeypatch.setattr("sage_lab.machine.commands.SYSTEM_PATH", str(tmp_path))
     with socket.create_server("socket", family=socket.AF_UNIX):
-        assert vm.libvirtd().fix == "apt-get install libvirt-clients"
+        assert vm.check_libvirtd().fix == "apt-get install libvirt-clients"

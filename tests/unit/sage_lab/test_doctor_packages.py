@@ -23,10 +23,10 @@ def test_each_missing_package_is_named_once(monkeypatch, tmp_path, group, is_roo
     missing = {"runc", "ssh", "ssh-keygen", "mmdebstrap"}
     monkeypatch.setenv("SAGE_BOX_DIRECTORY", str(tmp_path))
     monkeypatch.setattr(shutil, "which", lambda program, **_: None if program in missing else program)
-    monkeypatch.setattr(user_namespace, "is_root", lambda: is_root)
-    assert packages.install_commands([group]) == {group: command}
+    monkeypatch.setattr(user_namespace, "is_real_root", lambda: is_root)
+    assert packages.build_install_commands([group]) == {group: command}
     missing.clear()
-    assert packages.install_commands([group]) == {}
+    assert packages.build_install_commands([group]) == {}
 
 
 @pytest.mark.parametrize(("missing", "fix"), [((), ""), (("newuidmap",), "sudo apt-get install uidmap")])

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from sage_lab.faults.on_node import clock_faults
-from sage_lab.faults.on_node.clock_faults import DriftingClock, JumpedClock
+from sage_lab.faults.on_node.clock_faults import ClockJump, DriftingClock
 
 
-@pytest.mark.parametrize("kind", [JumpedClock, DriftingClock])
+@pytest.mark.parametrize("kind", [ClockJump, DriftingClock])
 def test_a_clock_that_a_boot_has_set_right_stays_as_it_is(
-    kind: type[JumpedClock | DriftingClock], monkeypatch: pytest.MonkeyPatch
+    kind: type[ClockJump | DriftingClock], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The hardware counter began anew: by the distance from before, the clock would be wrong."""
     changed: list[float] = []

@@ -13,7 +13,7 @@ FILTERS = {
     "port": nftables.make_port_filter(6379),
     "rejecting": nftables.make_reject_filter(),
     "lossy": nftables.make_loss_filter(10),
-    "limited": nftables.Filter(nftables.make_rate_limit_rules(125)),
+    "limited": nftables.PacketFilter(nftables.make_rate_limit_rules(125)),
 }
 EVERY_TABLE = {name: made.on_node("sage_fault_ab") for name, made in FILTERS.items()}
 

@@ -45,7 +45,7 @@ def test_memory_for_too_many_workers_is_refused_with_the_number_that_fits() -> N
 
 def test_full_machines_need_more_memory_than_containers() -> None:
     assert container.check_memory(Topology.of(3), available=2 * GIB).good
-    finding = vm.memory(Topology.of(3), available=2 * GIB)
+    finding = vm.check_vm_memory(Topology.of(3), available=2 * GIB)
     assert not finding.good
     assert "at most 2" in finding.fix
 
@@ -69,7 +69,7 @@ def test_leftovers_are_named_with_their_sweep(tmp_path: Path, monkeypatch: pytes
 )
 def test_the_plugin_is_seen_in_vagrant_s_list(text: str, good: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sage_lab.machine.commands.try_run", answers(text))
-    assert vm.libvirt_plugin().good is good
+    assert vm.check_libvirt_plugin().good is good
 
 
 def test_vagrant_is_asked_with_this_user_s_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -79,15 +79,15 @@ def test_vagrant_is_asked_with_this_user_s_home(tmp_path: Path, monkeypatch: pyt
     vagrant.chmod(0o755)
     monkeypatch.setattr("sage_lab.machine.commands.SYSTEM_PATH", f"{tmp_path}:{commands.SYSTEM_PATH}")
     monkeypatch.setenv("HOME", "/home/own")
-    assert vm.libvirt_plugin().found == "vagrant-libvirt of /home/own"
+    assert vm.check_libvirt_plugin().found == "vagrant-libvirt of /home/own"
 
 
 def test_a_box_that_cannot_be_built_gets_the_fix_of_its_script(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("SAGE_BOX", raising=False)
     monkeypatch.setattr("sage_lab.machine.commands.try_run", answers("build.sh: no mke2fs\n  -> install it", 1))
-    assert vm.box().fix == "install it"
+    assert vm.check_vagrant_box().fix == "install it"
     monkeypatch.setenv("SAGE_BOX", "sage-lab")
-    assert vm.box().good
+    assert vm.check_vagrant_box().good
 
 
 @pytest.mark.parametrize(
@@ -100,8 +100,8 @@ def test_a_box_that_cannot_be_built_gets_the_fix_of_its_script(monkeypatch: pyte
 def test_the_fix_for_vagrant_fits_the_distribution(candidate, fixes, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(vm, "HASHICORP_VAGRANT_DIRECTORY", tmp_path / "absent")
     monkeypatch.setattr("sage_lab.machine.commands.try_run", answers(candidate))
-    assert fixes[0] in vm.vagrant().fix
-    assert fixes[1] in vm.libvirt_plugin().fix
+    assert fixes[0] in vm.check_vagrant().fix
+    assert fixes[1] in vm.check_libvirt_plugin().fix
 
 
 @pytest.mark.parametrize(
@@ -115,9 +115,11 @@ def test_the_fix_for_vagrant_fits_the_distribution(candidate, fixes, tmp_path, m
 def test_the_quickest_full_machines_that_work_are_taken(
     kvm: bool, uml: bool, provider: str, why: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    there = {"vagrant": True, "libvirt_plugin": True, "libvirtd": True, "box": True, "kvm": kvm}
+    there = {"vagrant": True, "libvirt_plugin": True, "libvirtd": True, "vagrant_box": True, "kvm": kvm}
     there["user_mode_linux"] = uml
     for name, good in there.items():
         check = {"kvm": "KVM"}.get(name, name)
-        monkeypatch.setattr(vm, name, lambda *_, check=check, good=good: Finding("VM lab", check, good, "seen"))
-    assert vm.best_provider() == (provider, why)
+        monkeypatch.setattr(
+            vm, f"check_{name}", lambda *_, check=check, good=good: Finding("VM lab", check, good, "seen")
+        )
+    assert vm.choose_fastest_provider() == (provider, why)

@@ -21,7 +21,7 @@ def test_its_vagrant_lab_is_taken_down_and_no_other(programs, tmp_path):
 
 def test_its_slowdown_is_kept(tmp_path):
     (tmp_path / "pace").write_text("4.7\n")
-    assert slowdown.read_factor(tmp_path) == 4.7
+    assert slowdown.read_slowdown_factor(tmp_path) == 4.7
 
 
 def test_a_topology_may_merge_keys(tmp_path):

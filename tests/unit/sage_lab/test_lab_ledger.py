@@ -185,14 +185,14 @@ def test_a_full_disk_is_reported_and_leaves_no_half_line(tmp_path: Path, monkeyp
     ids=lambda line: repr(line[:40]),
 )
 def test_a_corrupt_line_is_one_error(tmp_path: Path, line: bytes) -> None:
-    (tmp_path / Ledger.FILE).write_bytes(line + b"\n")
+    (tmp_path / Ledger.FILE_NAME).write_bytes(line + b"\n")
     with pytest.raises(LedgerError, match="line 1 is not a ledger entry"):
         Ledger(tmp_path).undo()
 
 
 @pytest.mark.parametrize("make", ["directory", "fifo", "link"])
 def test_what_is_no_file_of_our_own_is_no_ledger(tmp_path: Path, make: str) -> None:
-    path = tmp_path / Ledger.FILE
+    path = tmp_path / Ledger.FILE_NAME
     (tmp_path / "elsewhere").touch()
     {"directory": path.mkdir, "fifo": lambda: os.mkfifo(path), "link": lambda: path.symlink_to("elsewhere")}[make]()
     with pytest.raises(LedgerError):

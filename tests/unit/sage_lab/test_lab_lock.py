@@ -27,10 +27,10 @@ def test_the_lock_leaves_no_file(tmp_path: Path) -> None:
     with lock.hold(path):
         assert path.exists()
         assert lock.is_held(path)
-        assert lock.held_descriptors()
+        assert lock.get_held_lock_descriptors()
     assert not path.exists()
     assert not lock.is_held(path)
-    assert lock.held_descriptors() == ()
+    assert lock.get_held_lock_descriptors() == ()
 
 
 def test_a_second_caller_learns_who_holds_it_and_a_dead_holder_does_not_block(tmp_path: Path) -> None:

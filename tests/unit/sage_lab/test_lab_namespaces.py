@@ -29,7 +29,7 @@ def test_labs_on_a_disk_of_their_own_are_still_seen_by_who_enters_one(
     monkeypatch.setattr(namespaces._SavedNamespaces, "host", None)
     monkeypatch.setattr(kernel, "unshare", lambda _: None)
     monkeypatch.setattr(kernel, "mount", lambda *_, **__: None)
-    monkeypatch.setattr(kernel, "mount_points", lambda: [Path("/"), tmp_path, disk])
+    monkeypatch.setattr(kernel, "list_mount_points", lambda: [Path("/"), tmp_path, disk])
     monkeypatch.setattr(kernel, "umount", lambda point, _: dropped.append(point))
     namespaces.enter(None, tmp_path / "t-lab" / namespaces.CONTROLLER_HOSTS_FILE_NAME, hidden=tmp_path)
     assert dropped == [disk]
@@ -60,7 +60,7 @@ def test_an_orphan_that_cannot_open_the_namespaces_of_init_is_told_what_to_do(mo
     monkeypatch.setattr(namespaces._SavedNamespaces, "host", None)
     monkeypatch.setattr(namespaces, "_is_in_a_lab", lambda process: process == "thread-self")
     monkeypatch.setattr(namespaces, "_open_namespaces", denied)
-    monkeypatch.setattr(namespaces.user_namespace, "is_root", lambda: True)
+    monkeypatch.setattr(namespaces.user_namespace, "is_real_root", lambda: True)
     monkeypatch.setattr(namespaces.detached, "read_running_pid", lambda _: None)
     monkeypatch.setattr(os, "getppid", lambda: 1)
     with pytest.raises(LabError, match=r"/proc/1/ns/mnt: .*Permission denied") as caught:

@@ -89,4 +89,4 @@ def test_slow_system_calls_count(tmp_path, monkeypatch, capsys, import_seconds, 
             exec(script, {})
         return Completed((), 0, capsys.readouterr().out, "")
 
-    assert slowdown.measure(tmp_path, "head", run) == factor
+    assert slowdown.measure_slowdown(tmp_path, "head", run) == factor

@@ -8,7 +8,7 @@ import pytest
 
 from sage_lab.errors import CommandTimeoutError
 from sage_lab.providers import ssh_access
-from sage_lab.providers.ssh_access import SshAccess, SshLoginSettings
+from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 from tests.support.hostile_ssh import HOST_KEY, hostile_server
 
 
@@ -18,7 +18,7 @@ def test_a_command_that_is_never_begun_ends_at_its_deadline(tmp_path: Path, monk
     HOST_KEY.write_private_key_file(str(key))  # the server takes any
     with hostile_server("a command is never begun") as server:
         known.write_text(f"[127.0.0.1]:{server.port} {HOST_KEY.get_name()} {HOST_KEY.get_base64()}\n")
-        access = SshAccess(SshLoginSettings("head", "127.0.0.1", server.port, "me", str(key), str(known)))
+        access = MachineSshClient(SshLoginSettings("head", "127.0.0.1", server.port, "me", str(key), str(known)))
         try:
             with pytest.raises(CommandTimeoutError, match="the machine did not confirm it"):
                 access.run(["true"], timeout=0.1)

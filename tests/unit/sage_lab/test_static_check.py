@@ -13,8 +13,8 @@ from sage_lab import Inventory, MachineError
 from sage_lab.inventory import ListedMachine
 from sage_lab.providers import sshd
 from sage_lab.providers.known_hosts import look_up_host_keys
-from sage_lab.providers.ssh_access import SshAccess, SshLoginSettings
-from sage_lab.providers.static.check import check
+from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
+from sage_lab.providers.static.check import check_machines
 from sage_lab.providers.static.provider import StaticProvider
 from tests.support.hostile_ssh import HOST_KEY
 
@@ -35,11 +35,11 @@ def test_silent_machines_cost_one_reading_and_a_line_each(
         known.write_text(f"[127.0.0.1]:{port} {KEY}\n")
         machines = tuple(ListedMachine(f"m{number}", "worker", "127.0.0.1", "me", key, port) for number in range(20))
         connections = {
-            one.name: SshAccess(SshLoginSettings(one.name, one.host, port, "me", key, str(known), timeout=0.3))
+            one.name: MachineSshClient(SshLoginSettings(one.name, one.host, port, "me", key, str(known), timeout=0.3))
             for one in machines
         }
         with pytest.raises(MachineError) as caught:
-            check(Inventory("machines.yaml", machines, str(known)), connections)
+            check_machines(Inventory("machines.yaml", machines, str(known)), connections)
     assert readings == [str(known)]
     lines = caught.value.what.splitlines()[1:]
     assert len(lines) == len(machines)
@@ -60,7 +60,7 @@ def test_a_slow_machine_has_longer_to_report_its_health(tmp_path, monkeypatch):
     (head,) = StaticProvider("t-slow", tmp_path, Inventory("machines.yaml", (listed,), "known_hosts")).machines
     timeouts = []
     monkeypatch.setattr(sshd, "is_reachable", lambda *_, timeout=None: timeouts.append(timeout))
-    monkeypatch.setattr(SshAccess, "sizes", lambda _, timeout=None: timeouts.append(timeout) or {})
+    monkeypatch.setattr(MachineSshClient, "sizes", lambda _, timeout=None: timeouts.append(timeout) or {})
     (tmp_path / "slowdown").write_text("3.0\n")
     head.health()
     assert timeouts == [6, 30]

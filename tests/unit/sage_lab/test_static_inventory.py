@@ -20,8 +20,8 @@ from sage_lab import (
     files,
 )
 from sage_lab.provider_names import PROVIDERS
-from sage_lab.providers.registry import Choice, provider_class
-from sage_lab.providers.ssh_access import SshAccess, SshLoginSettings
+from sage_lab.providers.registry import Choice, load_provider_class
+from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 from sage_lab.state import get_state_directory
 
 SHIPPED = sorted((Path(__file__).parents[3] / "resources" / "inventories").glob("*.yaml"))
@@ -165,7 +165,7 @@ def test_existing_machines_have_no_power_switch_and_every_provider_says_what_it_
     assert [node.cluster_address for node in lab.nodes] == ["127.0.0.1", "127.0.0.2"]
     for capability in Capability:
         assert lab.unsupported_reason(capability), capability
-    assert all(reason for name in PROVIDERS for reason in provider_class(name).reasons.values())
+    assert all(reason for name in PROVIDERS for reason in load_provider_class(name).reasons.values())
 
 
 def test_a_user_s_lab_of_existing_machines_needs_no_root_and_leaves_nothing(
@@ -191,12 +191,12 @@ def test_a_user_s_labs_are_at_home(tmp_path: Path, monkeypatch: pytest.MonkeyPat
 
 
 def test_nobody_is_root_where_the_inventory_says_none() -> None:
-    access = SshAccess(SshLoginSettings("head", "127.0.0.1", 1, "me", "/no/key", "/no/hosts", become="none"))
+    access = MachineSshClient(SshLoginSettings("head", "127.0.0.1", 1, "me", "/no/key", "/no/hosts", become="none"))
     with pytest.raises(UnsupportedError, match="become: none"):
         access.run(["id"], root=True)
 
 
 def test_files_of_this_machine_that_are_missing_are_named() -> None:
-    access = SshAccess(SshLoginSettings("head", "127.0.0.1", 1, "me", "/no/key", "/no/hosts"))
+    access = MachineSshClient(SshLoginSettings("head", "127.0.0.1", 1, "me", "/no/key", "/no/hosts"))
     with pytest.raises(MachineError, match="cannot read /no/key, /no/hosts"):
         access.run(["id"])

@@ -20,7 +20,7 @@ from sage_lab import Lab, Topology
 from sage_lab.errors import UnsupportedError
 from sage_lab.providers.ssh_tunnel import THREAD_NAME
 from sage_lab.providers.static import exposure
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, alive_nodes
+from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
 from tests.support.dashboard import row, serving, state_api
 from tests.support.ports import free_port
 from tests.support.sshd import make_key, public, running_sshd
@@ -126,10 +126,10 @@ def test_the_dashboard_is_queried_at_its_configured_port_with_the_token(lab: Lab
     config.set("cluster.auth_token_path", str(token))
     with serving(lambda _: state_api(row("a"))) as dashboard:
         config.set("head.dashboard_port", dashboard.port)
-        assert alive_nodes(lab, config, 30) == {"10.0.0.1"}
+        assert query_alive_nodes(lab, config, 30) == {"10.0.0.1"}
     assert dashboard.authorizations == [f"Bearer {token.read_text()}"]
     with pytest.raises(QUERY_ERRORS, match="head cannot connect to"):
-        alive_nodes(lab, config, 30)
+        query_alive_nodes(lab, config, 30)
 
 
 def test_a_head_that_forwards_no_ports_is_reported_with_the_fix(
@@ -166,4 +166,4 @@ def test_attaching_warns_while_the_configuration_opens_the_dashboard(
 )
 def test_a_closed_dashboard_or_a_broken_configuration_gives_no_warning(tmp_path: Path, text: str) -> None:
     (tmp_path / "config.yaml").write_text(text)
-    assert exposure.config_warnings(tmp_path / "config.yaml") == []
+    assert exposure.collect_config_warnings(tmp_path / "config.yaml") == []

@@ -138,7 +138,7 @@ def test_a_machine_that_does_not_boot_is_reported_with_its_console_which_goes_wi
     provider: UmlProvider, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = provider.machines[1]
-    console = provider.layers.bundle(node.name) / "console.log"
+    console = provider.layers.get_bundle_directory(node.name) / "console.log"
     console.parent.mkdir(parents=True)
     console.write_text("Kernel panic\n")
 
@@ -147,14 +147,14 @@ def test_a_machine_that_does_not_boot_is_reported_with_its_console_which_goes_wi
 
     monkeypatch.setattr("sage_lab.providers.sshd.wait_until_reachable", wait)
     with pytest.raises(NodeNotReadyError) as raised:
-        provider._wait_for_all()
+        provider._wait_for_all_machines()
     assert raised.value.__notes__ == ["the end of its console:\nKernel panic\n"]
 
 
 def test_a_user_s_kernel_has_the_same_container_without_runc_and_is_not_root_in_it(
     provider: UmlProvider, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sage_lab.machine.user_namespace.is_root", lambda: False)
+    monkeypatch.setattr("sage_lab.machine.user_namespace.is_real_root", lambda: False)
     assert isinstance(UmlProvider("t-uml", provider.directory, provider.topology).runtime, RootlessRuntime)
     spec = provider.spec(provider.machines[1], {})
     *begin, script = build_container_command(spec)
@@ -169,7 +169,7 @@ def test_a_user_s_kernel_has_the_same_container_without_runc_and_is_not_root_in_
 
 def test_the_console_is_kept_over_power_cuts(provider: UmlProvider, monkeypatch: pytest.MonkeyPatch) -> None:
     node = provider.machines[0]
-    last = provider.layers.bundle(node.name) / "console.log"
+    last = provider.layers.get_bundle_directory(node.name) / "console.log"
     last.parent.mkdir(parents=True)
     last.write_text("Kernel panic\n")
     monkeypatch.setattr(type(node), "delete_container", lambda _: None)

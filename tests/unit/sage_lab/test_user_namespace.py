@@ -65,7 +65,7 @@ def test_the_doctor_tells_a_user_what_refuses_his_lab(refused: bool, monkeypatch
     monkeypatch.setattr(vm, "get_tun_access_advice", lambda: "sudo chmod 666 /dev/net/tun" if refused else "")
     monkeypatch.setattr(vm.commands, "try_run", lambda argv: Completed(tuple(argv), int(refused), "", "no"))
     monkeypatch.setenv("SAGE_UML_KERNEL", "linux")
-    monkeypatch.setattr(vm, "user_mode_linux", lambda: Finding("VM lab", "User Mode Linux", True, "boots"))
+    monkeypatch.setattr(vm, "check_user_mode_linux", lambda: Finding("VM lab", "User Mode Linux", True, "boots"))
     monkeypatch.setattr(
         container, "check_requirements", lambda _: [Finding("container lab", "root", False, "user 1", "sudo")]
     )

@@ -45,7 +45,9 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
         monkeypatch.setenv(name, str(value))
     monkeypatch.setattr(provider, "BOOT_BATCH_SIZE", 2)
     monkeypatch.setattr(libvirt, "QEMU_LOG_DIRECTORY", tmp_path / "qemu")
-    monkeypatch.setattr("sage_lab.machine.user_namespace.is_root", lambda: True)  # pytest must stay in its namespaces
+    monkeypatch.setattr(
+        "sage_lab.machine.user_namespace.is_real_root", lambda: True
+    )  # pytest must stay in its namespaces
     libvirt.QEMU_LOG_DIRECTORY.mkdir()
     (libvirt.QEMU_LOG_DIRECTORY / "t-vm_extra.log").write_text("QEMU's own words")
     session: list[dict[str, Any]] = [

@@ -19,14 +19,14 @@ from sage_lab.machine import user_namespace
 from sage_lab.model import NodeHealth
 from sage_lab.providers.vagrant import acceleration, box
 from sage_lab.providers.vagrant.provider import VagrantProvider, VirtualMachine
-from sage_lab.providers.vm_access import VmAccess
+from sage_lab.providers.vm_access import VmConnectionPool
 from sage_lab.state import list_abandoned_labs
 from sage_lab.vagrant_project import VagrantProject
 from tests.support.programs import make_program
 from tests.support.replayed import commands_of, replay, virsh
 
 PROJECT = Path(__file__).parents[3]
-USER_NAMESPACES = vm.user_namespaces
+USER_NAMESPACES = vm.check_user_namespaces
 NODES = ("head", "worker-1", "worker-2")
 LIBVIRT = (
     ("pool-list --name", "default\n"),
@@ -51,8 +51,8 @@ def project(tmp_path, programs, monkeypatch):
     for name, value in {**settings, "SAGE_NETWORKS": "198.18.2 198.18.3"}.items():
         monkeypatch.setenv(name, str(value))
     monkeypatch.setattr(vm, "check_libvirt_host", lambda _: [])
-    monkeypatch.setattr(vm, "libvirtd", lambda: Finding("VM lab", "libvirtd", True, "answers"))
-    monkeypatch.setattr(vm, "user_namespaces", lambda: Finding("VM lab", "user namespaces", True, "works"))
+    monkeypatch.setattr(vm, "check_libvirtd", lambda: Finding("VM lab", "libvirtd", True, "answers"))
+    monkeypatch.setattr(vm, "check_user_namespaces", lambda: Finding("VM lab", "user namespaces", True, "works"))
     virsh(programs, *LIBVIRT)
     return VagrantProject(root / ".vagrant")
 
@@ -72,8 +72,8 @@ def up(project, programs, monkeypatch):
     replay(programs, "ssh-keyscan", [{"words": [], "says": "[198.18.2.77]:9922 ssh-ed25519 AAAAKEY\n"}])
     for owner, name in ((VagrantProvider, "join"), (VagrantProvider, "wait"), (VagrantProvider, "set_clock")):
         monkeypatch.setattr(owner, name, lambda *_: None)
-    monkeypatch.setattr(VmAccess, "check", lambda *_: None)
-    monkeypatch.setattr(slowdown, "measure", lambda *_: 1.0)
+    monkeypatch.setattr(VmConnectionPool, "check", lambda *_: None)
+    monkeypatch.setattr(slowdown, "measure_slowdown", lambda *_: 1.0)
     monkeypatch.setattr(
         VirtualMachine, "health", lambda node: NodeHealth.of(node, state=node.domain.state(), ssh=True, plugged=True)
     )
@@ -94,7 +94,7 @@ def test_the_key_is_made_on_demand_and_the_spare_waits_to_be_named(project):
 @pytest.mark.parametrize(("driver", "host_cpus", "cpus"), [("kvm", 8, 2), ("kvm", 1, 1), ("qemu", 8, 1)])
 def test_a_machine_has_no_more_cpus_than_its_host(project, monkeypatch, driver, host_cpus, cpus):
     monkeypatch.setenv("SAGE_ACCELERATION", driver)
-    monkeypatch.setattr(acceleration, "try_kvm", lambda: acceleration.KvmCheckResult(True, "booted"))
+    monkeypatch.setattr(acceleration, "probe_kvm", lambda: acceleration.KvmCheckResult(True, "booted"))
     monkeypatch.setattr(os, "cpu_count", lambda: host_cpus)
     before_vagrant_up.prepare(project)
     assert project.settings()["cpus"] == cpus
@@ -102,8 +102,8 @@ def test_a_machine_has_no_more_cpus_than_its_host(project, monkeypatch, driver, 
 
 def test_demanded_kvm_is_checked_before_the_box_is_built(project, tmp_path, monkeypatch):
     monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
-    monkeypatch.setattr(acceleration, "try_kvm", lambda: acceleration.KvmCheckResult(False, "no /dev/kvm"))
-    monkeypatch.setattr(box, "provide", lambda _: pytest.fail("the box was built"))
+    monkeypatch.setattr(acceleration, "probe_kvm", lambda: acceleration.KvmCheckResult(False, "no /dev/kvm"))
+    monkeypatch.setattr(box, "get_or_build_box", lambda _: pytest.fail("the box was built"))
     with pytest.raises(LabError, match="KVM does not work"):
         before_vagrant_up.prepare(project)
     with pytest.raises(LabError, match="KVM does not work"):
@@ -185,10 +185,10 @@ def test_a_new_pool_avoids_the_directory_of_another(project, programs, other, ow
 def test_refused_user_namespaces_stop_a_user_before_the_box_is_built(project, programs, monkeypatch):
     """As on Ubuntu 24.04 and later."""
     make_program(programs / "unshare", "#!/bin/sh\necho 'unshare: write failed /proc/self/uid_map' >&2; exit 1\n")
-    monkeypatch.setattr(vm, "user_namespaces", USER_NAMESPACES)
-    monkeypatch.setattr(user_namespace, "is_root", lambda: False)
+    monkeypatch.setattr(vm, "check_user_namespaces", USER_NAMESPACES)
+    monkeypatch.setattr(user_namespace, "is_real_root", lambda: False)
     monkeypatch.setattr(user_namespace, "USER_NAMESPACE_SYSCTLS", {"kernel.ostype": ("Linux", "open")})
-    monkeypatch.setattr(box, "provide", lambda _: pytest.fail("the box was built"))
+    monkeypatch.setattr(box, "get_or_build_box", lambda _: pytest.fail("the box was built"))
     with pytest.raises(LabError, match="uid_map") as raised:
         before_vagrant_up.prepare(project)
     assert "kernel.ostype=open | sudo tee -a /etc/sysctl.d/" in raised.value.fix
@@ -206,7 +206,7 @@ echo building; touch "$SAGE_BOX_DIRECTORY/sage-lab.box"; cp {name} "$SAGE_BOX_DI
     shown = []
     for digest in ("sage-lab-1", "sage-lab-1", "sage-lab-2"):
         name.write_text(f"{digest}\n")
-        assert box.provide(shown.append) == (digest, str(tmp_path / "box" / "sage-lab.box"))
+        assert box.get_or_build_box(shown.append) == (digest, str(tmp_path / "box" / "sage-lab.box"))
     assert shown.count("building") == 2
 
 

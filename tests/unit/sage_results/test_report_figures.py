@@ -66,7 +66,7 @@ def test_the_three_times_count_from_the_injection(tmp_path: Path) -> None:
     ]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(0.2, 30)))
     assert (figures.noticed, figures.decided, figures.repaired) == (0.15, 0.25, 4.5)
-    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.YES, BudgetVerdict.YES)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.WITHIN_BUDGET, BudgetVerdict.WITHIN_BUDGET)
     assert figures.watched == 100
 
 
@@ -100,14 +100,14 @@ def test_a_target_that_stays_lost_is_not_repaired(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(101, "w1", "lost"), observed(101, "w2", "lost"), event(105, "repaired", node="w1")]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1", "w2"), Limits(0.2, 30, failed=True)))
     assert figures.repaired is None
-    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.NO, BudgetVerdict.NO)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.OVER_BUDGET, BudgetVerdict.OVER_BUDGET)
 
 
 def test_what_was_seen_before_the_fault_or_on_other_nodes_does_not_count(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(98, "w1", "lost"), observed(99, "w1", "running"), observed(101, "w2", "lost")]
     figures = only(recorded(tmp_path, journal, fault(100, "isolated", "w1"), Limits(5, 30, failed=True)))
     assert figures.noticed is None
-    assert figures.noticed_kept is BudgetVerdict.NO
+    assert figures.noticed_kept is BudgetVerdict.OVER_BUDGET
 
 
 def test_a_node_that_was_lost_already_cannot_be_noticed(tmp_path: Path) -> None:
@@ -128,7 +128,7 @@ def test_the_limits_are_those_of_the_row(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(100.1, "w1", "lost"), event(104, "repaired", node="w1")]
     figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(0.001, 45, failed=True)))
     assert (figures.to_dict()["noticed_budget"], figures.to_dict()["repaired_budget"]) == (0.001, 45)
-    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.NO, BudgetVerdict.YES)
+    assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.OVER_BUDGET, BudgetVerdict.WITHIN_BUDGET)
     assert wording.describe_verdict(figures) == ("too late", False)
 
 
@@ -139,7 +139,7 @@ def test_repaired_counts_from_the_end_of_the_fault(tmp_path: Path) -> None:
     kept = [
         only(recorded(tmp_path, journal, faults, Limits(5, limit, failed=True))).repaired_kept for limit in (19.9, 20)
     ]
-    assert kept == [BudgetVerdict.NO, BudgetVerdict.YES]
+    assert kept == [BudgetVerdict.OVER_BUDGET, BudgetVerdict.WITHIN_BUDGET]
 
 
 def test_a_row_that_failed_though_it_kept_its_times_has_failed(tmp_path: Path) -> None:
@@ -150,7 +150,7 @@ def test_a_row_that_failed_though_it_kept_its_times_has_failed(tmp_path: Path) -
 
 def test_a_supervisor_that_died_silently_is_late(tmp_path: Path) -> None:
     figures = only(recorded(tmp_path, RUNNING, fault(100, "raylet killed", "w1"), Limits(0.2, 30, failed=True)))
-    assert figures.noticed_kept is BudgetVerdict.NO
+    assert figures.noticed_kept is BudgetVerdict.OVER_BUDGET
 
 
 def test_the_next_fault_on_the_target_ends_what_belongs_to_the_first(tmp_path: Path) -> None:
@@ -190,10 +190,10 @@ def test_a_fault_without_effect_has_no_verdict(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("seconds", "budget", "watched", "kept"),
     [
-        (0.2, 0.2, 10, BudgetVerdict.YES),
-        (0.21, 0.2, 10, BudgetVerdict.NO),
-        (None, 5.0, 10, BudgetVerdict.NO),
-        (None, 5.0, 4, BudgetVerdict.OPEN),
+        (0.2, 0.2, 10, BudgetVerdict.WITHIN_BUDGET),
+        (0.21, 0.2, 10, BudgetVerdict.OVER_BUDGET),
+        (None, 5.0, 10, BudgetVerdict.OVER_BUDGET),
+        (None, 5.0, 4, BudgetVerdict.UNDECIDED),
     ],
 )
 def test_budgets_of_a_row_that_failed(

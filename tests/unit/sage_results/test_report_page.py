@@ -8,7 +8,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from sage_results.recording.recording import Fault, Mark, Observation, Operation, Recording, collect
+from sage_results.recording.recording import Fault, Observation, Operation, Recording, TimelineMarker, collect
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report.green import PassingRun
@@ -115,7 +115,7 @@ def test_names_are_escaped_in_timelines() -> None:
         0,
         10,
         observations=(Observation(NASTY, NASTY, 0),),
-        marks=(Mark(NASTY, 1),),
+        marks=(TimelineMarker(NASTY, 1),),
         operations=(Operation(NASTY, 0, 9),),
         faults=(Fault(NASTY, NASTY, (NASTY,), 2),),
     )

@@ -10,8 +10,8 @@ from robot import run
 from robot.api import ExecutionResult
 from robot.result import TestCase as Test
 
-from sage_results.recording.verdict import Outcome, outcome_of
-from sage_test.running.attempts import merge, rerun_failed
+from sage_results.recording.verdict import Outcome, determine_test_outcome
+from sage_test.running.attempts import merge, rerun_failed_tests
 
 
 def attempts(tmp_path: Path, steps: Sequence[str]) -> list[Path]:
@@ -38,12 +38,12 @@ def test_who_passes_late_is_flaky_and_shows_each_attempt(tmp_path: Path) -> None
     assert test.message.splitlines()[0] == "attempt 1 failed, attempt 2 was infra, attempt 3 passed"
     assert "attempt 1 failed (attempt-1/log.html):\n    the state was 'lost'" in test.message
     assert "attempt 2 was infra (attempt-2/log.html):\n    InfraError: no answer" in test.message
-    assert outcome_of(test.status, test.message, test.tags) is Outcome.FLAKY
+    assert determine_test_outcome(test.status, test.message, test.tags) is Outcome.FLAKY
 
 
 def test_who_was_left_out_at_first_is_not_flaky(tmp_path: Path) -> None:
     test = merged(tmp_path, ["Fail    Test execution stopped due to a fatal error.", "No Operation"])
-    assert outcome_of(test.status, test.message, test.tags) is Outcome.PASSED
+    assert determine_test_outcome(test.status, test.message, test.tags) is Outcome.PASSED
 
 
 @pytest.mark.slow
@@ -60,12 +60,12 @@ def test_who_was_left_out_at_first_is_not_flaky(tmp_path: Path) -> None:
 def test_the_gravest_of_all_attempts_counts(tmp_path: Path, steps: list[str], outcome: Outcome) -> None:
     test = merged(tmp_path, steps)
     assert test.failed
-    assert outcome_of(test.status, test.message, test.tags) is outcome
+    assert determine_test_outcome(test.status, test.message, test.tags) is outcome
     assert "*HTML*" not in test.message
     assert set(test.tags) - {"mine"} == (set() if outcome is Outcome.FAILED else {f"verdict-{outcome.value}"})
 
 
 def test_nothing_is_run_again_when_all_passed(tmp_path: Path) -> None:
     output = attempts(tmp_path, ["No Operation"])[0]
-    assert rerun_failed(output.parent, [], ["no-such-suite"], 3) == 0
+    assert rerun_failed_tests(output.parent, [], ["no-such-suite"], 3) == 0
     assert not list(output.parent.glob("attempt-*"))

@@ -9,7 +9,7 @@ import pytest
 import robot
 from robot import result, running
 
-from sage_test.running.defect_verdict import DefectVerdict, judge_run
+from sage_test.running.defect_verdict import DefectVerdict, determine_defect_verdict
 
 KEYWORDS = """
 *** Keywords ***
@@ -64,7 +64,7 @@ def judge(directory: Path, settings: str, *tests: str, **options: object) -> tup
     suite = directory / "suite.robot"
     suite.write_text(f"Language: zh-CN\n*** Settings ***\n{settings}\n*** Test Cases ***\n{bodies}{KEYWORDS}", "utf-8")
     robot.run(suite, outputdir=directory, log=None, report=None, stdout=StringIO(), stderr=StringIO(), **options)
-    return judge_run(directory / "output.xml")
+    return determine_defect_verdict(directory / "output.xml")
 
 
 @pytest.mark.parametrize("case", CASES)

@@ -4,7 +4,7 @@ from dataclasses import astuple
 
 import pytest
 
-from sage_test.running.discovery import discover
+from sage_test.running.discovery import discover_application
 
 FILES = {
     "alone.py": "import ray\nray.data.range(1)",
@@ -43,4 +43,4 @@ def test_a_project_needs_no_options(tmp_path, monkeypatch, typed, found):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     monkeypatch.chdir(tmp_path)
-    assert astuple(discover(typed.split(), "", (), is_service=None)) == found
+    assert astuple(discover_application(typed.split(), "", (), is_service=None)) == found

@@ -8,7 +8,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from sage_test.project import project_files
+from sage_test.project import render_project_files
 from sage_test.running.cli import main
 from tests.support.programs import make_program
 
@@ -35,7 +35,7 @@ def test_nothing_is_overwritten_also_not_through_a_link(tmp_path):
     assert done.exit_code == 0
     assert (tmp_path / ".gitignore").read_text() == "mine\n"
     assert not (tmp_path / "elsewhere").exists()
-    assert (done.output.count("kept "), done.output.count("wrote ")) == (2, len(project_files()) - 2)
+    assert (done.output.count("kept "), done.output.count("wrote ")) == (2, len(render_project_files()) - 2)
 
 
 def test_a_file_in_the_way_is_named(tmp_path):

@@ -74,7 +74,7 @@ def test_no_time_is_announced_that_nobody_measured(
     recorded = [{"suite": "Once", "name": name, "seconds": 61.4, "outcome": "passed"} for name in known]
     (tmp_path / "recordings.json").write_text(json.dumps({"results": recorded}))
     tests = running.TestSuite.from_file_system(fails_once).all_tests
-    assert ProgressTracker(tests, tmp_path).estimate_message == announced
+    assert ProgressTracker(tests, tmp_path).time_estimate_text == announced
 
 
 @pytest.mark.parametrize(

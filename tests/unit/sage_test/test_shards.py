@@ -18,7 +18,7 @@ from sage_results.recording.recording import Recording
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report.merged import write_parallel_runs
-from sage_results.report.summary import FinishedTest, as_annotations
+from sage_results.report.summary import FinishedTest, format_github_annotations
 from sage_test.running import shards
 from sage_test.running.cli import main
 from sage_test.running.durations import DurationEstimate
@@ -134,7 +134,7 @@ def test_a_row_is_annotated_at_its_own_line() -> None:
     test = FinishedTest(
         "Failure.Processes, all: of them", Outcome.FAILED, 1.0, False, message, "robot/failure.robot:30"
     )
-    assert list(as_annotations([test])) == [
+    assert list(format_github_annotations([test])) == [
         "::error file=robot/failure.robot,line=37,title=Failure.Processes%2C all%3A of them::"
         "noticed after 100 %25,%0Aasked for 1 s"
     ]

@@ -56,7 +56,7 @@ def test_any_command_line_ends_without_a_traceback(
 ) -> None:
     monkeypatch.setattr("sage_test.running.run.run_robot", lambda *_, **__: 252)
     monkeypatch.setattr("sage_test.running.run.run_parallel", lambda *_: 252)
-    monkeypatch.setattr(attempts, "rerun_failed", lambda *_: 252)
+    monkeypatch.setattr(attempts, "rerun_failed_tests", lambda *_: 252)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "empty").mkdir(exist_ok=True)
     (tmp_path / "results").mkdir(exist_ok=True)

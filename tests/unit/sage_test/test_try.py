@@ -28,7 +28,7 @@ def tried(tmp_path, monkeypatch):
     monkeypatch.setenv("SAGE_LAB", "never-up")
     monkeypatch.setenv("SAGE_LAB_RAY", "")
     monkeypatch.setattr(run, "run", lambda *_: 0)
-    monkeypatch.setattr(try_application, "_report", lambda *_: None)
+    monkeypatch.setattr(try_application, "_report_results", lambda *_: None)
     return lambda words: CliRunner().invoke(main, ["try", *shlex.split(words)])
 
 

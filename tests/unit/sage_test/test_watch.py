@@ -24,7 +24,7 @@ from sage_lab.lab import Lab
 from sage_lab.model import LabNode, NodeHealth
 from sage_test.live.forward import PortForwarder
 from sage_test.live.server import WatchServer
-from sage_test.live.snapshot import PROGRESS_FILE_NAME, Watcher
+from sage_test.live.snapshot import PROGRESS_FILE_NAME, LabStatusCollector
 from tests.support.browser import chromium, inaccessible, opened, too_wide
 
 NODES = [
@@ -64,7 +64,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     with journal.path.open("a") as file:
         file.write('{"time": "2026')
     (tmp_path / EVENT_LOG_FILE_NAME).write_text('{"time": "2026')
-    watcher = Watcher(lab)
+    watcher = LabStatusCollector(lab)
     watcher.start()
     watcher.stop()
     return {**watcher.snapshot(), "faults": [FROZEN]}
@@ -101,7 +101,7 @@ def test_a_lab_that_does_not_answer_is_reported(tmp_path: Path) -> None:
 
     lab = lab_in(tmp_path)
     lab.status = broken  # type: ignore[method-assign]
-    watcher = Watcher(lab)
+    watcher = LabStatusCollector(lab)
     watcher.start()
     watcher.stop()
     assert watcher.snapshot()["problem"] == "no such lab any more"
@@ -109,7 +109,7 @@ def test_a_lab_that_does_not_answer_is_reported(tmp_path: Path) -> None:
 
 
 def test_a_run_whose_process_is_no_more_was_killed(tmp_path: Path) -> None:
-    watcher = Watcher(lab_in(tmp_path))
+    watcher = LabStatusCollector(lab_in(tmp_path))
     seen = {}
     for began in (me()["began"], me()["began"] - 100):
         (tmp_path / PROGRESS_FILE_NAME).write_text(json.dumps({**SO_FAR, **me(), "began": began}))
@@ -120,7 +120,7 @@ def test_a_run_whose_process_is_no_more_was_killed(tmp_path: Path) -> None:
 def test_an_operation_that_was_interrupted_is_reported_as_a_sentence(tmp_path: Path) -> None:
     lab = lab_in(tmp_path)
     Journal(lab.config_path).record("interrupted", operation="start cluster", reason="its process is gone")
-    (event,) = Watcher(lab).snapshot()["events"]
+    (event,) = LabStatusCollector(lab).snapshot()["events"]
     assert event["text"] == "start cluster was interrupted: its process is gone"
 
 
@@ -128,7 +128,7 @@ def test_of_a_lab_that_was_taken_down_the_last_is_kept(tmp_path: Path) -> None:
     directory = tmp_path / "lab-x"
     directory.mkdir()
     (directory / PROGRESS_FILE_NAME).write_text(json.dumps({"suite": "Failure", **SO_FAR, **me()}))
-    watcher = Watcher(lab_in(directory))
+    watcher = LabStatusCollector(lab_in(directory))
     watcher.snapshot()
     shutil.rmtree(directory)
     state = watcher.snapshot()

@@ -20,11 +20,11 @@ from typing import Any
 
 SLOW_SECONDS = 1.0
 """The latency above which an answer is late. A workload can override it with its own ``SLOW_SECONDS``."""
-CALM_SECONDS = 2.0
+STABLE_PERIOD_SECONDS = 2.0
 MAX_DRAIN_SECONDS = 60.0
 """The maximum time for which a workload continues after it is asked to stop.
 
-It stops sooner once no answer has been late for CALM_SECONDS.
+It stops sooner once no answer has been late for STABLE_PERIOD_SECONDS.
 """
 MAX_ERROR_CHARACTERS = 500
 """The maximum length of a logged error message."""
@@ -100,7 +100,10 @@ class RunningWorkload:
         start_time = stable_period_start = time.monotonic()
         interval = self.program.EVERY_SECONDS * self._slowdown
         slow_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
-        stable_period_seconds, drain_timeout = CALM_SECONDS * self._slowdown, MAX_DRAIN_SECONDS * self._slowdown
+        stable_period_seconds, drain_timeout = (
+            STABLE_PERIOD_SECONDS * self._slowdown,
+            MAX_DRAIN_SECONDS * self._slowdown,
+        )
         stop_time = 0.0
         requests: list[asyncio.Future[None]] = []
         while not stop_time or (

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.deploy import install
 from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, with_channel
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
-from sage_cluster.on_node.deploy.facts import facts
-from sage_cluster.on_node.deploy.signatures import Signatures, signature
-from sage_cluster.on_node.deploy.store import NODE_NAME_FILE, PREDECESSOR_FILE, DeployError, Store
+from sage_cluster.on_node.deploy.facts import query_python_facts
+from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
+from sage_cluster.on_node.deploy.store import NODE_NAME_FILE, PREDECESSOR_FILE, DeployError, ReleaseStore
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
@@ -43,14 +43,14 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
 
     A ``dry_run`` ends after reporting the missing files. If an error is raised, the current release is unchanged.
     """
-    store = Store(spec["sage_home"])
+    store = ReleaseStore(spec["sage_home"])
     environment = _get_test_environment(spec, store)
-    channel.send({"facts": facts(environment)})
+    channel.send({"facts": query_python_facts(environment)})
     digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
     key = f"{digest} {environment.python} {store.root}"  # scripts contain both paths
     if spec["dry_run"]:
         _, missing_blobs = _check_blobs(
-            store, _request_manifest(channel), Signatures.read(store.root / CURRENT_LINK_NAME)
+            store, _request_manifest(channel), StatSignatures.read(store.root / CURRENT_LINK_NAME)
         )
         channel.send({"lacking": list(missing_blobs)})
         return {"release": store.current(), "previous": store.current()}
@@ -67,10 +67,10 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     The node asks the controller for confirmation just before switching. Otherwise a disconnected controller could miss
     a successful rollback, retry it, and end up two releases back.
     """
-    store = Store(spec["sage_home"])
+    store = ReleaseStore(spec["sage_home"])
     environment = _get_test_environment(spec, store)
     with store.locked(LOCK_TIMEOUT_SECONDS):
-        current_release = store.rollback_origin(spec["operation_id"])
+        current_release = store.get_release_to_roll_back(spec["operation_id"])
         predecessor = store.before(current_release)
         if not predecessor:
             release_names = ", ".join(store.list_installed_releases()) or "none"
@@ -91,7 +91,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
         return {"release": predecessor, "previous": current_release, **_finish_switch(spec, store, predecessor)}
 
 
-def _get_test_environment(spec: NodeSpec, store: Store) -> RayEnvironment:
+def _get_test_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
     """Return the Python environment and the variables with which to test a release.
 
     The variables are those that Ray starts with, because the project may read them on import. Deployed releases are
@@ -105,11 +105,13 @@ def _get_test_environment(spec: NodeSpec, store: Store) -> RayEnvironment:
     return environment
 
 
-def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel: Channel, key: str) -> DeployResponse:
+def _deploy(
+    spec: DeploySpec, environment: RayEnvironment, store: ReleaseStore, channel: Channel, key: str
+) -> DeployResponse:
     start_time = time.monotonic()
-    store.remove_partial()
+    store.remove_incomplete_files()
     previous_release = store.current()
-    saved_signatures = Signatures.read(store.root / CURRENT_LINK_NAME)
+    saved_signatures = StatSignatures.read(store.root / CURRENT_LINK_NAME)
     if previous_release and saved_signatures.key == key and saved_signatures.match(store.releases / previous_release):
         return _finish_without_changes(spec, store, channel, previous_release)
     manifest = _request_manifest(channel)
@@ -123,7 +125,7 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
             )
         )
     ):
-        Signatures(key, file_signatures, blob_signatures).write(store.releases / previous_release)
+        StatSignatures(key, file_signatures, blob_signatures).write(store.releases / previous_release)
         return _finish_without_changes(spec, store, channel, previous_release)
     store.check_space(sum(missing_blobs.values()))
     directory = store.next_release_path(manifest["name"])
@@ -131,10 +133,10 @@ def _deploy(spec: DeploySpec, environment: RayEnvironment, store: Store, channel
         channel.send({"lacking": list(missing_blobs)})
         for digest in missing_blobs:
             _receive_blob(store, channel, digest)
-            blob_signatures[digest] = signature(f"{store.blobs}/{digest}")
+            blob_signatures[digest] = get_stat_signature(f"{store.blobs}/{digest}")
         received_at = time.monotonic()
         file_signatures = install.create_release_files(store, directory, manifest, environment.python, blob_signatures)
-        Signatures(key, file_signatures, blob_signatures).write(directory)
+        StatSignatures(key, file_signatures, blob_signatures).write(directory)
         # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
         is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_target_nodes(
             previous_release
@@ -178,7 +180,7 @@ def _request_manifest(channel: Channel) -> Manifest:
 
 
 def _check_blobs(
-    store: Store, manifest: Manifest, saved_signatures: Signatures
+    store: ReleaseStore, manifest: Manifest, saved_signatures: StatSignatures
 ) -> tuple[dict[str, str], dict[str, int]]:
     """Check which of the manifest's files are already stored on this node.
 
@@ -190,19 +192,19 @@ def _check_blobs(
     return intact_blobs, {digest: size for digest, size in sizes.items() if digest not in intact_blobs}
 
 
-def _finish_without_changes(spec: NodeSpec, store: Store, channel: Channel, release: str) -> DeployResponse:
+def _finish_without_changes(spec: NodeSpec, store: ReleaseStore, channel: Channel, release: str) -> DeployResponse:
     channel.send({"lacking": []})
     return {"release": release, "previous": release, "unchanged": True, **_finish_switch(spec, store, release)}
 
 
-def _finish_switch(spec: NodeSpec, store: Store, release: str) -> OptionalDeployFields:
+def _finish_switch(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
     return {
         "restart_needed": store.is_outdated(release, spec["temp_dir"]),
         "configuration": install.link_configuration(store),
     }
 
 
-def _receive_blob(store: Store, channel: Channel, digest: str) -> None:
+def _receive_blob(store: ReleaseStore, channel: Channel, digest: str) -> None:
     """Receive one blob into a temporary file, and rename the file only if its digest is correct."""
     header = channel.receive()
     decompressor = zlib.decompressobj(RAW_DEFLATE_WBITS) if header["deflated"] else None

@@ -9,7 +9,7 @@ DEPLOY_DIR_NAME = "deploy"
 CURRENT_LINK_NAME = "current"
 
 
-def deployed_environ(sage_home: str, environ: Mapping[str, str]) -> dict[str, str]:
+def build_release_environ(sage_home: str, environ: Mapping[str, str]) -> dict[str, str]:
     """Return ``PYTHONPATH`` and ``PATH`` with the directories of the deployed release prepended.
 
     Returns an empty dict if nothing is deployed. The paths use the release's real directory instead of the ``current``

@@ -11,7 +11,7 @@ from sage_cluster.on_node.deploy.store import DeployError
 from sage_cluster.on_node.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import Facts
+    from sage_cluster.on_node.protocol import PythonFacts
 
 OUTPUT_MARKER = "sage-cluster-facts:"
 QUERY_PROGRAM = f"""
@@ -23,7 +23,7 @@ IMPLEMENTATION_TAGS = {"cpython": "cp", "pypy": "pp"}
 LIBC_CONFSTR_NAME = "CS_GNU_LIBC_VERSION"
 
 
-def facts(environment: RayEnvironment) -> Facts:
+def query_python_facts(environment: RayEnvironment) -> PythonFacts:
     """Query this environment's Python for its version, platform and packages. Raises DeployError."""
     argv = [*environment.activate, environment.python, "-c", QUERY_PROGRAM]
     try:

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
-from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, signature
-from sage_cluster.on_node.deploy.store import FORMAT_VERSION, MANIFEST_FILE_NAME, DeployError, Store, file_digest
+from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, get_stat_signature
+from sage_cluster.on_node.deploy.store import FORMAT_VERSION, MANIFEST_FILE_NAME, DeployError, ReleaseStore, file_digest
 from sage_cluster.on_node.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ sys.exit(target())
 
 
 def create_release_files(
-    store: Store, directory: Path, manifest: Manifest, python: str, blobs: Mapping[str, str]
+    store: ReleaseStore, directory: Path, manifest: Manifest, python: str, blobs: Mapping[str, str]
 ) -> dict[str, str]:
     """Fill a release directory with hard links to the uploaded files, and generate the release's scripts.
 
@@ -79,11 +79,11 @@ def create_release_files(
         if path not in scripts:
             target = f"{directory}/{path}"
             is_linked = _link_or_copy(f"{store.blobs}/{digest}", target, 0o555 if is_executable else 0o444)
-            signatures[path] = blobs[digest] if is_linked else signature(target)
+            signatures[path] = blobs[digest] if is_linked else get_stat_signature(target)
     for path, data in scripts.items():
         (directory / path).write_bytes(data)
         (directory / path).chmod(0o755)
-        signatures[path] = signature(f"{directory}/{path}")
+        signatures[path] = get_stat_signature(f"{directory}/{path}")
     return signatures
 
 
@@ -104,7 +104,7 @@ def _link_or_copy(blob: str, target: str, mode: int) -> bool:
 
 
 def verify_release(
-    store: Store, release: str, manifest: Manifest, python: str, blobs: Mapping[str, str]
+    store: ReleaseStore, release: str, manifest: Manifest, python: str, blobs: Mapping[str, str]
 ) -> dict[str, str] | None:
     """Check that the files of an installed release match ``manifest``.
 
@@ -119,13 +119,13 @@ def verify_release(
     signatures = {}
     for path, digest in digests.items():
         file = f"{directory}/{validate_release_path(path)}"
-        signatures[path] = signature(file)
+        signatures[path] = get_stat_signature(file)
         if signatures[path] != blobs.get(digest) and not (os.path.isfile(file) and file_digest(file) == digest):
             return None
     return signatures
 
 
-def _generate_scripts(store: Store, directory: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
+def _generate_scripts(store: ReleaseStore, directory: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
     """Generate a release's scripts, and return a dict that maps their paths to their contents.
 
     The scripts are the project's console scripts and any executable files that start with ``#!python``. Each gets a
@@ -173,7 +173,7 @@ def write_manifest(directory: Path, manifest: Manifest) -> None:
     temp_path.replace(directory / MANIFEST_FILE_NAME)
 
 
-def link_configuration(store: Store) -> str:
+def link_configuration(store: ReleaseStore) -> str:
     """Make ``<sage_home>/config.yaml`` a symlink to the configuration file of the current release.
 
     A file that the user has put there is not replaced. Returns a short description of the outcome.

@@ -14,7 +14,7 @@ from pathlib import Path
 SIGNATURES_FILE_NAME = "signatures.json"
 
 
-def signature(path: str, directory: int | None = None) -> str:
+def get_stat_signature(path: str, directory: int | None = None) -> str:
     """Return a string with a file's inode, size and modification time, or "" if the file is missing.
 
     The ctime is left out, because it changes with each new hard link.
@@ -26,7 +26,7 @@ def signature(path: str, directory: int | None = None) -> str:
     return f"{file_stat.st_ino} {file_stat.st_size} {file_stat.st_mtime_ns}"
 
 
-class Signatures:
+class StatSignatures:
     """The stat signatures (inode, size and modification time) of a deployed release's files.
 
     ``files`` covers the installed files and is keyed by path. ``blobs`` covers the uploaded files and is keyed by
@@ -39,7 +39,7 @@ class Signatures:
         self.blobs = blobs
 
     @classmethod
-    def read(cls, release: Path) -> Signatures:
+    def read(cls, release: Path) -> StatSignatures:
         """Load the file signatures saved in a release directory. The result is empty if they cannot be read."""
         try:
             return cls(**json.loads((release / SIGNATURES_FILE_NAME).read_bytes()))
@@ -54,6 +54,8 @@ class Signatures:
         """Return whether all files in ``release`` are unchanged since their signatures were recorded."""
         directory = os.open(release, os.O_RDONLY)
         try:
-            return all(signature(path, directory) == saved_signature for path, saved_signature in self.files.items())
+            return all(
+                get_stat_signature(path, directory) == saved_signature for path, saved_signature in self.files.items()
+            )
         finally:
             os.close(directory)

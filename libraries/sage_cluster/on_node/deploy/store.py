@@ -23,10 +23,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME, DEPLOY_DIR_NAME
-from sage_cluster.on_node.deploy.signatures import signature
+from sage_cluster.on_node.deploy.signatures import get_stat_signature
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.processes import all_processes, get_variable, read_proc_strings
-from sage_cluster.on_node.sessions import session_processes
+from sage_cluster.on_node.processes import get_variable, list_all_processes, read_proc_strings
+from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ NODE_NAME_FILE = "node"
 RELEASE_NAME_PATTERN = re.compile(r"[0-9]{4,}-.+")
 BLOB_NAME_PATTERN = re.compile(r"[0-9a-f]{64}")
 PARTIAL_BLOB_NAME_PATTERN = re.compile(r"\.[0-9a-f]{64}")
-RESERVE_BYTES = 20_000_000
+DISK_RESERVE_BYTES = 20_000_000
 CHUNK_BYTES = 1 << 20
 
 
@@ -50,7 +50,7 @@ class DeployError(CannotError):
     """The deployment failed on this node; the message says why. The current release is unchanged."""
 
 
-class Store:
+class ReleaseStore:
     """The directory under ``sage_home`` that holds uploaded files and the releases built from them."""
 
     def __init__(self, sage_home: str) -> None:
@@ -116,7 +116,7 @@ class Store:
                 return predecessor
         return max((name for name in installed_releases if name < release), default="")
 
-    def rollback_origin(self, operation_id: str) -> str:
+    def get_release_to_roll_back(self, operation_id: str) -> str:
         """Return the name of the release to roll back from.
 
         This is normally the current release. A retry with the same ``operation_id`` gets the same name as the first
@@ -163,7 +163,7 @@ class Store:
         intact_signatures = {}
         for digest in digests:
             path = f"{self.blobs}/{digest}"
-            blob_signature = signature(path)
+            blob_signature = get_stat_signature(path)
             if blob_signature and (blob_signature == trusted_signatures.get(digest) or file_digest(path) == digest):
                 intact_signatures[digest] = blob_signature
         return intact_signatures
@@ -172,10 +172,10 @@ class Store:
         """Raise DeployError unless the disk has room for ``required_bytes`` plus a reserve."""
         disk_stats = os.statvfs(self.root)
         free_bytes = disk_stats.f_bavail * disk_stats.f_frsize
-        if free_bytes < required_bytes + RESERVE_BYTES:
+        if free_bytes < required_bytes + DISK_RESERVE_BYTES:
             raise DeployError(
                 f"the disk of {self.root} is too full: {free_bytes} bytes free, the release needs {required_bytes} and "
-                f"{RESERVE_BYTES} stay in reserve; make room, then deploy again"
+                f"{DISK_RESERVE_BYTES} stay in reserve; make room, then deploy again"
             )
 
     def switch(self, release: str) -> None:
@@ -187,7 +187,7 @@ class Store:
         link.replace(self.root / CURRENT_LINK_NAME)
         sync_file_system(self.root)
 
-    def remove_partial(self) -> None:
+    def remove_incomplete_files(self) -> None:
         """Remove the partial releases and partial uploads that an interrupted deployment left behind.
 
         Fully uploaded files are kept. Files that cannot be removed are skipped, such as caches written by root's Python
@@ -213,7 +213,7 @@ class Store:
         removed_releases = [name for name in self.list_installed_releases() if name not in releases_to_keep]
         for name in removed_releases:
             (self.releases / name / MANIFEST_FILE_NAME).unlink()
-            shutil.rmtree(self.releases / name, ignore_errors=True)  # `remove_partial` deletes any leftovers
+            shutil.rmtree(self.releases / name, ignore_errors=True)  # `remove_incomplete_files` deletes any leftovers
         self.drop_unused_blobs()
         return removed_releases
 
@@ -241,7 +241,9 @@ class Store:
         cannot be checked, because setting a process title overwrites the environment shown in /proc.
         """
         site_dir = str(self.releases.resolve() / release / "site")
-        environs = [process.environ for process in session_processes(temp_dir) if process.role in {"raylet", "gcs"}]
+        environs = [
+            process.environ for process in find_session_processes(temp_dir) if process.role in {"raylet", "gcs"}
+        ]
         return any(site_dir not in get_variable(environ, "PYTHONPATH").split(":") for environ in environs)
 
 
@@ -254,7 +256,7 @@ def _try_lock(file: int) -> bool:
 
 
 def list_process_python_paths() -> list[str]:
-    return [get_variable(read_proc_strings(process.pid, "environ"), "PYTHONPATH") for process in all_processes()]
+    return [get_variable(read_proc_strings(process.pid, "environ"), "PYTHONPATH") for process in list_all_processes()]
 
 
 def file_digest(path: str) -> str:

@@ -6,7 +6,7 @@ import time
 
 from sage_lab.faults.kinds import Family, Kind, Option, Plan
 from sage_lab.faults.means import OnNodeInjector
-from sage_lab.faults.on_node.clock_faults import DriftingClock, JumpedClock
+from sage_lab.faults.on_node.clock_faults import ClockJump, DriftingClock
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
@@ -27,7 +27,7 @@ KINDS = (
         "clock jumped",
         Family.CLOCK,
         "Sets the node's clock forward or back.",
-        OnNodeInjector(JumpedClock, effective_probe=_check_clock_offset),
+        OnNodeInjector(ClockJump, effective_probe=_check_clock_offset),
         (Option("seconds", 600.0, "the offset; negative sets it back", least=-1e6, most=1e6),),
         needs=Capability.CLOCK,
     ),

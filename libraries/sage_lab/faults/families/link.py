@@ -150,15 +150,15 @@ _RATE_LIMIT_INJECTOR = PacketFilterInjector(
     effective_probe=_check_rate_limited,
     recovered_probe=_check_link_healthy,
     make_qdisc=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BURST_KILOBYTES}kb latency 50ms",
-    rules=lambda _lab, _targets, options: nftables.Filter(
+    rules=lambda _lab, _targets, options: nftables.PacketFilter(
         input_rules=nftables.make_rate_limit_rules(int(options["kilobytes"]))
     ),
 )
 
 
-def _make_rate_limit_filter(_lab: Lab, _targets: tuple[str, ...], options: Options) -> nftables.Filter:
+def _make_rate_limit_filter(_lab: Lab, _targets: tuple[str, ...], options: Options) -> nftables.PacketFilter:
     rules = nftables.make_rate_limit_rules(int(options["kilobytes"]))
-    return nftables.Filter(rules, rules)
+    return nftables.PacketFilter(rules, rules)
 
 
 def _define_netem_fault(

@@ -56,7 +56,7 @@ def _make_injector(
     )
 
 
-def _make_fixed_filter_factory(rules: nftables.Filter) -> FilterFactory:
+def _make_fixed_filter_factory(rules: nftables.PacketFilter) -> FilterFactory:
     return lambda _lab, _targets, _options: rules
 
 
@@ -73,7 +73,7 @@ def _choose_probe_peer(lab: Lab, targets: tuple[str, ...], options: Options) -> 
     return _list_other_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 
 
-def _make_partition_filter(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.Filter:
+def _make_partition_filter(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.PacketFilter:
     other_nodes = _list_other_nodes(lab, targets)
     if not other_nodes:
         raise FaultOptionError("all nodes are on one side", where="halves", fix="name some of the nodes as targets")

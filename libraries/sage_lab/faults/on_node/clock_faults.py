@@ -17,7 +17,7 @@ _MEASURE_SECONDS = 2.0
 _MIN_DRIFT_FRACTION = 0.5
 
 
-class JumpedClock(Effect):
+class ClockJump(Effect):
     """Shifts the wall clock by ``seconds``."""
 
     def prepare(self) -> dict[str, Any]:

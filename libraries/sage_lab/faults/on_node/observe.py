@@ -27,7 +27,7 @@ WATCHED_FILES = (
     "/usr/local/bin/nvidia-smi",
 )
 """Files whose content a fault may change."""
-LEFTOVER_DIRECTORIES = (
+LEFTOVER_SEARCH_DIRECTORIES = (
     "/home/sage/.ssh",
     "/etc/ssh",
     "/etc/ssh/sshd_config.d",
@@ -41,7 +41,7 @@ LEFTOVER_DIRECTORIES = (
     "/tmp/ray",  # noqa: S108
 )
 """Directories where a fault may leave files of its own."""
-GROWING_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")  # noqa: S108 - on the node
+DISK_USAGE_IGNORED_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")  # noqa: S108 - on the node
 """Directories that grow even without faults.
 
 They hold Ray's sessions, the logs that the cluster managers save, and the system logs (about 16 MB per boot).
@@ -51,7 +51,7 @@ _JOB_SCHEDULERS = {"cron", "crond", "atd"}
 _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
 
-def observe(_: object) -> NodeObservation:
+def collect_node_state(_: object) -> NodeObservation:
     """Return a snapshot of this node's state, for detecting changes that a fault has left behind.
 
     Normal disk usage must not look like such a change, so the following count as free space: Ray's session directories,
@@ -62,7 +62,7 @@ def observe(_: object) -> NodeObservation:
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     user_pids = [pid for pid in processes.iter_pids() if processes.read_owner_uid(pid) == uid]
     ignored_bytes = sum(
-        measure_directory_bytes(directory, disk_path) for directory in GROWING_DIRECTORIES
+        measure_directory_bytes(directory, disk_path) for directory in DISK_USAGE_IGNORED_DIRECTORIES
     ) + measure_deleted_file_bytes(user_pids, disk_path)
     return {
         "tables": network_faults.list_nft_tables(),
@@ -183,7 +183,7 @@ def is_system_process(control_groups: Iterable[str], programs: Iterable[str]) ->
 
 def _find_leftover_files() -> list[str]:
     paths = list(lease.LEASE_DIRECTORY.iterdir()) if lease.LEASE_DIRECTORY.is_dir() else []
-    for directory in map(Path, LEFTOVER_DIRECTORIES):
+    for directory in map(Path, LEFTOVER_SEARCH_DIRECTORIES):
         if directory.is_dir():
             paths += [
                 entry

@@ -36,7 +36,7 @@ class ComposeProvider(NamespacedProvider):
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
-        self._shared_directories = [*base_layer.list_program_directories(), *environment.shared_directories()]
+        self._shared_directories = [*base_layer.list_program_directories(), *environment.list_shared_directories()]
         self._apply_settings(free_networks.load_saved_settings(directory / free_networks.NODES_FILE_NAME))
 
     def describe(self) -> Mapping[str, Any]:

@@ -25,7 +25,7 @@ class FileSystemLayers:
         """Return the directory of a layer. ``name`` is a node name or ``base``."""
         return self._directory / "layers" / name
 
-    def bundle(self, name: str) -> Path:
+    def get_bundle_directory(self, name: str) -> Path:
         """Return a node's OCI bundle directory, which holds its root file system and specification."""
         return self._directory / "bundles" / name
 

@@ -58,7 +58,7 @@ class Network:
                     fix="choose another --name",
                 )
             # Recorded before the namespaces, so that it is undone after them.
-            if NETNS_MOUNT_MARKER_FILE.exists() or NETNS_DIRECTORY not in kernel.mount_points():
+            if NETNS_MOUNT_MARKER_FILE.exists() or NETNS_DIRECTORY not in kernel.list_mount_points():
                 self._ledger.record("networks-directory", NETNS_DIRECTORY)
                 NETNS_MOUNT_MARKER_FILE.touch()
             for name in names:
@@ -201,7 +201,7 @@ def remove_network(name: str) -> bool:
     """Remove a named network namespace, and with it every interface in it."""
     path = NETNS_DIRECTORY / name
     namespace_existed = path.exists()
-    if path in kernel.mount_points():
+    if path in kernel.list_mount_points():
         kernel.umount(path, kernel.MNT_DETACH)
     path.unlink(missing_ok=True)
     return namespace_existed

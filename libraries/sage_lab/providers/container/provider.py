@@ -44,12 +44,12 @@ class ContainerProvider(NamespacedProvider):
 
     def logs(self) -> list[Path]:
         """Return the paths of the lab's log files, including each node's console logs from all boots."""
-        bundles = (self.layers.bundle(machine.name) for machine in self.machines)
+        bundles = (self.layers.get_bundle_directory(machine.name) for machine in self.machines)
         return [*super().logs(), *(bundle / name for bundle in bundles for name in ("console.log", "console.before"))]
 
     def build(self, report: Report) -> None:
         """Create all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
-        self._shared_directories = environment.shared_directories()
+        self._shared_directories = environment.list_shared_directories()
         self.install_ray(report)
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
@@ -74,10 +74,10 @@ class ContainerProvider(NamespacedProvider):
         return f"{CLUSTER_NETWORK}.{CONTROLLER_LAST_OCTET}"
 
     def starved_seconds(self) -> float:
-        return cgroups.starved_seconds(self._cgroup_name)
+        return cgroups.read_cpu_stall_seconds(self._cgroup_name)
 
     def start(self, node: LabNode) -> None:
-        self.runtime.start(node.name, self.layers.bundle(node.name))
+        self.runtime.start(node.name, self.layers.get_bundle_directory(node.name))
 
     def start_all(self) -> None:
         """Start the containers of all nodes, and set the lab's CPU shares."""
@@ -95,7 +95,7 @@ class ContainerProvider(NamespacedProvider):
 
     def _provision_base_layer(self, authorized_key: str) -> None:
         """Create the nodes' base file system layer, and provision it in a container without network access."""
-        layer, bundle = self.layers.path("base"), self.layers.bundle("base")
+        layer, bundle = self.layers.path("base"), self.layers.get_bundle_directory("base")
         # Use a separate file system, because an overlay's lower layers must not be nested.
         self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={GIB}")
         (layer / "upper").mkdir()
@@ -118,7 +118,7 @@ class ContainerProvider(NamespacedProvider):
 
     def _make_disk(self, node: LabNode) -> None:
         """Create a node's size-limited disk, and write the node's host name and SSH host key to it."""
-        layer, bundle = self.layers.path(node.name), self.layers.bundle(node.name)
+        layer, bundle = self.layers.path(node.name), self.layers.get_bundle_directory(node.name)
         self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={self.topology.disk}")
         self.layers.mount_overlay(f"{self.layers.path('base')}/upper:/", layer, bundle / "rootfs")
         etc_directory = bundle / "rootfs" / "etc"
@@ -132,7 +132,7 @@ class ContainerProvider(NamespacedProvider):
         self._write_spec(node.name, network=self.network.get_namespace_path(node), mounts=(shared_mount,))
 
     def _write_spec(self, name: str, *, network: Path | None, **spec_options: Sequence[Any]) -> None:
-        bundle = self.layers.bundle(name)
+        bundle = self.layers.get_bundle_directory(name)
         spec = runc.build_oci_spec(
             self._spec_template,
             name=name,

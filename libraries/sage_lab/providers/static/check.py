@@ -9,7 +9,7 @@ from typing import Any
 
 from sage_lab.errors import LabError, MachineError, NodeStateError
 from sage_lab.inventory import Inventory, ListedMachine
-from sage_lab.providers.ssh_access import SshAccess
+from sage_lab.providers.ssh_access import MachineSshClient
 
 _COMMAND_TIMEOUT = 30.0
 _INSPECT_SCRIPT = """
@@ -24,7 +24,7 @@ print(json.dumps({"python": platform.python_version(), "ray": ray, "command": co
 """
 
 
-def check(inventory: Inventory, connections: Mapping[str, SshAccess]) -> dict[str, dict[str, Any]]:
+def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshClient]) -> dict[str, dict[str, Any]]:
     """Check every machine. Raises one MachineError that lists all problems.
 
     Returns each machine's Python and Ray versions, ``ray`` path and network interfaces, keyed by machine name.
@@ -51,7 +51,7 @@ def check(inventory: Inventory, connections: Mapping[str, SshAccess]) -> dict[st
     return facts
 
 
-def _inspect_machine(machine: ListedMachine, connection: SshAccess) -> tuple[dict[str, Any], list[str]]:
+def _inspect_machine(machine: ListedMachine, connection: MachineSshClient) -> tuple[dict[str, Any], list[str]]:
     try:
         result = connection.run([machine.python, "-I", "-c", _INSPECT_SCRIPT, machine.ray], timeout=_COMMAND_TIMEOUT)
         root_result = (

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from sage_lab.errors import LabError, UnsupportedError, YamlFileError
 from sage_lab.model import LOOPBACK_ADDRESS, LabNode
-from sage_lab.providers.ssh_access import SshAccess
+from sage_lab.providers.ssh_access import MachineSshClient
 from sage_lab.yaml_file import read_yaml
 
 DASHBOARD_PORT = 8265
@@ -21,7 +21,7 @@ _PROBE_TIMEOUT = 1.0
 _RISK_MESSAGE = "anyone who reaches it can run code as the cluster's user"
 
 
-def config_warnings(config: Path) -> list[str]:
+def collect_config_warnings(config: Path) -> list[str]:
     """Return a warning if the configuration exposes Ray's dashboard to the network without authentication.
 
     Configuration files that sage-lab 0.2 generated have this problem.
@@ -43,7 +43,7 @@ def config_warnings(config: Path) -> list[str]:
     ]
 
 
-def collect_head_warnings(head: LabNode, connection: SshAccess, config: Path) -> list[str]:
+def collect_head_warnings(head: LabNode, connection: MachineSshClient, config: Path) -> list[str]:
     """Return warnings about access to Ray's dashboard on the head node.
 
     There is a warning if the head's SSH server forbids port forwarding. There is another if the dashboard port is open

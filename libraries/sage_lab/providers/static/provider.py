@@ -16,7 +16,7 @@ from sage_lab.inventory import Inventory, ListedMachine
 from sage_lab.model import LOOPBACK_ADDRESS, Completed, LabNode, NodeHealth
 from sage_lab.progress import Report, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
-from sage_lab.providers.ssh_access import SshAccess, SshLoginSettings
+from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 from sage_lab.providers.static import check, exposure
 from sage_lab.topology import Topology
 
@@ -59,8 +59,8 @@ class StaticProvider(Provider):
                 **vars(_make_lab_node(machine)),
                 provider=self,
                 inventory_entry=machine,
-                connection=SshAccess(_make_ssh_settings(machine, machines)),
-                tunnel_connection=SshAccess(_make_ssh_settings(machine, machines)),
+                connection=MachineSshClient(_make_ssh_settings(machine, machines)),
+                tunnel_connection=MachineSshClient(_make_ssh_settings(machine, machines)),
             )
             for machine in machines.machines
         )
@@ -74,7 +74,9 @@ class StaticProvider(Provider):
         Raises one MachineError that lists all problems.
         """
         with report_step(report, f"{len(self.machines)} machines checked"):
-            facts = check.check(self._inventory, {machine.name: machine.connection for machine in self.machines})
+            facts = check.check_machines(
+                self._inventory, {machine.name: machine.connection for machine in self.machines}
+            )
         (self.directory / _FACTS_FILE).write_text(json.dumps(facts) + "\n", encoding="utf-8")
         files.write_static(self.directory, self._inventory)
         head = self.machines[0]
@@ -82,7 +84,7 @@ class StaticProvider(Provider):
             log.warning("lab %s: %s", self.lab, warning)
 
     def warnings(self) -> list[str]:
-        return exposure.config_warnings(self.directory / "config.yaml")
+        return exposure.collect_config_warnings(self.directory / "config.yaml")
 
     def join(self) -> None:
         """Do nothing, because managing existing machines over SSH needs no local privileges."""
@@ -126,8 +128,8 @@ class ExistingMachine(Machine):
 
     provider: StaticProvider = field(repr=False, compare=False)
     inventory_entry: ListedMachine = field(repr=False, compare=False)
-    connection: SshAccess = field(repr=False, compare=False)
-    tunnel_connection: SshAccess = field(repr=False, compare=False)
+    connection: MachineSshClient = field(repr=False, compare=False)
+    tunnel_connection: MachineSshClient = field(repr=False, compare=False)
     """A separate SSH connection for tunnels.
 
     A request that times out in a tunnel causes a reconnect, which would abort commands on a shared connection.

@@ -21,7 +21,7 @@ TUN_DEVICE = Path("/dev/net/tun")
 _BOOT_TIMEOUT = 60.0
 
 
-def box_directory() -> Path:
+def get_image_cache_directory() -> Path:
     """Return the directory that caches the kernel, disk image and Vagrant box. They are built on first use."""
     return Path(os.environ.get("SAGE_BOX_DIRECTORY") or cache_directory() / "box").absolute()
 
@@ -31,26 +31,26 @@ def get_kernel_directory() -> Path:
 
     The directory contains only the kernel executable, its libraries and its modules.
     """
-    return box_directory() / "uml"
+    return get_image_cache_directory() / "uml"
 
 
-def kernel() -> Path:
+def get_kernel_path() -> Path:
     """Return the path of the User Mode Linux executable. $SAGE_UML_KERNEL overrides the default."""
     return Path(os.environ.get(KERNEL_ENV_VAR) or get_kernel_directory() / KERNEL_EXECUTABLE.lstrip("/")).absolute()
 
 
 def list_kernel_mounts() -> list[tuple[Path, Path]]:
     """Return the bind mounts for the kernel and any installed modules, as (host path, container path) pairs."""
-    modules_directory = kernel().parent.parent / "lib" / "uml" / "modules"
+    modules_directory = get_kernel_path().parent.parent / "lib" / "uml" / "modules"
     return [
-        (kernel(), Path(KERNEL_EXECUTABLE)),
+        (get_kernel_path(), Path(KERNEL_EXECUTABLE)),
         *([(modules_directory, Path(MODULES_DIRECTORY))] if modules_directory.is_dir() else []),
     ]
 
 
 def is_built() -> bool:
     """Return whether the User Mode Linux kernel and the base disk image have been built."""
-    return get_kernel_directory().exists() and (box_directory() / DISK_IMAGE_NAME).exists()
+    return get_kernel_directory().exists() and (get_image_cache_directory() / DISK_IMAGE_NAME).exists()
 
 
 def get_kernel_setup_advice() -> str:
@@ -62,7 +62,7 @@ def get_kernel_setup_advice() -> str:
 
 def get_owner_uid() -> int:
     """Return the UID that should own a machine's files and tap devices. It is 0 in a rootless lab."""
-    return KERNEL_UID if user_namespace.is_root() else 0
+    return KERNEL_UID if user_namespace.is_real_root() else 0
 
 
 def get_tun_access_advice() -> str:
@@ -79,19 +79,19 @@ def try_booting_kernel() -> tuple[bool, str]:
     failure.
     """
     root = get_kernel_directory()
-    for path in (root, kernel()):
+    for path in (root, get_kernel_path()):
         if not path.exists():
             return False, f"there is no {path}"
     unshare_command = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={root}/proc"]
-    unshare_command += [] if user_namespace.is_root() else ["--user", "--map-root-user"]
-    user_option = f"--userspec={KERNEL_UID}:{KERNEL_UID}" if user_namespace.is_root() else "--"
+    unshare_command += [] if user_namespace.is_real_root() else ["--user", "--map-root-user"]
+    user_option = f"--userspec={KERNEL_UID}:{KERNEL_UID}" if user_namespace.is_real_root() else "--"
     mount_script = f'mount -t tmpfs tmpfs "$0/tmp" && mount --bind "$1" "$0{KERNEL_EXECUTABLE}"'
     shell_command = [
         "sh",
         "-c",
         f'{mount_script} && shift && exec chroot "$@"',
         str(root),
-        str(kernel()),
+        str(get_kernel_path()),
         user_option,
         str(root),
     ]
@@ -101,9 +101,9 @@ def try_booting_kernel() -> tuple[bool, str]:
             [*unshare_command, *shell_command, "/usr/bin/tini", "--", *kernel_command], timeout=_BOOT_TIMEOUT
         )
     except CommandTimeoutError:
-        return False, f"{kernel()} does not boot: it hung for {_BOOT_TIMEOUT:g} s"
+        return False, f"{get_kernel_path()} does not boot: it hung for {_BOOT_TIMEOUT:g} s"
     version_lines = [line for line in result.stdout.splitlines() if line.startswith("Linux version")]
     if version_lines:
         mode = "without seccomp mode, so slow" if 'parameters "seccomp=on' in result.stdout else "in seccomp mode"
         return True, f"{' '.join(version_lines[0].split()[:3])}, {mode}"
-    return False, f"{kernel()} does not boot: {(result.stdout + result.stderr).strip()[-300:] or 'no output'}"
+    return False, f"{get_kernel_path()} does not boot: {(result.stdout + result.stderr).strip()[-300:] or 'no output'}"

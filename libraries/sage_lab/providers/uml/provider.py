@@ -27,19 +27,19 @@ from sage_lab.providers.uml.kernel import (
     KERNEL_EXECUTABLE,
     KERNEL_UID,
     TUN_DEVICE,
-    box_directory,
+    get_image_cache_directory,
     get_kernel_directory,
+    get_kernel_path,
     get_kernel_setup_advice,
     get_owner_uid,
     get_tun_access_advice,
     is_built,
-    kernel,
     list_kernel_mounts,
     try_booting_kernel,
 )
 from sage_lab.providers.uml.network import TapNetwork
 from sage_lab.providers.uml.runtime import RootlessRuntime
-from sage_lab.providers.vm_access import MANAGEMENT_SSH_PORT, VmAccess
+from sage_lab.providers.vm_access import MANAGEMENT_SSH_PORT, VmConnectionPool
 from sage_lab.providers.vm_write_protection import write_protect
 from sage_lab.topology import MIB, Topology
 
@@ -81,14 +81,14 @@ class UmlProvider(ContainerProvider):
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
-        self.kernel, self.disk = get_kernel_directory(), box_directory() / DISK_IMAGE_NAME
-        if not user_namespace.is_root():
+        self.kernel, self.disk = get_kernel_directory(), get_image_cache_directory() / DISK_IMAGE_NAME
+        if not user_namespace.is_real_root():
             self.runtime = RootlessRuntime(lab, directory, self.ledger)
         login = {"user": "root", "key": str(directory / "keys" / files.CLUSTER_USER)}
-        self.access = VmAccess(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
+        self.access = VmConnectionPool(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
 
     def describe(self) -> Mapping[str, Any]:
-        images = (kernel(), self.disk)
+        images = (get_kernel_path(), self.disk)
         return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in images}
 
     def missing(self) -> str:
@@ -106,7 +106,7 @@ class UmlProvider(ContainerProvider):
     def build(self, report: Report) -> None:
         """Create all machines and wait until each is reachable over SSH. Raises LabError on failure."""
         if problem := self.missing():
-            raise LabError(problem, where=str(box_directory()), fix=get_kernel_setup_advice())
+            raise LabError(problem, where=str(get_image_cache_directory()), fix=get_kernel_setup_advice())
         if os.environ.get(KERNEL_ENV_VAR):
             can_boot, detail = try_booting_kernel()
             if not can_boot:
@@ -125,12 +125,12 @@ class UmlProvider(ContainerProvider):
         with report_step(report, "network laid"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} machines powered on"):
-            template = self.runtime.get_spec_template(self.layers.bundle("template"))
+            template = self.runtime.get_spec_template(self.layers.get_bundle_directory("template"))
             for node in self.machines:
                 self._write_machine_files(node, user_key, template)
             self.start_all()
         with report_step(report, "all machines answer over SSH"):
-            self._wait_for_all()
+            self._wait_for_all_machines()
 
     @property
     def lab_boot_timeout(self) -> float:
@@ -145,7 +145,7 @@ class UmlProvider(ContainerProvider):
         """Return the host directory with a node's disks and settings. The node's container mounts it at /machine."""
         return self.directory / "machines" / node.name
 
-    def _wait_for_all(self) -> None:
+    def _wait_for_all_machines(self) -> None:
         try:
             sshd.wait_until_reachable(self.inside, self.machines, deadline=self.lab_boot_timeout)
         except NodeNotReadyError as error:  # quote the console now: it is removed with the lab
@@ -182,7 +182,7 @@ class UmlProvider(ContainerProvider):
         commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(disk)])
         for path in [directory, *directory.rglob("*")]:
             os.chown(path, get_owner_uid(), get_owner_uid())
-        bundle = self.layers.bundle(node.name)
+        bundle = self.layers.get_bundle_directory(node.name)
         bundle.mkdir(parents=True)
         (bundle / "config.json").write_text(json.dumps(self.spec(node, template), indent=1), encoding="utf-8")
 
@@ -346,5 +346,5 @@ class UmlMachine(ContainerMachine):
     @property
     def _console_log_paths(self) -> tuple[Path, Path]:
         """The console logs of earlier boots and of the current boot."""
-        bundle = self.provider.layers.bundle(self.name)
+        bundle = self.provider.layers.get_bundle_directory(self.name)
         return bundle / "console.before", bundle / "console.log"

@@ -54,14 +54,14 @@ def select_acceleration(report: Report) -> str:
     """
     requested_driver = os.environ.get("SAGE_ACCELERATION")
     if not requested_driver:
-        return acceleration(report)
+        return detect_acceleration(report)
     if requested_driver not in DRIVER_DISPLAY_NAMES:
         raise LabError(
             f"SAGE_ACCELERATION is {requested_driver!r}",
             where="environment",
             fix=f"use {' or '.join(DRIVER_DISPLAY_NAMES)}",
         )
-    if requested_driver == "kvm" and not (kvm_check := try_kvm()).good:
+    if requested_driver == "kvm" and not (kvm_check := probe_kvm()).good:
         raise LabError(
             f"SAGE_ACCELERATION is kvm, but KVM does not work: {kvm_check.found}",
             where=str(KVM_DEVICE),
@@ -70,9 +70,9 @@ def select_acceleration(report: Report) -> str:
     return requested_driver
 
 
-def acceleration(report: Report) -> str:
+def detect_acceleration(report: Report) -> str:
     """Return ``kvm`` if a test guest boots with KVM. Otherwise warn and return ``qemu`` (software emulation)."""
-    kvm_check = try_kvm()
+    kvm_check = probe_kvm()
     if kvm_check.good:
         return "kvm"
     report(f"warning: {kvm_check.found}; the machines use slow software emulation: docs/labs.md#virtual-machines")
@@ -89,7 +89,7 @@ def is_kvm_root_only() -> bool:
     return KVM_DEVICE.is_char_device() and not KVM_DEVICE.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
-def try_kvm() -> KvmCheckResult:
+def probe_kvm() -> KvmCheckResult:
     """Check that KVM boots a guest, since /dev/kvm can exist without working."""
     if not KVM_DEVICE.exists():
         return KvmCheckResult(False, f"no {KVM_DEVICE}", "switch virtualisation on in the firmware, then: modprobe kvm")

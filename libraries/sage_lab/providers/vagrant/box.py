@@ -10,7 +10,7 @@ from sage_cli.data import bundled_path
 from sage_lab.errors import LabError
 from sage_lab.machine import box_scripts, lock
 from sage_lab.progress import Report
-from sage_lab.providers.uml.kernel import box_directory
+from sage_lab.providers.uml.kernel import get_image_cache_directory
 
 BOX_BUILD_SCRIPT = bundled_path("provision/box/build.sh")
 _BUILD_LOCK_TIMEOUT = 3600.0
@@ -41,18 +41,18 @@ def get_wheel_directory() -> Path | None:
     return directory
 
 
-def provide(report: Report) -> Box:
+def get_or_build_box(report: Report) -> Box:
     """Return the Vagrant box to use, building it if needed. Progress is passed to ``report``. Raises LabError."""
     get_wheel_directory()
     if configured_box := os.environ.get("SAGE_BOX"):
         return Box(configured_box)
     lines: list[str] = []
     _run_build_script("name", lines.append)
-    name, box_file = lines[-1], box_directory() / "sage-lab.box"
+    name, box_file = lines[-1], get_image_cache_directory() / "sage-lab.box"
     boxes_directory = Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser() / "boxes"
     if any((boxes_directory / name).rglob("box.img")):
         return Box(name)
-    with lock.hold(box_directory() / "box.lock", deadline=_BUILD_LOCK_TIMEOUT):
+    with lock.hold(get_image_cache_directory() / "box.lock", deadline=_BUILD_LOCK_TIMEOUT):
         name_file = box_file.with_name(f"{box_file.name}.name")
         if not (box_file.exists() and name_file.exists() and name_file.read_text(encoding="utf-8").strip() == name):
             report(f"building the box {name} from Debian's packages, once; it takes a few minutes")
@@ -62,4 +62,4 @@ def provide(report: Report) -> Box:
 
 def _run_build_script(target: str, report: Report) -> None:
     fix = "fix the errors above, or set SAGE_BOX to another box"
-    box_scripts.run(BOX_BUILD_SCRIPT, target, directory=box_directory(), report=report, fix=fix)
+    box_scripts.run(BOX_BUILD_SCRIPT, target, directory=get_image_cache_directory(), report=report, fix=fix)

@@ -70,7 +70,7 @@ class VagrantCommand(vagrant.Vagrant):
                 text=True,
                 errors="replace",
                 start_new_session=True,
-                pass_fds=lock.held_descriptors(),
+                pass_fds=lock.get_held_lock_descriptors(),
             )
             reader_threads: list[threading.Thread] = []
             try:  # from here on Ctrl-C may come at any moment

@@ -29,7 +29,7 @@ from sage_lab.providers import Capability, Machine, Provider, free_networks, ssh
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_acceleration
 from sage_lab.providers.vagrant.settings import make_cluster_mac_address
-from sage_lab.providers.vm_access import VmAccess
+from sage_lab.providers.vm_access import VmConnectionPool
 from sage_lab.providers.vm_write_protection import write_protect
 from sage_lab.topology import Topology
 from sage_lab.vagrant_project import VagrantProject
@@ -87,7 +87,7 @@ class VagrantProvider(Provider):
         libvirt.start_pool()
         if os.environ.get("SAGE_ACCELERATION"):
             select_acceleration(report)  # refuse now, not after minutes of building
-        box.provide(report)
+        box.get_or_build_box(report)
 
     def join(self) -> None:
         """Become root, in a user namespace if necessary. Raises LabError on failure.
@@ -268,7 +268,7 @@ class VagrantProvider(Provider):
     def _apply_settings(self, choices: dict[str, Any]) -> None:
         self._choices = choices
         self.acceleration = DRIVER_DISPLAY_NAMES.get(choices.get("driver", ""), "")
-        self.access = VmAccess(self.directory, choices.get("login", {}), choices.get("lab_port"))
+        self.access = VmConnectionPool(self.directory, choices.get("login", {}), choices.get("lab_port"))
         self.machines = tuple(
             VirtualMachine(
                 **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, make_cluster_mac_address(node))

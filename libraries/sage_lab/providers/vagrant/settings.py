@@ -64,7 +64,9 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
     )
     driver = _choose_driver(saved_settings, report)
     # All machines of a lab need the same Ray, so a new machine uses the same box as the others.
-    selected_box = box.Box(saved_settings["box"], saved_settings["box_url"]) if saved_settings else box.provide(report)
+    selected_box = (
+        box.Box(saved_settings["box"], saved_settings["box_url"]) if saved_settings else box.get_or_build_box(report)
+    )
     if not project.key_path.exists():
         files.create_ssh_key(project.key_path, name)
     console_directory = Path(os.environ.get("SAGE_CONSOLE") or project.settings_path.with_name("console")).absolute()

@@ -8,12 +8,12 @@ from typing import Any
 
 import click
 
-from sage_cli.named_file import NamedFile
+from sage_cli.named_file import PathOrDataFileName
 
 Command = Callable[..., Any]
 
 
-SUITE_PATH_TYPE = NamedFile("robot", ".robot", dir_okay=True)
+SUITE_PATH_TYPE = PathOrDataFileName("robot", ".robot", dir_okay=True)
 
 
 def add_selection_options(command: Command) -> Command:

@@ -69,7 +69,7 @@ def run(
       sage-test run --exclude slow --rerun 1 robot/failure.robot robot/recovery.robot
       KEEP_LAB=on-fail sage-test run -X --test "Dashboard Answers" robot/lifecycle.robot
     """
-    from sage_test.running.attempts import rerun_failed
+    from sage_test.running.attempts import rerun_failed_tests
     from sage_test.running.robot_process import USAGE_ERROR_STATUS
     from sage_test.running.rows import REPETITION_SEPARATOR, make_modifier_options
     from sage_test.running.run import exit_if_no_results, make_robot_options, run
@@ -89,7 +89,7 @@ def run(
     status = run(outputdir, [*options, *modifiers, *make_robot_options(**filters)], suites, processes)
     if rerun and status < USAGE_ERROR_STATUS:
         # The failed tests are selected by name, so tag filters are left out: they could only drop some of them.
-        exit_if_no_results(rerun_failed(outputdir, options, suites, rerun), outputdir)
+        exit_if_no_results(rerun_failed_tests(outputdir, options, suites, rerun), outputdir)
     _print_verdict(outputdir)
 
 
@@ -104,12 +104,12 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     with `sage-test run --rerun`.
     """
     from sage_results.report.summary import read_robot_output
-    from sage_test.running.attempts import rerun_failed
+    from sage_test.running.attempts import rerun_failed_tests
     from sage_test.running.run import exit_if_no_results, find_output_file, make_robot_options
 
     root_suite = read_robot_output(find_output_file(directory)).suite
     suites = [str(suite.source) for suite in ([root_suite] if root_suite.source else root_suite.suites)]
-    exit_if_no_results(rerun_failed(directory, make_robot_options(variable=variables), suites, times), directory)
+    exit_if_no_results(rerun_failed_tests(directory, make_robot_options(variable=variables), suites, times), directory)
     _print_verdict(directory)
 
 

@@ -132,7 +132,7 @@ def try_job(
       sage-test try serve.yaml --ask 'GET /price?item=3' --expect 42 --save robot/shop.robot
     """
     from sage_cli.sizes import parse_size
-    from sage_test.running.discovery import discover
+    from sage_test.running.discovery import discover_application
     from sage_test.running.run import run
     from sage_test.running.trial_rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
     from sage_test.running.trial_suite import FAST_KEEPALIVE_MS, make_cluster_settings, render_trial_suite
@@ -152,7 +152,7 @@ def try_job(
             duration=arguments.pop("lasting"),
             upgrade=arguments["upgrade"],
         )
-        app = discover(job, working_dir, requirements, is_service=options_imply_service)
+        app = discover_application(job, working_dir, requirements, is_service=options_imply_service)
         arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
         arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
@@ -197,7 +197,7 @@ def try_job(
     run(outputdir, CONSOLE_OPTIONS, [str(save or outputdir / SUITE_FILE_NAME)])
     if search:
         search.save_reproducer(render_suite)
-    _report(app.name, outputdir)
+    _report_results(app.name, outputdir)
 
 
 def _write_suite(suite: str, *files: Path | None) -> None:
@@ -252,7 +252,7 @@ def _choose_guarantees(
     from SageLibrary.application.request_mix import RequestMix
     from SageLibrary.application.service import Service
     from SageLibrary.arguments.vocabulary import normalise_name
-    from SageLibrary.work.writes import LOSE_NO_WRITE, WRITE_PROMISES
+    from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, WRITE_PROMISES
 
     if not app.is_service:
         return requested_guarantees
@@ -267,8 +267,8 @@ def _choose_guarantees(
     if not request_mix.writes or any(normalise_name(promise) in WRITE_PROMISES for promise in requested_guarantees):
         return requested_guarantees
     return (
-        (*requested_guarantees, LOSE_NO_WRITE)
-        if request_mix.hides_duplicates
+        (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
+        if request_mix.cannot_detect_duplicates
         else requested_guarantees + WRITE_PROMISES
     )
 
@@ -278,17 +278,22 @@ def _choose_ray_release(requirements: tuple[str, ...]) -> None:
     from importlib.metadata import version
 
     from sage_cluster.deployment.requirements import read_requirements
-    from SageLibrary.application.versions import LAB_RAY_VARIABLE, newest_matching_release, ray_versions
+    from SageLibrary.application.versions import (
+        LAB_RAY_VERSION_ENV_VAR,
+        get_allowed_ray_versions,
+        newest_matching_release,
+    )
 
-    allowed_versions = ray_versions(read_requirements(requirements))
+    allowed_versions = get_allowed_ray_versions(read_requirements(requirements))
     if (
-        not os.environ.get(LAB_RAY_VARIABLE)
+        not os.environ.get(LAB_RAY_VERSION_ENV_VAR)
         and not allowed_versions.contains(version("ray"), prereleases=True)
         and _uses_default_lab()
     ):
-        os.environ[LAB_RAY_VARIABLE] = newest_matching_release(allowed_versions)
+        os.environ[LAB_RAY_VERSION_ENV_VAR] = newest_matching_release(allowed_versions)
         click.echo(
-            f"the application requires ray{allowed_versions}: using {LAB_RAY_VARIABLE}={os.environ[LAB_RAY_VARIABLE]}"
+            f"the application requires ray{allowed_versions}: "
+            f"using {LAB_RAY_VERSION_ENV_VAR}={os.environ[LAB_RAY_VERSION_ENV_VAR]}"
         )
 
 
@@ -316,9 +321,9 @@ def _validate_suite(text: str) -> None:
         )
 
 
-def _report(application: str, directory: Path) -> None:
+def _report_results(application: str, directory: Path) -> None:
     from sage_results.recording.findings import build_findings
-    from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, verdict_of
+    from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overall_verdict
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
     from sage_test.running.run import read_finished_tests
     from sage_test.running.trial_console import format_summary
@@ -330,4 +335,4 @@ def _report(application: str, directory: Path) -> None:
     if (directory / "jobs").is_dir():
         click.echo(f"the output of each run: {(directory / 'jobs').resolve()}")
     click.echo(f"open: {(directory / PAGE).resolve()}")
-    sys.exit(EXIT_STATUS_BY_OUTCOME[verdict_of(test.outcome for test in tests)])
+    sys.exit(EXIT_STATUS_BY_OUTCOME[compute_overall_verdict(test.outcome for test in tests)])

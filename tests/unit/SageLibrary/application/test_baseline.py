@@ -12,7 +12,7 @@ def test_an_overloaded_baseline_is_measured_again(monkeypatch):
     monkeypatch.setattr(service.ServedApplication._baseline, "func", Mock(side_effect=["first", "second"]))
     monkeypatch.setattr(service, "describe_overload", lambda measurement, _: measurement)
     served = object.__new__(service.ServedApplication)
-    served._mix = Mock()
+    served._request_mix = Mock()
     for measurement in ("first", "second"):
         with pytest.raises(InconclusiveError, match=measurement):
             served._check_baseline([])

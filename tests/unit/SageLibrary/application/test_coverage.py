@@ -13,9 +13,9 @@ from SageLibrary.application.components import (
     TASK_KIND,
     Component,
     PlacementHistory,
-    find_worker_running,
+    find_worker_with_most_instances,
 )
-from SageLibrary.application.coverage import Coverage
+from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.shortage import HEAD_RESOURCE, REPLICA_LIMIT_RESOURCE_PREFIX, describe_persistent_shortage
 
 DOOR, LEDGER, STORE = (
@@ -39,12 +39,16 @@ def test_the_gcs_and_process_titles_give_the_placement():
     assert history.copies() == {DOOR: 2, LEDGER: 1, STORE: 1, group: 1, READ: 1}
     assert history.seconds_on_workers(9) == {DOOR: 8, LEDGER: 8, group: 8, READ: 3}
     assert [READ in history.on(["w1"], at, at + 0.2) for at in (1, 1.9, 4.9, 6)] == [False, True, True, False]
-    assert [find_worker_running(history.latest, one, [LEDGER]) for one in (DOOR, group, STORE)] == ["w2", "w1", None]
+    assert [find_worker_with_most_instances(history.latest, one, [LEDGER]) for one in (DOOR, group, STORE)] == [
+        "w2",
+        "w1",
+        None,
+    ]
 
 
 def coverage_of(seconds, *others):
-    coverage = Coverage()
-    coverage.learn(Counter([*seconds, *others]), seconds)
+    coverage = FaultCoverage()
+    coverage.record_components(Counter([*seconds, *others]), seconds)
     return coverage
 
 
@@ -72,7 +76,7 @@ def test_a_task_that_is_hit_in_passing_does_not_take_anothers_turn():
 
 def test_a_task_that_has_become_too_short_is_still_listed():
     coverage = coverage_of({READ: 5, WRITE: 2})
-    coverage.record_missed_run(READ, {WRITE: 2})
+    coverage.record_early_finish(READ, {WRITE: 2})
     assert list(targets(coverage)) == [WRITE]
     assert coverage.summary.endswith("not hit: task read (too short-lived)")
 

@@ -86,11 +86,13 @@ def test_only_a_loss_that_the_fault_caused_fails(runs, outcome, message):
 
 
 def test_an_actor_that_was_not_called_after_its_death_was_not_tested():
-    assert run(dead={"A": 1, "B": 1}, failed={"B.f": 1}).tally.unnoticed_deaths(run().tally) == {"A"}
+    assert run(dead={"A": 1, "B": 1}, failed={"B.f": 1}).outcome_counts.find_unnoticed_actor_deaths(
+        run().outcome_counts
+    ) == {"A"}
 
 
 def test_a_run_without_rays_record_passes_only_by_its_result():
     unread = OutcomeCounts.of("", [])
-    assert verdict(run(), replace(run(), tally=unread))[0] == "inconclusive"
-    outcome, message = verdict(run(rows="a"), replace(run(rows="a"), tally=unread))
+    assert verdict(run(), replace(run(), outcome_counts=unread))[0] == "inconclusive"
+    outcome, message = verdict(run(rows="a"), replace(run(rows="a"), outcome_counts=unread))
     assert (outcome, "could not be read" in message) == ("passed", True)

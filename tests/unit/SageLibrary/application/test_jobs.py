@@ -12,12 +12,12 @@ from sage_cluster.deployment.requirements import Requirements
 from sage_results.recording.events import Event
 from SageLibrary.application import files
 from SageLibrary.application.activity import Activity
-from SageLibrary.application.advice import RunConditions, advice_for
+from SageLibrary.application.advice import RunConditions, get_error_advice
 from SageLibrary.application.job import Job, problem_of
-from SageLibrary.application.job_promise import output_difference
+from SageLibrary.application.job_promise import describe_output_difference
 from SageLibrary.application.matching import contains
 from SageLibrary.application.sources import split_list
-from SageLibrary.application.versions import tool_only_packages, without_test_tool
+from SageLibrary.application.versions import find_test_tool_dependencies, without_test_tool
 from SageLibrary.work.driver import ProgramResult
 
 
@@ -119,17 +119,19 @@ def test_status_output_and_files_are_checked(project, ended, problem):
 def test_messages_of_ray_are_not_the_jobs_output():
     baseline = ProgramResult(0, "start\n(f pid=1) working\nsum 3\n", "")
     noise = "\x1b[33m(raylet)\x1b[0m Raylet is terminated\n    [state-dump] a\nmore\n(f pid=2, ip=a) working\n"
-    assert not output_difference(baseline, ProgramResult(0, f"start\n{noise}sum 3\n", ""))
-    assert "1 missing lines, such as 'sum 3'" in output_difference(
+    assert not describe_output_difference(baseline, ProgramResult(0, f"start\n{noise}sum 3\n", ""))
+    assert "1 missing lines, such as 'sum 3'" in describe_output_difference(
         baseline, ProgramResult(0, f"start\n{noise}sum 4\n", "")
     )
-    assert "1 extra lines" in output_difference(baseline, ProgramResult(0, f"start\n{noise}sum 3\nsum 3\n", ""))
+    assert "1 extra lines" in describe_output_difference(
+        baseline, ProgramResult(0, f"start\n{noise}sum 3\nsum 3\n", "")
+    )
 
 
 def test_a_librarys_advice_replaces_that_for_the_error_behind_it():
-    (advice,) = advice_for("ActorDiedError\nWorkerGroupError: Training failed")
+    (advice,) = get_error_advice("ActorDiedError\nWorkerGroupError: Training failed")
     assert "max_failures" in advice
-    assert advice_for("KeyError: 1") == []
+    assert get_error_advice("KeyError: 1") == []
 
 
 def test_a_node_is_busy_between_its_events():
@@ -138,7 +140,7 @@ def test_a_node_is_busy_between_its_events():
     assert activity.spans["worker-1"] == [(2, 4), (6, math.inf)]
     assert activity.busy_nodes == ["worker-1"]
     assert [activity.was_busy(["worker-1"], at, at + 0.2) for at in (1, 3.9, 5, 60)] == [False, True, False, True]
-    assert activity.longest_stretch(until=10) == 8
+    assert activity.longest_active_seconds(until=10) == 8
 
 
 def test_a_job_that_hangs_after_a_node_was_lost_is_told_of_the_keepalive():
@@ -156,7 +158,7 @@ def test_the_path_and_packages_of_a_project_reach_the_nodes(project):
 
 
 def test_only_rays_own_dependencies_keep_their_versions():
-    assert tool_only_packages() & {"paramiko", "ray", "protobuf", "aiohttp", "setuptools"} == {
+    assert find_test_tool_dependencies() & {"paramiko", "ray", "protobuf", "aiohttp", "setuptools"} == {
         "paramiko",
         "setuptools",
     }

@@ -111,6 +111,6 @@ def test_mistakes_are_refused(mix, content, arguments, problem):
 
 @pytest.mark.parametrize("text", ['a "b" c', "C:\\data", "订单"])
 def test_an_expected_text_is_found_despite_json_escapes(text):
-    assert Response(200, json.dumps(text)).has(text, "")
-    assert Response(200, json.dumps({"items": [1, f"got {text}"]})).has(text, "")
-    assert not Response(200, json.dumps([text[:-1]])).has(text, "")
+    assert Response(200, json.dumps(text)).has_expected_content(text, "")
+    assert Response(200, json.dumps({"items": [1, f"got {text}"]})).has_expected_content(text, "")
+    assert not Response(200, json.dumps([text[:-1]])).has_expected_content(text, "")

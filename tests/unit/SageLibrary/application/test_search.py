@@ -10,8 +10,8 @@ import pytest
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.search import MAX_RUNS_WITHOUT_VERDICT, Attempt, Search
-from SageLibrary.application.search_space import SearchSpace, random_rows
+from SageLibrary.application.search import MAX_RUNS_WITHOUT_VERDICT, Attempt, ScenarioSearch
+from SageLibrary.application.search_space import SearchSpace, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import Row
@@ -22,11 +22,11 @@ BASE = Row(Faults("no fault"), Target("every node"), timedelta(0), "", NO_DELAY,
 
 
 def rows(seed=1):
-    return random_rows(random.Random(seed), PAIRS, 5, BASE)
+    return generate_random_scenarios(random.Random(seed), PAIRS, 5, BASE)
 
 
 def search_of(fails, seconds=600):
-    return Search(lambda row: Attempt(row, WrongResultError("lost") if fails(row) else None), Deadline(seconds))
+    return ScenarioSearch(lambda row: Attempt(row, WrongResultError("lost") if fails(row) else None), Deadline(seconds))
 
 
 def test_a_seed_repeats_and_every_pair_comes_before_any_repeats():
@@ -62,7 +62,7 @@ def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
 
 
 def test_inconclusive_runs_test_nothing():
-    search = Search(lambda row: Attempt(row, InconclusiveError("missed")), Deadline(600))
+    search = ScenarioSearch(lambda row: Attempt(row, InconclusiveError("missed")), Deadline(600))
     assert search.find(rows()) is None
     assert (search.is_stuck, len(search.attempts), search.untested(PAIRS)) == (True, MAX_RUNS_WITHOUT_VERDICT, PAIRS)
     assert str(search.attempts[0]).endswith("inconclusive (missed)")

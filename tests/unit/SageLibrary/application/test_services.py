@@ -20,7 +20,7 @@ from SageLibrary.application.traffic import TrafficGenerator
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.observers.metrics import parse_samples, sum_metric
-from SageLibrary.work.history import build_history, promises_event
+from SageLibrary.work.history import build_history, make_promises_event
 from SageLibrary.work.judge import evaluate_history
 
 CONFIG = """
@@ -46,7 +46,7 @@ def test_a_production_config_runs_on_nodes_without_internet(project):
     service = Service.of("deploy/serve.yaml", requirements="mine")
     assert (service.sources.path, service.port) == (project, 8123)
     assert service.sources.requirements == ("ray[serve]", "mine", "pandas", "scipy")
-    config = service.config_for("file:///a.zip", {"B": "new"})
+    config = service.build_serve_config("file:///a.zip", {"B": "new"})
     assert config["http_options"] == {"port": 8123, "host": "0.0.0.0"}
     (application,) = config["applications"]
     assert application["runtime_env"] == {"working_dir": "file:///a.zip", "env_vars": {"A": "a", "B": "new"}}
@@ -148,7 +148,7 @@ def test_a_metric_is_the_sum_of_its_samples(metric, value):
 
 def test_comparisons():
     texts = ("3", "At Least 3", "at most 3", "more than 3", "less than 3.5")
-    assert [Comparison.parse(text).holds_for(3) for text in texts] == [True, True, True, False, True]
+    assert [Comparison.parse(text).is_satisfied_by(3) for text in texts] == [True, True, True, False, True]
 
 
 @pytest.mark.parametrize(
@@ -203,7 +203,10 @@ def test_a_growing_backlog_is_overload_but_a_slow_answer_is_not(monkeypatch, end
     ],
 )
 def test_only_a_queue_explains_timeouts_under_a_fault(latency, error, is_congestion):
-    events = [Event(0, "begun", "", {"work": "a", "is_service": True}), promises_event(0, ["answer at least 95 %"])]
+    events = [
+        Event(0, "begun", "", {"work": "a", "is_service": True}),
+        make_promises_event(0, ["answer at least 95 %"]),
+    ]
     for number in range(200):
         at, details = number / 10, {"work": "a", "request": str(number), "key": "", "expects": None, "again": True}
         failed = Event(at + 45, "failed", "", {**details, "error": error})
@@ -217,7 +220,7 @@ def test_only_a_queue_explains_timeouts_under_a_fault(latency, error, is_congest
 
 @pytest.mark.parametrize(("promise", "is_congestion"), [("stall at most 2 s", True), ("p99 at most 2 s", False)])
 def test_a_queue_explains_gaps_between_answers_but_does_not_excuse_latency(promise, is_congestion):
-    events = [Event(0, "begun", "", {"work": "a", "is_service": True}), promises_event(0, [promise])]
+    events = [Event(0, "begun", "", {"work": "a", "is_service": True}), make_promises_event(0, [promise])]
     for at in range(30):
         details = {"work": "a", "request": str(at), "key": "", "expects": None, "again": True}
         events += [Event(at, "asked", "", details), Event(4 * at + 0.1, "answered", "", details)]

@@ -18,7 +18,7 @@ from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.application.service_summary import describe
 from SageLibrary.application.traffic import TrafficGenerator
 from SageLibrary.steps.service import ServedApplication
-from SageLibrary.work.history import build_history, fault_to_event, promises_event
+from SageLibrary.work.history import build_history, fault_to_event, make_promises_event
 from SageLibrary.work.judge import evaluate_history
 from SageLibrary.work.promise import Promise
 from SageLibrary.work.writes import WRITE_PROMISES
@@ -57,7 +57,7 @@ def judged(monkeypatch):
         vars(server).update(behaviour)
         events = TrafficGenerator(mix, server.server_address, reader).end()
         return evaluate_history(
-            build_history([*events, *map(fault_to_event, faults), promises_event(0, WRITE_PROMISES)])
+            build_history([*events, *map(fault_to_event, faults), make_promises_event(0, WRITE_PROMISES)])
         )
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Store) as server:
@@ -111,6 +111,8 @@ def test_a_promise_on_writes_needs_a_read_back(judged):
 
 
 def test_a_read_by_id_cannot_prove_that_nothing_is_duplicated():
-    service = SimpleNamespace(_mix=RequestMix({"body": "{{unique}}", "read_back": "/one/{{response.id}}"}, Path()))
+    service = SimpleNamespace(
+        _request_mix=RequestMix({"body": "{{unique}}", "read_back": "/one/{{response.id}}"}, Path())
+    )
     with pytest.raises(InconclusiveError, match="read back a list"):
-        ServedApplication.survive(service, None, [Promise.parse("duplicate no write")])
+        ServedApplication.check_survival(service, None, [Promise.parse("duplicate no write")])

@@ -46,7 +46,7 @@ def test_what_is_no_promise_is_reported_with_what_is(text: str, said: str) -> No
 
 
 def asked(written: Written, *promises: str) -> history.History:
-    return Written([*written.events, history.promises_event(100, promises)]).as_history()
+    return Written([*written.events, history.make_promises_event(100, promises)]).as_history()
 
 
 def test_what_ray_may_execute_again_has_to_be_answered() -> None:
@@ -106,7 +106,7 @@ def test_a_fault_that_met_no_work_proves_nothing(target: str, at: float, said: s
 def test_a_history_is_judged_again_from_its_file(tmp_path: Path) -> None:
     written = begun(20)
     written.ask(100, 101)
-    written.events.append(history.promises_event(100, ["lose nothing"]))
+    written.events.append(history.make_promises_event(100, ["lose nothing"]))
     history.write(tmp_path / "history.jsonl", written.whole())
     assert history.read(tmp_path / "history.jsonl") == written.as_history()
     (tmp_path / "empty.jsonl").write_text("")
@@ -118,7 +118,7 @@ def test_a_failure_ends_with_the_row_that_has_it_again() -> None:
     written = begun(20)
     written.ask(100, 101)
     row = ["reboot", "worker-2", "0 s", "tasks", "lose nothing", "during=restart --rolling", "when=4.7 s"]
-    written.events += [history.promises_event(100, ["lose nothing"]), history.replay_event(101, row)]
+    written.events += [history.make_promises_event(100, ["lose nothing"]), history.make_replay_event(101, row)]
     said = evaluate_history(written.as_history()).report().splitlines()
     assert said[-2:] == ["the same again:", f"    {'    '.join(row)}"]
 

@@ -21,7 +21,7 @@ from tests.support.histories import Written, begun
 
 
 def judged(written, *promises):
-    return evaluate_history(Written([*written.events, history.promises_event(100, promises)]).as_history())
+    return evaluate_history(Written([*written.events, history.make_promises_event(100, promises)]).as_history())
 
 
 def fault(written, target="worker-1", at=101.0, healed=102.0):
@@ -53,7 +53,7 @@ def test_nothing_passes_without_requests(promises):
 @pytest.mark.parametrize(("promises", "status"), [(["lose nothing"], 1), ([], 4)])
 def test_check_gives_such_a_history_the_status_of_its_verdict(tmp_path, promises, status):
     file = tmp_path / "work.jsonl"
-    history.write(file, [*failing_before_asking(3).whole(), history.promises_event(100, promises)])
+    history.write(file, [*failing_before_asking(3).whole(), history.make_promises_event(100, promises)])
     assert CliRunner().invoke(main, ["check", str(file)]).exit_code == status
 
 
@@ -154,10 +154,10 @@ def test_failed_requests_do_not_improve_a_percentile():
 def test_replicas_have_to_return():
     written = service([0.01] * 40)
     fault(written, "head")
-    written.add(110, history.REPLICAS_RETURNED)
+    written.add(110, history.REPLICAS_RESTORED_EVENT)
     judged(written, "replicas return within 9 s").raise_unless_passed()
     with pytest.raises(AssertionError, match=r"returned 8.0 s after the fault, should be within 7 s"):
         judged(written, "replicas return within 7 s").raise_unless_passed()
-    written.add(111, history.REPLICAS_MISSING)
+    written.add(111, history.REPLICAS_MISSING_EVENT)
     with pytest.raises(AssertionError, match="the replicas did not return in time"):
         judged(written).raise_unless_passed()

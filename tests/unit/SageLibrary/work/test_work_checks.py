@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from sage_results.recording.recording import Fault
 from SageLibrary.work import checks
-from SageLibrary.work.history import CHECK_FAILED, REPLICAS_MISSING, fault_to_event
+from SageLibrary.work.history import CHECK_FAILED_EVENT, REPLICAS_MISSING_EVENT, fault_to_event
 from SageLibrary.work.judge import evaluate_history
 from tests.support.histories import Spoil, Written, begun, good
 
@@ -43,11 +43,11 @@ def too_much_at_once(written: Written) -> None:
 
 
 def replica_gone(written: Written) -> None:
-    written.add(110, REPLICAS_MISSING)
+    written.add(110, REPLICAS_MISSING_EVENT)
 
 
 def check_failed(written: Written) -> None:
-    written.add(110, CHECK_FAILED, message="the check ended with status 1")
+    written.add(110, CHECK_FAILED_EVENT, message="the check ended with status 1")
 
 
 SPOILT = {
