@@ -42,7 +42,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
     ):
         return  # a cluster that may already be running would not be found if its directories changed
     seed = int(requested_seed) if requested_seed else secrets.randbelow(10_000)
-    logger.info(f"configuration {seed}; for the same again: --variable CONFIGURATION:{seed}", also_console=True)
+    logger.info(f"configuration {seed}; to reproduce it: --variable CONFIGURATION:{seed}", also_console=True)
     settings = generate_random_settings(seed)
     if config.get("head.dashboard") is False:  # such a lab has no Ray Client server either
         del settings["head"]["ray_client_server_port"]

@@ -60,7 +60,9 @@ class ClusterKeywords(Component):
             cluster.clear() if isinstance(cluster, CommandBasedManager) else cluster.stop_cluster()
         )
         if not result.success:
-            raise AssertionError(f"nothing should run first, but '{result.operation}' failed:\n{result.message}")
+            raise AssertionError(
+                f"the test needs a stopped cluster, but '{result.operation}' failed:\n{result.message}"
+            )
 
     @keyword(tags=[OPERATION_TAG])
     def stop_the_cluster(self, force: bool = False) -> OperationResult:

@@ -207,7 +207,7 @@ class ConfigFileKeywords(Component):
         new_worker = parse_worker(worker)
         options = {key: value for key in ("name", "user") if (value := getattr(new_worker, key))}
         if not manager.add_worker_ssh_host(new_worker.host, new_worker.port, **options):
-            raise AssertionError(f"{worker} was there already, should be new")
+            raise AssertionError(f"{worker} was already configured, should be new")
         self._assert_file_matches(manager.path, after)
 
     @keyword
@@ -221,7 +221,7 @@ class ConfigFileKeywords(Component):
         manager = self._create_config_file(before)
         host, _, port = worker.partition(":")
         if not manager.remove_worker_ssh_host(host, int(port or 22)):
-            raise AssertionError(f"{worker} was not there, should be removed")
+            raise AssertionError(f"{worker} was not configured, so it could not be removed")
         self._assert_file_matches(manager.path, after)
 
     @keyword
@@ -316,7 +316,7 @@ class ConfigFileKeywords(Component):
                 error_type = type(executor.submit(operations.run, command, tuple).exception())
         if error_type is not ClusterBusyError:
             raise AssertionError(
-                f"another thread's answer was {error_type.__name__}, should be that the cluster is busy"
+                f"a concurrent call raised {error_type.__name__}, should report that the cluster is busy"
             )
         StatePaths.beside(path).operation_lock.write_text(json.dumps(remote_lock_holder))
         check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages, "on another-machine")

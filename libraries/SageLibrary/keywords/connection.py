@@ -181,7 +181,9 @@ class ConnectionKeywords(Component):
         for name, text in (("standard output", result.stdout), ("standard error", result.stderr)):
             actual = text.encode()
             if hashlib.sha256(actual).digest() != hashlib.sha256(expected).digest():
-                raise AssertionError(f"{name} had {len(actual)} bytes, should be {len(expected)} and the same ones")
+                raise AssertionError(
+                    f"{name} had {len(actual)} bytes, should be {len(expected)} with identical content"
+                )
 
     @keyword
     def commands_should_run_in_parallel(self, count: int, within: timedelta, *nodes: NodeName, port: int = 22) -> None:

@@ -201,7 +201,7 @@ class DeploymentKeywords(Component):
         if not 0 < sent_file_count < than:
             raise AssertionError(
                 f"the files sent to {node} were {format_for_message(sent_file_count)}, "
-                f"should be fewer than {than} and some"
+                f"should be fewer than {than} and at least one"
             )
 
     @keyword

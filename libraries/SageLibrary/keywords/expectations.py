@@ -93,7 +93,7 @@ class ExpectationKeywords(Component):
             if observation.node in workers and observation.state in {"starting", "running"}
         ]
         if len(workers) > 1 and phases[:2] != ["starting", "starting"]:
-            raise AssertionError(f"the workers were {phases}, should be two that start before the first one runs")
+            raise AssertionError(f"the workers were {phases}, should include two whose starts overlap")
 
     @keyword
     def number_of_parallel_starts_should_be(self, count: int) -> None:

@@ -69,7 +69,7 @@ class ExplorationKeywords(Component):
                 also_console=True,
             )
             if baseline_violations:
-                logger.info("the work alone did not keep it either: this machine is too busy", also_console=True)
+                logger.info("the workload also failed without faults: this machine is too busy", also_console=True)
             elif violations:
                 self._shrink_and_report(schedule, should, violations)
 
@@ -89,7 +89,8 @@ class ExplorationKeywords(Component):
         minimal_schedule = shrink(schedule, causes_violations)
         failure_count = sum(bool(self._run_schedule(minimal_schedule, should)) for _ in range(RUNS_PER_SCHEDULE))
         raise AssertionError(
-            f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RUNS_PER_SCHEDULE} times again by:\n"
+            f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RUNS_PER_SCHEDULE} reruns failed with "
+            "these steps:\n"
             f"{minimal_schedule.to_robot_steps(list(map(str, should)))}"
         )
 

@@ -42,7 +42,7 @@ class JobKeywords(Component):
         addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
         if sorted(live_addresses) != addresses:
             raise AssertionError(
-                f"the nodes Ray knows were {format_for_message(sorted(live_addresses))}, "
+                f"the live Ray nodes were {format_for_message(sorted(live_addresses))}, "
                 f"should be {format_for_message(addresses)}"
             )
 

@@ -81,7 +81,7 @@ class ScalingKeywords(Component):
         ray_snapshots: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.left():
-                raise AssertionError(f"'{begin_event['operation']}' ran on, should end within {seconds:g} s")
+                raise AssertionError(f"'{begin_event['operation']}' was still running, should end within {seconds:g} s")
             try:
                 down_workers = set(workers) - query_alive_nodes(self.context.lab, self.context.cluster.config)
             except QUERY_ERRORS as error:
@@ -102,14 +102,14 @@ class ScalingKeywords(Component):
             worst_outage = max(snapshots, key=len, default=set())
             if len(worst_outage) > 1:
                 raise AssertionError(
-                    f"the workers away at once were {format_for_message(sorted(worst_outage))} by {source}, "
+                    f"the workers down at the same time were {format_for_message(sorted(worst_outage))} by {source}, "
                     "should be one at most"
                 )
             workers_never_down = set(workers).difference(*snapshots)
             if workers_never_down:
                 raise InconclusiveError(
-                    f"{format_for_message(sorted(workers_never_down))} were never seen away by {source}, "
-                    f"in {len(snapshots)} looks"
+                    f"{format_for_message(sorted(workers_never_down))} were never seen down by {source}, "
+                    f"in {len(snapshots)} polls"
                 )
         logger.info(f"Ray was queried {len(ray_snapshots)} times")
 

@@ -190,5 +190,5 @@ class SupervisorKeywords(Component):
         pid = self.get_supervisor_pid()
         process = psutil.Process(pid)  # psutil guards against reuse of the pid from here on
         if pid not in find_supervisor_pids(self.context.lab.config_path):
-            raise AssertionError(f"process {pid} was another one, should be this cluster's supervisor")
+            raise AssertionError(f"process {pid} is not this cluster's supervisor")
         process.send_signal(signal_number)

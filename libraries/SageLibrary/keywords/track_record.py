@@ -45,9 +45,9 @@ class KnownRayBugKeywords(Component):
             lab.down()
         is_bug_expected = Version(since) <= Version(release) and (not until or Version(release) <= Version(until))
         if symptom and not is_bug_expected:
-            raise AssertionError(f"Ray {release} has it, other than recorded: {symptom}")
+            raise AssertionError(f"Ray {release} has this bug, but is outside the listed releases: {symptom}")
         if is_bug_expected and not symptom:
-            raise AssertionError(f"Ray {release} does not have it any more: write until=, the last release that has it")
+            raise AssertionError(f"Ray {release} no longer has this bug: set until= to the last release that has it")
         logger.info(f"Ray {release}: {symptom or 'not there, as recorded'}")
 
 

@@ -39,7 +39,9 @@ class PauseListener:
             login_commands = f"\n{keep_lab.format_login_commands(lab.name, nodes)}"
         with self._suspend_supervisor():
             name = result.name if result.type in result.KEYWORD_TYPES else result.type.partition("/")[0]
-            logger.warn(f"'{name}' failed: {result.message}\nEverything stays as it is; Enter goes on.{login_commands}")
+            logger.warn(
+                f"'{name}' failed: {result.message}\nThe run is paused; press Enter to continue.{login_commands}"
+            )
             sys.__stdin__.readline()  # type: ignore[union-attr]  # stdin exists
 
     @contextmanager

@@ -48,7 +48,7 @@ class BackgroundOperation:
             return self.process.wait(seconds)
         except subprocess.TimeoutExpired:
             raise AssertionError(
-                f"'{self.command}' ran on, should end within {seconds:g} s; its output:\n{self.messages()}"
+                f"'{self.command}' was still running, should end within {seconds:g} s; its output:\n{self.messages()}"
             ) from None
 
 

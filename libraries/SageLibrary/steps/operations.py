@@ -23,4 +23,4 @@ def ensure_running(context: Context) -> None:
         return
     result = store_result(context, context.cluster.start_cluster())
     if not result.success:
-        raise AssertionError(f"the cluster should run first, but '{result.operation}' failed:\n{result.message}")
+        raise AssertionError(f"the test needs a running cluster, but '{result.operation}' failed:\n{result.message}")

@@ -103,8 +103,9 @@ class FaultSearch:
 
 def _describe_coverage(search: ScenarioSearch, combinations: Sequence[FaultTargetPair], seed: int) -> str:
     untested_pairs = search.untested(combinations)
+    run_count = len(search.attempts)
     lines = [
-        f"{len(search.attempts)} runs with seed {seed} tested {len(combinations) - len(untested_pairs)} of "
+        f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested {len(combinations) - len(untested_pairs)} of "
         f"{len(combinations)} pairs of fault and target, each only at sampled moments and durations"
     ]
     for target in dict.fromkeys(target for _, target in untested_pairs):

@@ -67,7 +67,9 @@ class WorkloadRunner:
     def start_request_source(self, start: Callable[[], RequestSource]) -> None:
         """Start a workload by calling ``start``. Raises AssertionError if another workload is already running."""
         if self._request_source is not None:
-            raise AssertionError("other work runs already; 'The Work Should' ends it, and in teardowns 'Stop Workload'")
+            raise AssertionError(
+                "another workload is already running; end it with 'The Work Should' or 'Stop Workload'"
+            )
         self._request_source = start()
         self._start_time = time.monotonic()
         self._extra_events = []

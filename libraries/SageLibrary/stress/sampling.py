@@ -91,7 +91,7 @@ def sample_resource_usage(lab: Lab, processes: Mapping[str, psutil.Process], log
         try:
             values = _sample_process(process)
         except psutil.NoSuchProcess as error:
-            raise AssertionError(f"the {name}, process {process.pid}, was gone, should run on") from error
+            raise AssertionError(f"the {name}, process {process.pid}, has exited, should still be running") from error
         metrics |= {
             f"{metric} of the {name}": float(value) for metric, value in zip(PROCESS_GROWTH_LIMITS, values, strict=True)
         }

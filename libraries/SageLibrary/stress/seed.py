@@ -10,5 +10,5 @@ from robot.api import logger
 def choose_seed(requested_seed: str = "") -> int:
     """Return the requested seed, or a random seed if none was given. The seed is logged and printed."""
     seed = int(requested_seed) if requested_seed else secrets.randbelow(2**32)
-    logger.info(f"seed {seed}; the same seed gives the same again", also_console=True)
+    logger.info(f"seed {seed}; use the same seed to reproduce this run", also_console=True)
     return seed

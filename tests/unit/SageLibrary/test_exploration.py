@@ -47,7 +47,7 @@ def kept(results: Path) -> list[dict[str, Any]]:
 
 
 def test_a_fault_that_does_harm_is_told_as_a_row(tmp_path: Path) -> None:
-    with pytest.raises(AssertionError, match=r"tasks 1 was lost\n3 of 3 times again by:\n    "):
+    with pytest.raises(AssertionError, match=r"tasks 1 was lost\n3 of 3 reruns failed with these steps:\n    "):
         Exploration(tmp_path, lambda one: bool(one.faults)).work_should_survive_random_faults(
             timedelta(seconds=10), "1", SHOULD
         )

@@ -86,7 +86,8 @@ FAILURES = {
     "Config File Should Be Rejected    head: {host: h}": "the file was loaded, should be refused",
     "Config File Should Be Rejected    head: {head_port: 0}    nonsense": "should contain 'nonsense'",
     "Setting Should Be Refused    head.head_port    6400": "head.head_port: 6400 was accepted, should be refused",
-    "Adding A Worker Should Update The Config    workers_ssh_hosts: a    a    x": "a was there already, should be new",
+    "Adding A Worker Should Update The Config    workers_ssh_hosts: a    a    x": "a was already configured, "
+    "should be new",
 }
 GOOD = [
     "Config File Should Define Workers    workers_ssh_hosts: a,b:2222    a:22, b:2222",

@@ -101,7 +101,7 @@ def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPa
     begin = {"event": "begin", "operation": "restart cluster", "monotonic": 0.0}
     operations = SimpleNamespace(current=lambda: True, journal=SimpleNamespace(last=lambda _: [begin]))
     context = SimpleNamespace(lab=None, cluster=SimpleNamespace(config=None), operations=operations)
-    with pytest.raises(AssertionError, match=r"'restart cluster' ran on, should end within 0\.3 s"):
+    with pytest.raises(AssertionError, match=r"'restart cluster' was still running, should end within 0\.3 s"):
         ScalingKeywords(cast("Context", context)).at_most_one_worker_should_be_down(
             "worker-1", within=timedelta(seconds=0.1)
         )

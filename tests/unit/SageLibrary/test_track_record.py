@@ -38,5 +38,5 @@ def test_the_release_is_that_of_the_nodes_not_of_this_environment(
     keywords = KnownRayBugKeywords(cast("Context", SimpleNamespace()))
     keywords.ray_bug_should_affect_only_listed_releases(55133, until="2.49.2")
     assert asked == ["/opt/sage/bin/python"]
-    with pytest.raises(AssertionError, match=r"Ray 2\.49\.2 has it, other than recorded"):
+    with pytest.raises(AssertionError, match=r"Ray 2\.49\.2 has this bug, but is outside the listed releases"):
         keywords.ray_bug_should_affect_only_listed_releases(55133, since="2.50.0")
