@@ -179,9 +179,8 @@ class SharedConfig:
         the cluster.
         """
         comparison = self.compare()
-        if not self.copy.read(
-            _baseline_cache_key(comparison.config.head.host)
-        ).entries and intent.should_replace_settings(comparison.file_mtime_ms):
+        has_baseline = bool(self.copy.read(_baseline_cache_key(comparison.config.head.host)).entries)
+        if not has_baseline and intent.should_replace_settings(comparison.file_mtime_ms):
             self.mark_edited(comparison.recorded_settings)
         else:
             self._save_base_digests(comparison.base_digests)
