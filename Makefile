@@ -107,7 +107,7 @@ test:           ## Run lint, the unit tests with coverage, and the smoke tests o
 	@provision/controller/install.sh dev
 	@scripts/test.sh
 
-nightly:        ## Run all non-slow tests and some planted defects; in parts with SHARD=1..14, then SHARD=merge (root)
+nightly:        ## Run all non-slow tests and some planted defects; in parts with SHARD=1..20, then SHARD=merge (root)
 	@NIGHTLY=1 provision/controller/install.sh dev
 	@scripts/test.sh all $(SHARD)
 

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Run all checks: lint, types, unit tests with coverage, then integration tests and acceptance suites in parallel.
-# The load is sized for two CPUs: a test that waits for a CPU misses its deadlines and blames the cluster.
+# Run all checks: lint, types, unit tests with coverage, then integration tests and acceptance suites.
+# The load is sized for two CPUs, because a test that waits for a CPU misses its deadlines: the last two layers run in
+# parallel for the smoke tests, and one after the other with 'all', whose applications need both CPUs.
 # Unit tests run once. If at most three tests on nodes fail, they are rerun once, alone, and reported as flaky if they
 # then pass. With 'all', a flaky test fails the run.
 # 'all' extends coverage to branches, subprocesses and the tests on nodes. It also runs the day's shard of the planted
 # defects, and robot/defaults.robot on the day's Ray release.
 # usage: scripts/test.sh [smoke|all [SHARD|merge]]      selects the tests on nodes; smoke by default
-# Shard 1 has lint and the unit tests, the last has the defects and defaults, and the others divide the tests on nodes.
+# The shards are, in order: lint and unit tests; the integration tests; the suites; the defects and defaults.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
@@ -27,22 +28,25 @@ layers=(lint unit integration acceptance coverage) scope="${1:-smoke}" measured=
 if [[ "$scope" == smoke ]]; then
     unit_tests=(tests/unit) markers=(-m smoke) tags+=(--include quick --include smoke) flaky=flaky measured=(--cov --cov-report=)
 fi
-shards=14 shard="${2:-}" out=results integration_tests=(tests/integration)
+integration_shards=8 suite_shards=10
+shards=$((integration_shards + suite_shards + 2)) shard="${2:-}" out=results integration_tests=(tests/integration)
 commit=$(git describe --always --dirty --abbrev=40 2>/dev/null || echo unknown)
 [[ "$scope" == smoke ]] || layers+=(defects defaults)
 if [[ "$shard" =~ ^[1-9][0-9]?$ ]] && ((shard <= shards)); then
     out=results/nightly/$shard
     rm -rf "$out" && mkdir -p "$out"
-    case "$shard" in
-        1) layers=(lint unit) ;;
-        "$shards") layers=(defects defaults) ;;
-        *)
-            layers=(integration acceptance) tags+=(--shard "$((shard - 1))/$((shards - 2))")
-            mapfile -t integration_tests < <(
-                find tests/integration -name 'test_*.py' | LC_ALL=C sort | sed -n "$((shard - 1))~$((shards - 2))p"
-            )
-            ;;
-    esac
+    if ((shard == 1)); then
+        layers=(lint unit)
+    elif ((shard <= 1 + integration_shards)); then
+        layers=(integration)
+        mapfile -t integration_tests < <(
+            find tests/integration -name 'test_*.py' | LC_ALL=C sort | sed -n "$((shard - 1))~${integration_shards}p"
+        )
+    elif ((shard < shards)); then
+        layers=(acceptance) tags+=(--shard "$((shard - 1 - integration_shards))/$suite_shards")
+    else
+        layers=(defects defaults)
+    fi
 elif [[ -n "$shard" && "$shard" != merge ]]; then
     echo "SHARD is '$shard', expected a number from 1 to $shards, or merge" >&2
     exit 2
@@ -104,6 +108,7 @@ collect
 unit unit "${measured[@]}"
 collect
 acceptance acceptance run "${tags[@]}" --outputdir "$out" robot
+[[ "$scope" == smoke ]] || collect
 integration integration
 [[ "$scope" != smoke ]] || start coverage coverage report   # unit test coverage only
 collect

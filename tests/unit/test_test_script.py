@@ -90,6 +90,12 @@ def test_the_nightly_run_traces_every_layer_with_branches(tmp_path):
     assert (tmp_path / "traced").read_text().splitlines() == ["branch = true"] * 3
 
 
+def test_the_nightly_run_finishes_the_suites_before_the_integration_tests(tmp_path):
+    needs_suites = 'case "$*" in *tests/integration*) test -e suites-finished ;; esac'
+    script = project(tmp_path, pytest=needs_suites, sage_test="sleep 0.2; touch suites-finished")
+    assert subprocess.run([script, "all"], capture_output=True, check=False).returncode == 0
+
+
 def ray_releases() -> list[str]:
     return re.findall(r"^ray_releases=\((.*)\)$", SCRIPT.read_text(), re.MULTILINE)[0].split()
 
@@ -125,7 +131,7 @@ def sharded(tmp_path):
     (tmp_path / "tests/integration").mkdir(parents=True)
     for number in range(30):
         (tmp_path / f"tests/integration/test_{number}.py").touch()
-    assert [nightly(script, shard).returncode for shard in range(1, 16)] == [0] * 14 + [2]
+    assert [nightly(script, shard).returncode for shard in range(1, 22)] == [0] * 20 + [2]
     return script
 
 
@@ -133,7 +139,7 @@ def sharded(tmp_path):
 def test_the_shards_run_everything_once(tmp_path, sharded):
     words = (tmp_path / "calls").read_text().split()
     expected = ["tests/unit", "tests/simulation", "defects", "robot/defaults.robot"]
-    expected += [f"tests/integration/test_{number}.py" for number in range(30)] + [f"{k}/12" for k in range(1, 13)]
+    expected += [f"tests/integration/test_{number}.py" for number in range(30)] + [f"{k}/10" for k in range(1, 11)]
     assert [word for word in expected if words.count(word) != 1] == []
     merged = nightly(sharded, "merge")
     assert (merged.returncode, merged.stdout.splitlines()[-1]) == (0, "nightly: passed on one")
