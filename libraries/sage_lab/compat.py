@@ -167,6 +167,11 @@ class DeprecatedKindMixin:
         warn_deprecated("Kind.kind", "FaultKind(kind.name)")
         return resolve_name("sage_lab.faults:FaultKind")(self.name)
 
+    def supported(self: Any, lab: object) -> str:
+        """Return why the lab does not support the fault. Deprecated: use ``unsupported_reason``."""
+        warn_deprecated("Kind.supported", "Kind.unsupported_reason")
+        return str(self.unsupported_reason(lab))
+
 
 class DeprecatedResidueMixin:
     """Deprecated interface of Residue, which used to have a single field, ``nodes``."""

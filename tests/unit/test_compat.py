@@ -16,7 +16,7 @@ from sage_cluster.cli import main as sage_cluster
 from sage_cluster.errors import NodeError
 from sage_cluster.operations.operations import Operations
 from sage_lab import Capability, Lab, LabError, Topology
-from sage_lab.faults import Family, FaultKind, Kind, Residue
+from sage_lab.faults import Family, FaultKind, Kind, Residue, kind_of
 from sage_lab.faults.residue import NodeSnapshot
 from SageLibrary import report
 from SageLibrary.chinese import Chinese
@@ -126,6 +126,7 @@ def test_former_names_of_the_lab(tmp_path):
     with warns("Lab.up|Capability|unsupported_reason|slowdown|UnsupportedError|Lab.save"):
         lab = Lab("one", tmp_path, Topology.of(1))
         assert lab.lacks(sage_lab.Ability.CLOCK) == lab.unsupported_reason(Capability.CLOCK) != ""
+        assert kind_of("kernel panic").supported(lab) == kind_of("kernel panic").unsupported_reason(lab) != ""
         assert (lab.pace, sage_lab.NotPossibleError) == (1, sage_lab.UnsupportedError)
         with pytest.raises(LabError, match="no hypervisor"):
             lab.hypervisor.reset("head")

@@ -100,7 +100,7 @@ class ExplorationKeywords(Component):
         ``should`` holds the conditions to check. The result is empty if they all held, or if the lab does not support
         one of the faults.
         """
-        if any(kind_of(FaultKind(fault.kind)).supported(self.context.lab) for fault in schedule.faults):
+        if any(kind_of(FaultKind(fault.kind)).unsupported_reason(self.context.lab) for fault in schedule.faults):
             return ""
         workload = Workload.parse(", ".join(schedule.work))
         judgement = WorkloadRunner(self.context).run_under_faults(

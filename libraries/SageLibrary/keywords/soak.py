@@ -63,7 +63,7 @@ class SoakKeywords(Component):
                 while time.monotonic() - start_time < lasting.total_seconds():
                     fault = choose_random_fault(rng, workers, SPARE)
                     elapsed = time.monotonic() - start_time
-                    if reason := kind_of(fault.kind).supported(self.context.lab):
+                    if reason := kind_of(fault.kind).unsupported_reason(self.context.lab):
                         rows.append((f"{elapsed:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
                         continue
                     outcome = self._inject_fault_and_run_operation(fault, manager)

@@ -25,7 +25,7 @@ LOCK_WAIT_SECONDS = 60.0
 
 def skip_unless_fault_supported(context: Context, kind: FaultKind) -> None:
     """Skip the test, by raising SkipExecution, if this kind of fault cannot be injected in the current lab."""
-    if reason := kind_of(kind).supported(context.lab):
+    if reason := kind_of(kind).unsupported_reason(context.lab):
         raise SkipExecution(f"this lab cannot do '{kind.value}': {reason}")
     if kind is FaultKind.DASHBOARD_KILLED and context.cluster.config.get("head.dashboard") is False:
         raise SkipExecution(f"this cluster cannot have '{kind.value}': head.dashboard is false")

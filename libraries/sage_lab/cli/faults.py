@@ -166,7 +166,7 @@ def matrix_command(name: str | None) -> None:
     with contextlib.suppress(LabNotUpError):
         lab = Lab.attach(name)
         for kind in catalogue():
-            unsupported_reasons[kind.name][lab.provider] = kind.supported(lab)
+            unsupported_reasons[kind.name][lab.provider] = kind.unsupported_reason(lab)
     if wants_json():
         matrix = {
             fault: {lab: {"supported": not reason, "reason": reason} for lab, reason in reason_by_provider.items()}

@@ -36,7 +36,7 @@ def inject(
     if not target_names:
         raise FaultOptionError("no target is named", where=definition.name, fix=f"name nodes: {lab.nodes[0].name}, ...")
     option_values = resolve_options(definition, options)
-    if reason := definition.supported(lab):
+    if reason := definition.unsupported_reason(lab):
         raise FaultUnsupportedError(f"'{definition.name}' is not possible here: {reason}", where=f"lab {lab.name}")
     fault = Fault.set_up(lab, definition, target_names, option_values, lease=max(duration or 0.0, lease))
     fault.inject()

@@ -128,7 +128,7 @@ class Kind(DeprecatedKindMixin):
         """Return the injector that applies this kind of fault in the given lab."""
         return self.at_port if self.at_port and lab.nodes[0].filtered_at else self.means
 
-    def supported(self, lab: Lab) -> str:
+    def unsupported_reason(self, lab: Lab) -> str:
         """Return why the lab does not support the fault, or an empty string if it does."""
         reason = lab.unsupported_reason(self.needs) if self.needs else ""
         return reason or ("" if self.means_in(lab) is self.at_port else self.besides(lab))

@@ -16,7 +16,7 @@ class Faults:
 
     def inject(self, kind: str, *nodes: str, duration: float | None = None, **options: object) -> Fault:
         """Inject a fault with `sage_lab.faults.inject`. Skips the test if the lab does not support the fault."""
-        if reason := kind_of(kind).supported(self._lab):
+        if reason := kind_of(kind).unsupported_reason(self._lab):
             pytest.skip(f"this lab cannot do '{kind}': {reason}")
         return inject(self._lab, kind, *nodes, duration=duration, **options)  # type: ignore[arg-type]  # as lease
 

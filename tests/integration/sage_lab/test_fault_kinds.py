@@ -115,7 +115,7 @@ def fakes(lab: Lab) -> Iterator[None]:
 @pytest.fixture
 def packet_filter(lab: Lab) -> None:
     """Skips a test on a kernel that cannot filter packets, as that of User Mode Linux."""
-    if reason := kind_of(FaultKind.ISOLATED).supported(lab):
+    if reason := kind_of(FaultKind.ISOLATED).unsupported_reason(lab):
         pytest.skip(reason)
 
 
@@ -140,7 +140,7 @@ def within(seconds: float, look: Callable[[], str]) -> str:
 @pytest.mark.usefixtures("fakes")
 @pytest.mark.parametrize("kind", catalogue(), ids=lambda entry: entry.name)
 def test_the_means_of_a_fault_keep_their_word(lab: Lab, before: Residue, kind: Kind) -> None:
-    if reason := kind.supported(lab):
+    if reason := kind.unsupported_reason(lab):
         pytest.skip(reason)
     means, booted = kind.means_in(lab), boot(lab)
     plan = means.prepare(lab, NODE, NOBODY, (NODE,), options_of(kind))
@@ -183,7 +183,7 @@ def test_a_link_that_loses_everything_is_lossy(lab: Lab) -> None:
 @pytest.mark.usefixtures("fakes")
 @pytest.mark.parametrize("kind", catalogue(), ids=lambda entry: entry.name)
 def test_a_fault_takes_effect_and_heals_without_residue(lab: Lab, before: Residue, kind: Kind) -> None:
-    if reason := kind.supported(lab):
+    if reason := kind.unsupported_reason(lab):
         with pytest.raises(FaultUnsupportedError, match="not possible here") as raised:
             inject(lab, kind.name, NODE)
         assert isinstance(raised.value, UnsupportedError)

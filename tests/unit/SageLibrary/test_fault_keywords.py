@@ -29,7 +29,7 @@ def test_a_fault_that_should_do_no_harm_lasts_until_a_dead_node_is_noticed(
 
 
 def test_a_dashboard_that_is_turned_off_is_not_killed(context, monkeypatch):
-    monkeypatch.setattr("SageLibrary.steps.faults.kind_of", lambda _: SimpleNamespace(supported=lambda _: ""))
+    monkeypatch.setattr("SageLibrary.steps.faults.kind_of", lambda _: SimpleNamespace(unsupported_reason=lambda _: ""))
     context.cluster.config.set("head.dashboard", False)
     with pytest.raises(SkipExecution, match=r"head\.dashboard is false"):
         FaultKeywords(context).inject_fault(FaultKind.DASHBOARD_KILLED, Target("the head"))

@@ -43,7 +43,7 @@ def test_a_kernel_without_the_queue_of_a_fault_is_reported_before_anything_is_do
     monkeypatch.setattr(link, "check_nftables_support", lambda _: "")
     monkeypatch.setattr(link, "check_tbf_support", lambda _: "this kernel has no tbf")
     lab = SimpleNamespace(unsupported_reason=lambda _: "", nodes=[SimpleNamespace(filtered_at="")])
-    assert kind_of("limited bandwidth").supported(cast(Lab, lab)) == "this kernel has no tbf"
+    assert kind_of("limited bandwidth").unsupported_reason(cast(Lab, lab)) == "this kernel has no tbf"
 
 
 def test_options_are_filled_in_and_text_becomes_numbers() -> None:
