@@ -59,16 +59,50 @@ jobs:
           name: lifecycle
           path: results
 
-  everything:
-    name: everything on containers
+  shards:
+    name: nightly shard ${{ matrix.shard }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 75
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20]
     steps:
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests run the code of earlier releases
-      - run: sudo timeout --signal=INT --kill-after=5m 165m make nightly
+      - run: sudo timeout --signal=INT --kill-after=5m 60m make nightly SHARD=${{ matrix.shard }}
+      - name: Summary
+        if: always()
+        run: |
+          sudo chown -R "$USER" results
+          scripts/summary.sh results/nightly/${{ matrix.shard }}
+      - name: Sweep
+        if: always()
+        run: sudo .venv/bin/sage-lab sweep --all
+      - if: always()
+        uses: actions/upload-artifact@v6
+        with:
+          name: shard-${{ matrix.shard }}
+          path: results/nightly
+
+  everything:
+    name: the verdict of all nightly shards
+    needs: shards
+    if: always() && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # `git describe` must name the commit as it does in the shards
+      - uses: actions/download-artifact@v6
+        with:
+          pattern: shard-*
+          merge-multiple: true
+          path: results/nightly
+      - run: sudo timeout --signal=INT --kill-after=5m 20m make nightly SHARD=merge
       - name: Summary
         if: always()
         run: |

@@ -115,3 +115,8 @@ def test_every_make_target_and_script_that_is_named_exists() -> None:
         assert re.search(rf"^{target}:", makefile, re.MULTILINE), target
     for script in re.findall(r"(?<!\S)provision/\S+\.sh", text):
         assert (PROJECT / script).is_file(), script
+
+
+def test_the_matrix_has_every_nightly_shard():
+    (shard_count,) = re.findall(r"SHARD=1\.\.(\d+)", (PROJECT / "Makefile").read_text(encoding="utf-8"))
+    assert JOBS["shards"]["strategy"]["matrix"]["shard"] == list(range(1, int(shard_count) + 1))
