@@ -53,25 +53,33 @@ class ExplorationKeywords(Component):
             schedule_number += 1
             if schedule_number <= earlier_run_count:
                 continue
-            violations = self._run_schedule(schedule, should)
+            skip_reason = self._get_skip_reason(schedule)
+            violations = "" if skip_reason else self._run_schedule(schedule, should)
             baseline_violations = violations and self._run_without_faults(schedule, should)
             history_entry = {
                 "seed": seed_value,
                 "number": schedule_number,
                 "harm": violations,
                 "alone": baseline_violations,
+                "skipped": skip_reason,
                 **asdict(schedule),
             }
             with history_file.open("a", encoding="utf-8") as file:
                 file.write(json.dumps(history_entry) + "\n")
+            outcome = f"skipped: {skip_reason}" if skip_reason else violations or "no harm"
             logger.info(
-                f"{schedule_number}: {schedule.to_robot_steps(list(map(str, should)))}: {violations or 'no harm'}",
+                f"{schedule_number}: {schedule.to_robot_steps(list(map(str, should)))}: {outcome}",
                 also_console=True,
             )
             if baseline_violations:
                 logger.info("the workload also failed without faults: this machine is too busy", also_console=True)
             elif violations:
                 self._shrink_and_report(schedule, should, violations)
+
+    def _get_skip_reason(self, schedule: Schedule) -> str:
+        """Return why the lab cannot inject one of the scheduled faults, or an empty string if it supports them all."""
+        reasons = (kind_of(FaultKind(fault.kind)).unsupported_reason(self.context.lab) for fault in schedule.faults)
+        return next(filter(None, reasons), "")
 
     def _shrink_and_report(self, schedule: Schedule, should: tuple[Promise, ...], original_violations: str) -> None:
         """Reduce a failing fault schedule to the smallest one that still fails.
@@ -97,11 +105,8 @@ class ExplorationKeywords(Component):
     def _run_schedule(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
         """Run the workloads and inject the faults that ``schedule`` lists. Return a description of any failed checks.
 
-        ``should`` holds the conditions to check. The result is empty if they all held, or if the lab does not support
-        one of the faults.
+        ``should`` holds the conditions to check. The result is empty if they all held.
         """
-        if any(kind_of(FaultKind(fault.kind)).unsupported_reason(self.context.lab) for fault in schedule.faults):
-            return ""
         workload = Workload.parse(", ".join(schedule.work))
         judgement = WorkloadRunner(self.context).run_under_faults(
             workload, should, lambda: self._inject_planned_faults(schedule.faults)

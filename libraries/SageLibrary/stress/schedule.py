@@ -86,15 +86,18 @@ class Schedule:
         if len(self.faults) == 1:
             (fault,) = self.faults
             return CELL_SEPARATOR.join(["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises])
-        inject_steps = [
-            f"{CELL_SEPARATOR}Inject Fault{CELL_SEPARATOR}{fault.kind}{CELL_SEPARATOR}{fault.target}"
-            for fault in self.faults
-        ]
-        final_steps = [
-            f"{CELL_SEPARATOR}Heal Every Fault",
-            f"{CELL_SEPARATOR}The Work Should{CELL_SEPARATOR}{promises}",
-        ]
-        return "\n".join([f"{CELL_SEPARATOR}Start Workload{CELL_SEPARATOR}{workloads}", *inject_steps, *final_steps])
+        steps = [["Start Workload", workloads]]
+        faults = sorted(self.faults, key=lambda fault: fault.after)
+        heal_time = max((fault.after + fault.lasting for fault in faults), default=0.0)
+        timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in faults]
+        elapsed_seconds = 0.0
+        for start_time, step in [*timed_steps, (heal_time, ["Heal Every Fault"])]:
+            if start_time > elapsed_seconds:
+                steps.append(["Sleep", f"{start_time - elapsed_seconds:g} s"])
+            steps.append(step)
+            elapsed_seconds = start_time
+        steps.append(["The Work Should", promises])
+        return "\n".join(CELL_SEPARATOR.join(["", *step]) for step in steps)
 
 
 def random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:

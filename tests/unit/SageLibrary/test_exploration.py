@@ -11,6 +11,7 @@ from typing import Any, cast
 
 import pytest
 
+from sage_lab.faults import Kind
 from SageLibrary.context import Context
 from SageLibrary.keywords import exploration
 from SageLibrary.keywords.exploration import HISTORY_FILE, ExplorationKeywords
@@ -42,6 +43,11 @@ def three_schedules(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(exploration, "time", SimpleNamespace(monotonic=lambda: next(moments)))
 
 
+@pytest.fixture(autouse=True)
+def every_fault_is_supported(monkeypatch):
+    monkeypatch.setattr(Kind, "unsupported_reason", lambda *_: "")
+
+
 def kept(results: Path) -> list[dict[str, Any]]:
     return [json.loads(line) for line in (results / HISTORY_FILE).read_text().splitlines()]
 
@@ -65,3 +71,9 @@ def test_work_that_fails_without_any_fault_finds_nothing(tmp_path: Path) -> None
     busy = Exploration(tmp_path, lambda _: True)
     busy.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
     assert [one["alone"] for one in kept(tmp_path)] == ["tasks 1 was lost"] * 3
+
+
+def test_a_schedule_with_an_unsupported_fault_is_recorded_as_skipped(tmp_path, monkeypatch):
+    monkeypatch.setattr(Kind, "unsupported_reason", lambda *_: "no nftables")
+    Exploration(tmp_path, lambda _: True).work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
+    assert [(entry["harm"], entry["skipped"]) for entry in kept(tmp_path)] == [("", "no nftables")] * 3

@@ -50,7 +50,9 @@ def test_it_is_printed_as_a_suite_says_it() -> None:
     assert two.to_robot_steps(["lose nothing", "be right"]).splitlines() == [
         "    Start Workload    tasks",
         "    Inject Fault    isolated    worker-1",
+        "    Sleep    1.5 s",
         "    Inject Fault    frozen    worker-2",
+        "    Sleep    2 s",
         "    Heal Every Fault",
         "    The Work Should    lose nothing    be right",
     ]
