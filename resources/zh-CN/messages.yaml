@@ -10,7 +10,7 @@
 "the alarms during '{fault}' were {alarms}, should be none": "“{fault}”期间出现误报（{alarms}），不应有"
 "the test needs a running cluster, but '{operation}' failed:\n{message}": "集群应先运行，但“{operation}”失败：\n{message}"
 "the repairs were {repairs}, should be {count} at most": "修复为 {repairs}，至多应有 {count} 次"
-"the supervisor has exited, should still be running": "监督进程已不在，应在运行"
+"the supervisor was gone, should run": "监督进程已不在，应在运行"
 "'{operation}' failed:\n{message}": "“{operation}”失败：\n{message}"
 "'{operation}' took {seconds} s, should be {most} s or less": "“{operation}”用了 {seconds} 秒，不应超过 {most} 秒"
 "'{operation}' succeeded, should have failed": "“{operation}”成功了，本应失败"

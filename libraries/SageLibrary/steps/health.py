@@ -91,5 +91,5 @@ def await_healthy(context: Context, timeout: timedelta = HEALTH_TIMEOUT) -> None
 def supervisor_pid(context: Context) -> int:
     """Return the PID of the supervisor. Raises AssertionError if the supervisor is not running."""
     if not context.supervision.is_running():
-        raise AssertionError("the supervisor has exited, should still be running")
+        raise AssertionError("the supervisor was gone, should run")
     return context.supervision.pid()

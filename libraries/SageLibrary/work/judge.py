@@ -64,7 +64,7 @@ class WorkloadEvaluation:
             [
                 *descriptions,
                 *([f"and {omitted_count} more like these"] if omitted_count > 0 else []),
-                *([f"the same again:\n    {replay_row}"] if replay_row else []),
+                *([f"to reproduce it:\n    {replay_row}"] if replay_row else []),
             ]
         )
 

@@ -113,7 +113,7 @@ One
         str(tmp_path),
         str(suite),
     ]
-    status, shown = at_terminal(command, ("Enter goes on", "so I do"))
+    status, shown = at_terminal(command, ("press Enter", "so I do"))
     assert status == 1, shown
     assert f"'{name}' failed: the state was 'lost'" in " ".join(shown.split())
     assert order.read_text() == "step,teardown"

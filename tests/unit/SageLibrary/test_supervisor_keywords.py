@@ -55,7 +55,7 @@ def test_a_process_that_is_no_supervisor_is_not_killed(words: SupervisorKeywords
     lock.write_text(
         json.dumps({**json.loads(supervisor), "pid": stranger.pid, "start": get_process_start_time(stranger.pid)})
     )
-    with pytest.raises(AssertionError, match="should be this cluster's supervisor"):
+    with pytest.raises(AssertionError, match="is not this cluster's supervisor"):
         words.kill_the_supervisor()
     assert stranger.poll() is None
     stranger.communicate()

@@ -142,7 +142,7 @@ def test_the_repair_of_a_raylet_is_measured_in_plain_starts(figures: ModuleType)
     lost = {**a_fault(0.1, None), "kind": "raylet terminated"}
     two = {**killed, "targets": ["w1", "w2"]}
     run = {**a_run(1, [killed, lost, two, a_fault(1, 2)]), "measures": {"plain ray start": [4.0, 6.0, 5.0]}}
-    ratios = figures.repair_ratios([run, a_run(2, [killed])])
+    ratios = figures.summarise_repair_ratios([run, a_run(2, [killed])])
     assert (ratios["count"], ratios["missing"], ratios["median"]) == (1, 1, 1.0)
 
 
