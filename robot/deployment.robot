@@ -52,7 +52,7 @@ A Second Deployment Sends Nothing
     And Deploy The Project    head
     Then Run On Node    head    cd ~/elsewhere && deploy/current/bin/greet && rm -rf ~/elsewhere    user=sage
 
-Deployed Programs Keep Their Name, Mode And Exit Status
+Deployed Commands Run And Return Their Exit Status
     [Documentation]    A file that becomes executable is also executable on the node. Commands keep their upper-case
     ...    letters and their exit status.
     Given Deploy The Greeting Project    Hello

@@ -55,7 +55,7 @@ Service Survives Failed And Successful Upgrades
     And Python And Ray Versions Should Be    3.13    2.61    @{NODES}
     And Example Service Should Respond
 
-Interrupted Upgrade Stops Nothing And Can Be Repeated
+Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
     Given Start The Cluster With Given Python And Ray Versions    3.10    2.55
     ${raylet}=    Get Raylet Identity    worker-2
     And Configure Python And Ray Versions    3.13    2.61

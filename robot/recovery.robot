@@ -119,7 +119,7 @@ Workers Survive A Head Crash With The Keep-Workers Setting
     Then Supervisor Should Log Event    head    storage given up    within=2 minutes
     And Supervisor Should See All Nodes Running    within=2 minutes
 
-Partition Shorter Than Ray's Timeout Restarts Nothing
+Nothing Is Restarted After A Short Network Partition
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    isolated    worker-1
     Then Supervisor Should Report Node State    worker-1    lost    within=6 s
@@ -128,7 +128,7 @@ Partition Shorter Than Ray's Timeout Restarts Nothing
     And Nothing Should Have Been Repaired
     And Raylet Should Be Unchanged    worker-1    ${before}
 
-Partition Longer Than Ray's Timeout Restarts The Worker
+Worker Is Restarted After A Long Network Partition
     [Documentation]    Ray calls the worker DEAD after about a minute; its raylet exits when it learns of that.
     [Tags]    slow
     ${before}=    Get Raylet Identity    worker-1

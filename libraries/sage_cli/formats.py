@@ -15,7 +15,7 @@ UPGRADE_ADVICE = "upgrade sage-cluster-lab; the file was left as it is"
 
 
 def describe_unsupported_format(content: object) -> str:
-    """Return an error message if a file's content has a newer format than this release supports.
+    """Return an error message if a file's format is too new for this version of sage-cluster-lab.
 
     Return an empty string if the format is supported.
     """

@@ -15,7 +15,7 @@ from sage_cli.characters import NON_ASCII_SPACES, ZERO_WIDTH_CHARACTERS, describ
 _SPECIAL_SPACE = f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}]"
 _SUSPECT_CHARACTER = re.compile(f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}\uff1a\uff0c\u201c\u2018]")
 _COMMENT_PATTERN = re.compile(r"(?<![^ \t\n\ufeff])#.*")
-_TYPO_IN_STRUCTURE = re.compile(
+_SYNTAX_TYPO_PATTERN = re.compile(
     rf"^[ -]*({_SPECIAL_SPACE})"
     rf"|:({_SPECIAL_SPACE})"
     rf"|({_SPECIAL_SPACE})(?:#|[\w.-]* *:(?:\s|$))"
@@ -74,7 +74,7 @@ def _find_lookalike_positions(text: str, tokens: list[yaml.Token]) -> Iterator[i
             masked_characters[start:end] = re.sub(".", "'", text[start:end])
         elif match := _TYPO_IN_PLAIN_VALUE.search(text[start:end]):
             yield start + match.start(match.lastindex or 0)
-    if match := _TYPO_IN_STRUCTURE.search(
+    if match := _SYNTAX_TYPO_PATTERN.search(
         _COMMENT_PATTERN.sub(lambda comment: " " * len(comment[0]), "".join(masked_characters))
     ):
         yield match.start(match.lastindex or 0)

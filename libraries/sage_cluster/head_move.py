@@ -35,7 +35,7 @@ class HeadMove:
     """Prepares another machine to become the head. The caller must hold the cluster's lock.
 
     There are four steps: record the move in the cluster's shared state, stop the cluster, copy the shared state to the
-    new head, and update the configuration file. The caller then starts the new head. Until it has started, the move is
+    new head, and update the configuration file. The caller then starts the new head. Until that succeeds, the move is
     listed as unfinished, and any operator can resume it after any step.
     """
 

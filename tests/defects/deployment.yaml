@@ -55,7 +55,7 @@
   subtle: true
 - name: a damaged file on a node is taken for good
   file: on_node/deploy/store.py
-  find: "if blob_signature and (blob_signature == trusted_signatures.get(digest) or file_digest(path) == digest)"
+  find: "if blob_signature and (blob_signature == verified_file_stats.get(digest) or file_digest(path) == digest)"
   put: "if blob_signature"
   harm: After a bad disk or a hand edit, deploy says unchanged for ever.
   caught_by: deployment / A Second Deployment Sends Nothing
@@ -147,7 +147,7 @@
   find: "tree_hash.update(f\"{name}\\0{os.access(path, os.X_OK)}\\0{content_digest}\\n\".encode())"
   put: "tree_hash.update(f\"{name}\\0{content_digest}\\n\".encode())"
   harm: After chmod +x the next deployment says unchanged, and the project's program still cannot be run on the nodes.
-  caught_by: deployment / Deployed Programs Keep Their Name, Mode And Exit Status
+  caught_by: deployment / Deployed Commands Run And Return Their Exit Status
   subtle: true
 - name: a wheel that was rebuilt under its old name is not taken anew
   file: deployment/wheel_cache.py

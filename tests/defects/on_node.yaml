@@ -322,7 +322,7 @@
   find: "sys.exit(target())"
   put: "target()"
   harm: A command that returns 1 for an error ends with status 0, so scripts on the node go on.
-  caught_by: deployment / Deployed Programs Keep Their Name, Mode And Exit Status
+  caught_by: deployment / Deployed Commands Run And Return Their Exit Status
   subtle: true
 - name: keep_workers is silently ignored by an older Ray
   file: on_node/gcs_storage.py

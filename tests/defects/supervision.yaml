@@ -10,7 +10,7 @@
   find: "    return Verdict(Health.LOST, f\"silent{error}\")"
   put: "    return Verdict(Health.LOST, f\"silent{error}\", Repair.FENCE)"
   harm: Each hiccup of the network costs the work of its nodes.
-  caught_by: recovery / Partition Shorter Than Ray's Timeout Restarts Nothing
+  caught_by: recovery / Nothing Is Restarted After A Short Network Partition
   subtle: true
 - name: a lost login restarts Ray
   file: supervision/health.py
@@ -63,7 +63,7 @@
   find: "is_refused = isinstance(error, ConnectionRefusedByHostError)"
   put: "is_refused = isinstance(error, SageError)"
   harm: "A dead or cut-off machine is called 'suspect: its sshd does not listen', and not lost, until Ray notices."
-  caught_by: recovery / Partition Longer Than Ray's Timeout Restarts The Worker
+  caught_by: recovery / Worker Is Restarted After A Long Network Partition
   subtle: true
 - name: the supervisor does not notice a head whose GCS hangs
   file: supervision/health.py

@@ -71,7 +71,7 @@ def without_test_tool(requirements: Requirements) -> Requirements:
 def get_extra_serve_constraints(requirements: Requirements, release: str) -> list[str]:
     """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
-    Some releases do not declare upper version bounds that their dependencies need. The list is empty unless the
+    Some releases allow dependency versions that are too new to work with them. The list is empty unless the
     requirements include Ray Serve.
     """
     uses_serve = any(

@@ -145,7 +145,7 @@ class Target(str):
     def resolved(self, lab: Sequence[Machine]) -> Target:
         """Return a copy of this target in which descriptions such as ``one worker`` are replaced by node names.
 
-        A description is replaced only if it matches exactly one node. Dependencies are never replaced. Raises
+        A description is replaced only if it matches exactly one node. ``dependency NAME`` is left unchanged. Raises
         AssertionError if no node matches a description.
         """
         matches = [(part, part.nodes(lab)) for part in self.parts]

@@ -40,7 +40,7 @@ class DeploymentKeywords(Component):
     def fetch_wheels(self, *requirements: str) -> None:
         """Downloads packages and their dependencies on this machine. Later deployments use only these wheels.
 
-        Fails with an infrastructure error if pip cannot download them. The single requirement ``sage-cluster`` instead
+        Fails with an infrastructure error if pip cannot download them. If ``sage-cluster`` is the only argument, it
         caches the wheels that ``supervisor install --on head`` needs.
 
         | Fetch Wheels | isage>=0.3.2,<0.4 | flit_core>=3.9,<4 |

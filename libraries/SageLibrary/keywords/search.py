@@ -49,9 +49,9 @@ class SearchKeywords(Component):
     ) -> None:
         """Injects random faults into the most recent job or service for the time ``lasting``.
 
-        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or `Service Should
-        Survive`. The first failing run is minimised and replayed. The keyword then fails, showing a test row that
-        reproduces the failure and listing the untested faults. A pass covers only the cases that were tried.
+        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or
+        `Service Should Survive`. The first failing run is minimised and replayed. The keyword then fails, showing a
+        test row that reproduces the failure and listing the untested faults. A pass covers only the cases tried.
         ``sage-test explore`` runs this keyword without a suite.
 
         | Application Should Survive Random Faults | 10 minutes | lose no write | seed=1 |

@@ -64,7 +64,7 @@ class ConcurrentRound:
     def of(cls, caller_count: int, model: ClusterModel, rng: random.Random, wait: float) -> ConcurrentRound:
         """Choose a random operation for each of the concurrent callers.
 
-        Each thread gets a different kind of operation, so that the threads can be told apart in the journal.
+        Each caller gets a different kind of operation, so that the callers can be told apart in the journal.
         """
         kinds = rng.sample(list(COMMANDS_BY_ACTION), k=min((caller_count + 1) // 2, len(COMMANDS_BY_ACTION)))
         threads = tuple(_random_operation(kind, model, rng) for kind in kinds)

@@ -219,10 +219,10 @@ class Lease:
             }
             # The definition is large, so it is sent only after an answer has shown that the witness lacks it. A release
             # is the last request, and cannot wait for such an answer.
-            has_current_definition = (
+            is_definition_up_to_date = (
                 self._definition_tags.get(node.name, "" if is_release else definition.tag) == definition.tag
             )
-            packed_definition = "" if has_current_definition else pack_entries(definition.entries)
+            packed_definition = "" if is_definition_up_to_date else pack_entries(definition.entries)
             record = self._nodes.exchange(node, entries, request, self._timeout, definition.tag, packed_definition)
             self._definition_tags[node.name] = record.get("definition_tag", "")
             return record

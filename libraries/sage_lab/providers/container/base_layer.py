@@ -78,7 +78,7 @@ def prepare(upper_directory: Path, shared_directories: Sequence[Path]) -> None:
 
 
 def prepare_image(root: Path, shared_directories: Sequence[Path]) -> None:
-    """Create a standalone root file system in ``root``, with mount points for the host's program directories."""
+    """Create an image's root file system in ``root``, with mount points for the host's program directories."""
     root.chmod(0o755)
     for entry in os.scandir("/"):
         if is_visible_to_nodes(entry.name) and entry.is_symlink():
