@@ -95,7 +95,7 @@
 - name: after a pause of its own the supervisor takes every node for lost
   file: supervision/supervisor.py
   find: "            record.discard_heartbeat(time.monotonic() + RESUME_GRACE_SECONDS)"
-  put: "            record.known_since = time.monotonic() + RESUME_GRACE_SECONDS"
+  put: "            record.monitored_since = time.monotonic() + RESUME_GRACE_SECONDS"
   harm: "Each time the laptop that runs it wakes up all nodes are reported as lost."
   caught_by: recovery / Suspended Or Killed Supervisor Raises No False Alarm
   subtle: true
