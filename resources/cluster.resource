@@ -54,10 +54,10 @@ The Cluster Is Running
     ...    | Given The Cluster Is Running |
     Ensure The Cluster Is Running
 
-Every Node Should Be Running
+Every Node Should Run
     [Documentation]    Fails unless the cluster status, Ray and each node's processes all show every node running.
     ...
-    ...    | Every Node Should Be Running |
+    ...    | Every Node Should Run |
     Every Node Should Be    running
     Live Ray Nodes Should Be    @{NODES}
     Node Should Run Ray Processes    head    gcs_server    raylet
@@ -180,12 +180,12 @@ Slow Down Ray Shutdown On
     ...    sh -c 'setsid env "$@" sh -c "trap \\"\\" TERM; sleep 120" </dev/null >/dev/null 2>&1 &' sh
     Run On Node    ${node}    ${process}    user=sage
 
-Start Another Cluster On
+Another Cluster Runs On
     [Documentation]    Starts the head of a second Ray cluster on the node as ``user``, on port 6600.
     ...
     ...    It looks like one started from another configuration, and uses Ray's default worker ports. Fails if it does
     ...    not start within a minute.
-    ...    | Start Another Cluster On | worker-1 | sage |
+    ...    | Another Cluster Runs On | worker-1 | sage |
     [Arguments]    ${node}    ${user}
     ${ray}=    Get Setting    remote.ray_command
     ${start}=    Catenate    set -e; cd /; runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
@@ -206,7 +206,7 @@ Start Unrelated Processes On
     ...    They include a second Ray cluster and a reader of Ray's log. Fails if they cannot be started.
     ...    | Start Unrelated Processes On | worker-1 |
     [Arguments]    ${node}
-    Start Another Cluster On    ${node}    sage
+    Another Cluster Runs On    ${node}    sage
     ${directory}=    Get Setting    worker.temp_dir
     # Bash is what gets renamed: where coreutils are one program, a renamed sleep exits at once.
     ${begin}=    Catenate    set -e; cd /tmp; record() { kill -0 "$1"; echo "$@" >> bystanders; }; : > bystanders;
@@ -396,12 +396,3 @@ Wait Until Ray Is Being Started On
 Leave The Lab With A Timeline
     [Documentation]    *DEPRECATED* Use `Show The Timeline And Leave The Lab`.
     Show The Timeline And Leave The Lab
-
-Every Node Should Run
-    [Documentation]    *DEPRECATED* Use `Every Node Should Be Running`.
-    Every Node Should Be Running
-
-Another Cluster Runs On
-    [Documentation]    *DEPRECATED* Use `Start Another Cluster On`.
-    [Arguments]    ${node}    ${user}
-    Start Another Cluster On    ${node}    ${user}

@@ -179,7 +179,7 @@ Another User's Ray Is Left Alone
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     When Start The Cluster
     Then The Operation Should Succeed
-    And Every Node Should Be Running
+    And Every Node Should Run
     And Run On Node    worker-1    find -L /tmp/ray -name '*token' -user sage -perm 600 | grep .
     When Simulate Failure    worker-2
     Then Worker Should Recover Automatically    worker-2    within=1 minute
@@ -210,7 +210,7 @@ Clients Without Access Are Refused
 
 Another Cluster In The Same Directory Is Left Alone
     [Documentation]    Two clusters of one user share a machine.
-    Given Start Another Cluster On    worker-1    sage
+    Given Another Cluster Runs On    worker-1    sage
     And Configure    worker.temp_dir    /tmp/another
     Then Command Should Exit With    1    start --dry-run    runs here in /tmp/another for another cluster
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
@@ -379,7 +379,7 @@ Start Ray As Another User On
     [Documentation]    Another user, who has nothing to do with the cluster.
     [Arguments]    ${node}
     Run On Node    ${node}    useradd --create-home neighbour
-    Start Another Cluster On    ${node}    neighbour
+    Another Cluster Runs On    ${node}    neighbour
 
 Remove The Other Cluster From
     [Documentation]    Stops the second cluster, removes its files, and restores the configuration.

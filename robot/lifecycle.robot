@@ -34,7 +34,7 @@ Status Agrees With Ray And With The Running Processes
     [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
     [Tags]    smoke
     Given The Cluster Is Running
-    Then Every Node Should Be Running
+    Then Every Node Should Run
     And Every Node Should Be As Configured
 
 A Task Runs On Every Node

@@ -370,7 +370,7 @@ New Controller Completes An Interrupted Start
     Then Operation Should End
     And The Operation Should Succeed
     And Supervisor Should See All Nodes Running
-    And Every Node Should Be Running
+    And Every Node Should Run
 
 Hung Supervisor Does Not Block A Stop
     Given Simulate Failure    worker-1

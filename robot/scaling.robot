@@ -193,7 +193,7 @@ Worker Without The Right Ray Version Is Refused
     ray missing    bin/ray
     conda missing    conda
 
-Version Check Can Be Delegated To Ray
+Ray Refuses A Version Mismatch If The Version Check Is Off
     [Documentation]    With cluster.version_check off, Ray itself refuses a worker with another version.
     [Tags]    destructive
     Given Configure    cluster.version_check    false

@@ -68,7 +68,7 @@ Language: zh-CN
     [说明]    集群状态、Ray 和各节点的进程应一致表明所有节点都在运行，否则失败。
     ...
     ...    | 每个节点都应在运行 |
-    Every Node Should Be Running
+    Every Node Should Run
 
 每个节点都应是干净的
     [说明]    每个节点应已停止，且没有留下集群的进程、会话目录或监听端口，否则失败。
@@ -148,7 +148,7 @@ Language: zh-CN
     ...
     ...    | 另一个集群在运行 | worker-1 | sage |
     [参数]    ${节点}    ${用户}
-    Start Another Cluster On    ${节点}    ${用户}
+    Another Cluster Runs On    ${节点}    ${用户}
 
 无关的进程在运行
     [说明]    以集群用户启动一些貌似属于集群、但不应随集群停止的进程。无法启动则失败。

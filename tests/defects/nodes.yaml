@@ -165,7 +165,7 @@
   find: versions=head.spec["version_check"]
   put: versions=True
   harm: Who knows that two builds of Ray work together cannot use them.
-  caught_by: scaling / Version Check Can Be Delegated To Ray
+  caught_by: scaling / Ray Refuses A Version Mismatch If The Version Check Is Off
   subtle: true
 - name: env is not given to Ray
   file: nodes/spec.py

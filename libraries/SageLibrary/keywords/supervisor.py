@@ -150,7 +150,7 @@ class SupervisorKeywords(Component):
     def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTH_TIMEOUT) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``, or if the status disagrees.
 
-        Without a supervisor, waits for the cluster status alone. `Every Node Should Be Running` does not wait, but also
+        Without a supervisor, waits for the cluster status alone. `Every Node Should Run` does not wait, but also
         checks Ray and the nodes' processes.
 
         | Supervisor Should See All Nodes Running | within=60 s |
