@@ -106,7 +106,7 @@ class OwnJobKeywords(Component):
         if not self._jobs:
             raise AssertionError("there is no job; use 'Submit Job' first, in this test or in the suite's setup")
         row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
-        self.append_to_test_message(f"{row.faults}: {self._jobs[-1].check_survival(row, should)}")
+        self.add_to_message(f"{row.faults}: {self._jobs[-1].check_survival(row, should)}")
 
     @keyword
     def the_job_runs_quietly(self, job: Path, expected: str = "") -> None:

@@ -67,6 +67,4 @@ class SearchKeywords(Component):
             Faults(NO_FAULT), Target("every node"), timedelta(0), "", NO_DELAY, {}, check, check_during, upgrade
         )
         search = FaultSearch(self.context, application, template_row, promises)
-        self.append_to_test_message(
-            f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}"
-        )
+        self.add_to_message(f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}")

@@ -144,4 +144,4 @@ class ServiceKeywords(Component):
                 "there is no service; use 'Serve Application' first, in this test or the suite's setup"
             )
         row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade)
-        self.append_to_test_message(f"{row.faults}: {self._services[-1].check_survival(row, should)}")
+        self.add_to_message(f"{row.faults}: {self._services[-1].check_survival(row, should)}")
