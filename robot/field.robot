@@ -184,7 +184,7 @@ Another User's Ray Is Left Alone
     When Simulate Failure    worker-2
     Then Worker Should Recover Automatically    worker-2    within=1 minute
     And Fault Should Be Repaired    dashboard killed    the head    0 s    noticed=5 s    repaired=45 s
-    When Evaluate    pathlib.Path(shutil.copy($output_dir + "/token", $output_dir + "/wrong")).write_text("wrong")
+    When Evaluate    pathlib.Path(shutil.copy($output_dir + "/token", $output_dir + "/wrong")).write_text("x" * 16)
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/wrong
     Then Command Should Exit With    1    start --dry-run    another authentication than configured
     And Wait Until Keyword Succeeds    20 s    0.5 s    The Dashboard Should Answer
