@@ -114,7 +114,8 @@ class User:
 
 
 @pytest.fixture
-def user() -> Iterator[User]:
+def user(monkeypatch) -> Iterator[User]:
+    monkeypatch.delenv("SAGE_LAB_PROVIDER", raising=False)  # these tests rely on the default for a user
     if missing := UmlProvider(NAME, Path("/nonexistent"), Topology.of(0)).missing():
         pytest.skip(missing)
     made = User(Path(tempfile.mkdtemp(prefix="sage-user-", dir="/tmp")))
