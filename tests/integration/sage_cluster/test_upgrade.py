@@ -26,6 +26,8 @@ def old_supervisor(request, lab, cluster_manager, tmp_path):
         pytest.skip(f"the commit {request.param} is not in this clone: git fetch --unshallow")
     config = cluster_manager.config
     assert cluster_manager.stop_cluster().success
+    for node in NODES:  # before an upgrade, nodes have no settings that today's code has recorded
+        lab.run(node, ["sh", "-c", "rm -rf ~/.sage/state/*-cluster-*"], user="sage")
     for key in ("head.temp_dir", "worker.temp_dir", "format_version", "recovery"):
         config.unset(key)
     if request.param == "66722af":  # it cannot start Ray 2.61, which requires a token by default
