@@ -95,7 +95,13 @@ def test_a_job_is_submitted_without_secrets_and_managed(cluster):
     )
     options = ["--no-wait", "--submission-id", "one", "--runtime-env-json", '{"py_modules": [".src/lib"]}']
     run(cluster, "submit", *options, "--", "sh", "run.sh")
-    wait_for(lambda: run(cluster, "job", "logs", "one").strip().splitlines()[-2:], ["files run.sh", "lib"], 60)
+
+    def read_job_output():
+        # Ray flushes its own line after it has started the job, so that line can land between the job's.
+        lines = run(cluster, "job", "logs", "one").splitlines()
+        return [line for line in lines if line.startswith(("files", "lib"))]
+
+    wait_for(read_job_output, ["files run.sh", "lib"], 60)
     assert run(cluster, "job", "list").splitlines()[1].split()[:2] == ["one", "RUNNING"]
     run(cluster, "job", "stop", "one")
     assert "files run.sh" in run(cluster, "job", "logs", "--follow", "one")
