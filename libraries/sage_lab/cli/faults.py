@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -63,7 +64,7 @@ def inject_command(
 ) -> None:
     """Inject a fault, verify its effect, wait, then heal it.
 
-    KIND is a name from `sage-lab faults list`. Ctrl-C heals the fault immediately.
+    KIND is a name from `sage-lab faults list`. Ctrl-C or SIGTERM heals the fault immediately.
 
     \b
     Examples:
@@ -80,6 +81,8 @@ def inject_command(
     fault_options: dict[str, Any] = {**parse_options(options)}
     if reserved_names := {"duration", "lease"} & set(fault_options):
         raise click.UsageError(f"{reserved_names.pop()} is not an option of a fault: use --for")
+    previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    click.get_current_context().call_on_close(lambda: signal.signal(signal.SIGTERM, previous_handler))
     with inject(lab, kind, *nodes, duration=duration, **fault_options) as fault:
         click.echo(f"{fault.kind} ({fault.id}) took effect on {', '.join(fault.targets)}; healing in {duration:g} s")
         try:

@@ -60,6 +60,21 @@ def test_a_lease_of_the_lab_heals_after_the_injector_was_killed(lab: Lab) -> Non
     assert events.read(lab.directory)[-1]["event"] == "healed"
 
 
+def test_sigterm_makes_the_inject_command_heal_its_fault(lab):
+    before = snapshot(lab)
+    command = [Path(sys.executable).with_name("sage-lab"), "faults", "inject", "isolated", NODE, "--name", lab.name]
+    environment = {**os.environ, "SAGE_LAB_HOME": str(lab.directory.parent)}
+    try:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as process:
+            assert "took effect" in process.stdout.readline()
+            process.terminate()
+            assert "healed" in process.communicate(timeout=20)[0]
+        assert active(lab) == []
+        assert compare(before, snapshot(lab)) == []
+    finally:
+        heal_all(lab)
+
+
 def test_a_sweep_ends_faults_of_both_kinds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path / "home"))
     name = f"t-fault-{os.getpid()}"
