@@ -12,11 +12,12 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, kind_of
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
 from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.stress.schedule import Schedule, ScheduledFault, random_schedule, shrink
+from SageLibrary.stress.schedule import Schedule, random_schedule, shrink
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
@@ -37,7 +38,8 @@ class ExplorationKeywords(Component):
 
         Each run is checked as in `The Work Should`. At the first violation, the keyword fails and prints a minimal
         reproduction as Robot steps. A violation that also occurs without faults is ignored, since it points to an
-        overloaded machine. To resume a search, rerun it with the same ``seed`` and output directory.
+        overloaded machine. The test is inconclusive if every run was ignored, or skipped because the lab does not
+        support its faults. To resume a search, rerun it with the same ``seed`` and output directory.
 
         | Work Should Survive Random Faults | 30 minutes | 4711 | lose nothing | fail as documented |
         """
@@ -48,6 +50,8 @@ class ExplorationKeywords(Component):
         earlier_run_count = self._count_earlier_runs(seed_value)
         deadline = time.monotonic() + lasting.total_seconds()
         schedule_number = 0
+        has_passed_run = False
+        last_problem = "the time was too short for one run"
         while time.monotonic() < deadline:
             schedule = random_schedule(rng, workers)
             schedule_number += 1
@@ -71,10 +75,17 @@ class ExplorationKeywords(Component):
                 f"{schedule_number}: {schedule.to_robot_steps(list(map(str, should)))}: {outcome}",
                 also_console=True,
             )
-            if baseline_violations:
-                logger.info("the workload also failed without faults: this machine is too busy", also_console=True)
+            if skip_reason:
+                last_problem = f"{skip_reason}; use a lab that supports more faults"
+            elif baseline_violations:
+                last_problem = "the workload also failed without faults: this machine is too busy"
+                logger.info(last_problem, also_console=True)
             elif violations:
                 self._shrink_and_report(schedule, should, violations)
+            else:
+                has_passed_run = True
+        if not has_passed_run:
+            raise InconclusiveError(f"the search got no verdict: {last_problem}")
 
     def _get_skip_reason(self, schedule: Schedule) -> str:
         """Return why the lab cannot inject one of the scheduled faults, or an empty string if it supports them all."""
@@ -109,7 +120,7 @@ class ExplorationKeywords(Component):
         """
         workload = Workload.parse(", ".join(schedule.work))
         judgement = WorkloadRunner(self.context).run_under_faults(
-            workload, should, lambda: self._inject_planned_faults(schedule.faults)
+            workload, should, lambda: self._inject_planned_faults(schedule)
         )
         return judgement.report()
 
@@ -124,17 +135,17 @@ class ExplorationKeywords(Component):
             raise AssertionError(f"the cluster could not be restarted:\n{restart_result.message}\nafter:\n{steps}")
         return self._run_schedule(replace(schedule, faults=()), should)
 
-    def _inject_planned_faults(self, faults: tuple[ScheduledFault, ...]) -> None:
+    def _inject_planned_faults(self, schedule: Schedule) -> None:
         """Inject each fault at its planned time. Remove all faults when the last one is due to end."""
         start_time = time.monotonic()
         try:
-            for fault in sorted(faults, key=lambda fault: fault.after):
+            for fault in schedule.faults_by_start_time:
                 time.sleep(max(0.0, start_time + fault.after - time.monotonic()))
                 try:
                     inject_on_nodes(self.context, FaultKind(fault.kind), [fault.target], timedelta(0), {})
                 except FaultNotEffectiveError as error:
                     logger.info(f"{fault.kind} on {fault.target} had no effect: {error}")
-            total_seconds = max((fault.after + fault.lasting for fault in faults), default=BASELINE_SECONDS)
+            total_seconds = schedule.heal_time if schedule.faults else BASELINE_SECONDS
             time.sleep(max(0.0, start_time + total_seconds - time.monotonic()))
         finally:
             heal_all(self.context.lab)

@@ -49,10 +49,8 @@ class FaultSearch:
 
         Raises WrongResultError if a fault broke the application, or InconclusiveError if the runs gave no verdict.
         """
-        search, space = (
-            ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds())),
-            self._application.search_space(),
-        )
+        search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
+        space = self._application.search_space()
         combinations = space.combinations(faults)
         if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")

@@ -11,7 +11,7 @@ from SageLibrary.stress.model import Action, Operation
 
 
 def _survivable_faults(role: str) -> dict[FaultKind, tuple[float, float]]:
-    """Return the faults for a node role from which the cluster recovers without manual help.
+    """Return the faults that the cluster recovers from on its own when they hit a node with this role.
 
     Each fault is mapped to its minimum and maximum duration in seconds.
     """
@@ -76,6 +76,16 @@ class Schedule:
     work: tuple[str, ...]
     faults: tuple[ScheduledFault, ...]
 
+    @property
+    def faults_by_start_time(self) -> list[ScheduledFault]:
+        """The faults in the order in which they are injected."""
+        return sorted(self.faults, key=lambda fault: fault.after)
+
+    @property
+    def heal_time(self) -> float:
+        """The seconds until the last fault is due to end. All faults are healed then."""
+        return max((fault.after + fault.lasting for fault in self.faults), default=0.0)
+
     def to_robot_steps(self, should: Sequence[str]) -> str:
         """Return Robot Framework source text that reproduces the schedule.
 
@@ -87,11 +97,9 @@ class Schedule:
             (fault,) = self.faults
             return CELL_SEPARATOR.join(["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises])
         steps = [["Start Workload", workloads]]
-        faults = sorted(self.faults, key=lambda fault: fault.after)
-        heal_time = max((fault.after + fault.lasting for fault in faults), default=0.0)
-        timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in faults]
+        timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_by_start_time]
         elapsed_seconds = 0.0
-        for start_time, step in [*timed_steps, (heal_time, ["Heal Every Fault"])]:
+        for start_time, step in [*timed_steps, (self.heal_time, ["Heal Every Fault"])]:
             if start_time > elapsed_seconds:
                 steps.append(["Sleep", f"{start_time - elapsed_seconds:g} s"])
             steps.append(step)

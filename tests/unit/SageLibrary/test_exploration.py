@@ -12,6 +12,7 @@ from typing import Any, cast
 import pytest
 
 from sage_lab.faults import Kind
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.context import Context
 from SageLibrary.keywords import exploration
 from SageLibrary.keywords.exploration import HISTORY_FILE, ExplorationKeywords
@@ -69,11 +70,24 @@ def test_a_cluster_that_cannot_be_restarted_afterwards_is_harm(tmp_path: Path) -
 
 def test_work_that_fails_without_any_fault_finds_nothing(tmp_path: Path) -> None:
     busy = Exploration(tmp_path, lambda _: True)
-    busy.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
+    with pytest.raises(InconclusiveError, match="also failed without faults"):
+        busy.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
     assert [one["alone"] for one in kept(tmp_path)] == ["tasks 1 was lost"] * 3
 
 
 def test_a_schedule_with_an_unsupported_fault_is_recorded_as_skipped(tmp_path, monkeypatch):
     monkeypatch.setattr(Kind, "unsupported_reason", lambda *_: "no nftables")
-    Exploration(tmp_path, lambda _: True).work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
+    with pytest.raises(InconclusiveError, match="no nftables"):
+        Exploration(tmp_path, lambda _: True).work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
     assert [(entry["harm"], entry["skipped"]) for entry in kept(tmp_path)] == [("", "no nftables")] * 3
+
+
+def test_one_harmless_run_among_ignored_runs_passes(tmp_path):
+    harms = iter([True, True, False, True, True])
+    Exploration(tmp_path, lambda _: next(harms)).work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)
+    assert [bool(entry["alone"]) for entry in kept(tmp_path)] == [True, False, True]
+
+
+def test_a_search_without_time_for_a_run_is_inconclusive(tmp_path):
+    with pytest.raises(InconclusiveError, match="too short"):
+        Exploration(tmp_path, lambda _: False).work_should_survive_random_faults(timedelta(0), "1", SHOULD)
