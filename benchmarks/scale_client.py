@@ -135,17 +135,15 @@ class _NodeStateTracker:
         Raises BenchmarkError on timeout.
         """
 
-        def is_condition_met() -> bool:
-            return all((self._states.get(name, "") == state) is not negate for name in names)
+        def list_pending_nodes() -> list[str]:
+            return [name for name in names if (self._states.get(name) == state) is negate]
 
         with self._state_changed:
-            if not self._state_changed.wait_for(is_condition_met, STATE_TIMEOUT_SECONDS):
-                pending_nodes = [
-                    f"{name}: {self._states.get(name)}" for name in names if self._states.get(name) != state
-                ]
+            if not self._state_changed.wait_for(lambda: not list_pending_nodes(), STATE_TIMEOUT_SECONDS):
+                pending_nodes = [f"{name}: {self._states.get(name)}" for name in list_pending_nodes()]
                 raise BenchmarkError(
-                    f"{len(pending_nodes)} nodes are not {state} after {STATE_TIMEOUT_SECONDS:g} s: "
-                    f"{pending_nodes[:5]}",
+                    f"{len(pending_nodes)} nodes are {'still' if negate else 'not'} {state} "
+                    f"after {STATE_TIMEOUT_SECONDS:g} s: {pending_nodes[:5]}",
                     where="supervise",
                     fix="-",
                 )
