@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 import time
+from collections.abc import Sequence
 from traceback import walk_tb
 
 from robot.api import SkipExecution
@@ -15,6 +16,8 @@ from sage_lab.faults import FaultNotEffectiveError
 from sage_lab.state import is_complete
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
 from SageLibrary.context import Context
+from SageLibrary.observers.host_stall import StallMonitor
+from SageLibrary.work.checks import Violation
 
 TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"within \d|in time|timed out|timeout|took \d|detected after \d|stalled for \d|s at most|"
@@ -27,6 +30,8 @@ The text has to be matched because a keyword receives an operation's error as a 
 """
 MIN_STARVED_FRACTION = 0.4
 MIN_STARVED_SECONDS = 0.5
+MIN_STARVED_STALL_FRACTION = 0.1
+"""Starvation for less than this part of a stall is ignored, because the controller itself competes with the lab."""
 
 
 def judged(error: Exception) -> Exception:
@@ -56,6 +61,28 @@ def reclassify_if_cpu_starved(error: Exception, lost: float, seconds: float) -> 
     """
     if not is_timeout_error(error) or lost < max(MIN_STARVED_SECONDS, MIN_STARVED_FRACTION * seconds):
         return error
+    return _make_starvation_error(error, lost, seconds)
+
+
+def reclassify_if_stalls_were_starved(
+    error: Exception, violations: Sequence[Violation], monitor: StallMonitor
+) -> Exception:
+    """Return an InfraError if every violation is a stall that would have met its limit without CPU starvation.
+
+    Otherwise, return ``error`` unchanged. Only starvation during the stall itself counts.
+    """
+    classified_error = error
+    for violation in violations:
+        if (stall := violation.stall) is None:
+            return error
+        lost = stall.seconds - monitor.usable_seconds(stall.start_time, stall.seconds)
+        if lost < max(stall.seconds - stall.limit, MIN_STARVED_SECONDS, MIN_STARVED_STALL_FRACTION * stall.seconds):
+            return error
+        classified_error = _make_starvation_error(error, lost, stall.seconds)
+    return classified_error
+
+
+def _make_starvation_error(error: Exception, lost: float, seconds: float) -> InfraError:
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
         f"a deadline was missed while this machine withheld the CPU from the lab for {lost:.1f} of {seconds:.1f} s; "

@@ -59,9 +59,10 @@ class WorkloadKeywords(Component):
         """
         row = Row(Faults.parse(kind), target, lasting, during, when, options)
         skip_unless_faults_supported(self.context, row.faults)
-        self._work.run_under_faults(
+        judgement = self._work.run_under_faults(
             workload, should, lambda: self._work.inject_row_faults(row, workload, *should)
-        ).raise_unless_passed()
+        )
+        self._work.raise_unless_passed(judgement)
 
     @keyword
     def start_workload(self, workload: Workload) -> None:

@@ -344,7 +344,7 @@ class ServedApplication:
             promise.stall is not None and adjusted_stall_seconds > scale_seconds(promise.stall) for promise in should
         ):
             raise WrongResultError(append_advice(judgement.report(), *advice))  # a busy machine does not explain it
-        judgement.raise_unless_passed(*advice)
+        work.raise_unless_passed(judgement, *advice)
         self._stage.check_storage_was_used(row.faults)
         return judgement
 

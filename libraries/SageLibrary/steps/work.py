@@ -22,7 +22,7 @@ from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import reclassify_if_lab_failed
+from SageLibrary.blame import reclassify_if_lab_failed, reclassify_if_stalls_were_starved
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_executed_work
 from SageLibrary.steps.dependencies import make_traffic_detector, make_unused_dependency_error, targeted_dependencies
@@ -205,10 +205,17 @@ class WorkloadRunner:
         """
         judgement = self.end(promises)
         try:
-            judgement.raise_unless_passed()
+            self.raise_unless_passed(judgement)
         except AssertionError as error:
             classified_error = reclassify_if_lab_failed(error, self._context, self._start_time)
             raise classified_error from None
+
+    def raise_unless_passed(self, judgement: WorkloadEvaluation, *advice: str) -> None:
+        """Raise the error of a failed evaluation, or InfraError if CPU starvation explains all its violations."""
+        try:
+            judgement.raise_unless_passed(*advice)
+        except AssertionError as error:
+            raise reclassify_if_stalls_were_starved(error, judgement.broken, self._context.stall_monitor) from None
 
     def end(self, should: Sequence[Promise]) -> WorkloadEvaluation:
         """Stop the workload, save its request history, and return the result of checking that history.

@@ -123,7 +123,7 @@ def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
 class MetricTrend:
     """The trend of one metric after the warm-up.
 
-    ``rise`` is the estimated total increase, computed as slope times duration. ``allowed_increase`` is its limit.
+    ``estimated_increase`` is computed as slope times duration. ``allowed_increase`` is its limit.
     """
 
     name: str

@@ -18,6 +18,15 @@ MAX_LISTED_REQUESTS = 8
 
 
 @dataclass(frozen=True)
+class Stall:
+    """A wait for an answer that began at the monotonic ``start_time`` and lasted more than ``limit`` seconds."""
+
+    start_time: float
+    seconds: float
+    limit: float
+
+
+@dataclass(frozen=True)
 class Violation:
     """A failed check, together with the requests that demonstrate the failure.
 
@@ -27,6 +36,7 @@ class Violation:
     message: str
     requests: tuple[Request, ...] = ()
     is_late: bool = False
+    stall: Stall | None = None
 
 
 Check = Callable[[History], Iterator[Violation]]

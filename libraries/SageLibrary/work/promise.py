@@ -15,7 +15,7 @@ from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work import writes
-from SageLibrary.work.checks import Violation, has_counter_answer
+from SageLibrary.work.checks import Stall, Violation, has_counter_answer
 from SageLibrary.work.history import History, RequestOutcome
 
 STALL_PHRASE = "stall at most"
@@ -178,6 +178,7 @@ def _check_stalls(history: History, workload_stats: Sequence[WorkloadStatistics]
                 f"should be {limit:g} s at most",
                 (max(candidates, key=lambda request: request.ended),),
                 is_late=True,
+                stall=Stall(workload.stalled, workload.stall, limit),
             )
 
 

@@ -110,3 +110,26 @@ def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffi
     listener.start_test(MagicMock(), result)
     listener._reclassify_timeout(result)
     assert result.message.startswith("InfraError") is is_infra
+
+
+@pytest.mark.parametrize(
+    ("stall_seconds", "lost_seconds", "answer", "expected"),
+    [
+        (10.4, 2, 9, InfraError),
+        (10.4, 0.6, 9, AssertionError),  # the controller alone takes this much
+        (15, 3, 9, AssertionError),  # too long even without the starvation
+        (10.4, 2, 8, WrongResultError),
+    ],
+)
+def test_a_stall_is_infra_if_it_meets_its_limit_without_starvation(stall_seconds, lost_seconds, answer, expected):
+    history = begun(3)
+    request = history.ask(3, 101, expects=9)
+    history.execute(request, "worker-1", 101.1)
+    history.answer(request, 101 + stall_seconds, answer)
+    history.events.append(make_promises_event(100, ["stall at most 10 s"]))
+    monitor = SimpleNamespace(usable_seconds=lambda start, seconds: seconds - lost_seconds * (start == 101))
+    with pytest.raises(AssertionError, match="stalled for") as raised:
+        WorkloadRunner(SimpleNamespace(stall_monitor=monitor)).raise_unless_passed(
+            evaluate_history(history.as_history())
+        )
+    assert raised.type is expected
