@@ -60,7 +60,7 @@ def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
                     measure(
                         variant,
                         round_index,
-                        starter.make_start_and_run_task(variants[variant]),
+                        starter.wrap_with_task_on_every_node(variants[variant]),
                         lab.name,
                         include_children=True,
                     )

@@ -28,13 +28,13 @@ def measure_cli_startup(repeat: int) -> list[dict[str, Any]]:
     The time is given both in seconds and as a multiple of the time that Python takes to run `import click`. The runs of
     the different commands are interleaved.
     """
-    argv = {command: command.split() for command in MEASURED_COMMANDS} | {
+    argv_by_command = {command: command.split() for command in MEASURED_COMMANDS} | {
         BASELINE_COMMAND: ["python", "-c", "import click"]
     }
-    cpu_times: dict[str, list[float]] = {command: [] for command in argv}
+    cpu_times: dict[str, list[float]] = {command: [] for command in argv_by_command}
     for round_index in range(repeat):
-        for command in order_variants_for_round(list(argv), round_index):
-            cpu_times[command].append(_measure_cpu_seconds(argv[command]))
+        for command in order_variants_for_round(list(argv_by_command), round_index):
+            cpu_times[command].append(_measure_cpu_seconds(argv_by_command[command]))
     return [
         {"command": command, "cpu": median(times), "ratio": median(map(truediv, times, cpu_times[BASELINE_COMMAND]))}
         for command, times in cpu_times.items()

@@ -86,8 +86,8 @@ def _read_machine_cpu_seconds() -> float:
 
 
 def _read_lab_cpu_seconds(name: str) -> float:
-    for tree in cgroups.list_hierarchies() if name else []:
-        group = tree / cgroups.PARENT_CGROUP / name
+    for hierarchy in cgroups.list_hierarchies() if name else []:
+        group = hierarchy / cgroups.PARENT_CGROUP / name
         if (group / "cpuacct.usage").exists():  # cgroup v1, nanoseconds
             return int((group / "cpuacct.usage").read_text(encoding="ascii")) / 1e9
         if (group / "cpu.stat").exists():  # cgroup v2, microseconds; v1's cpu.stat has no usage

@@ -98,7 +98,7 @@ def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") 
     }
 
 
-def _run_round(lab: Lab, number: int, projects: list[Path], site_packages: Path) -> list[Sample]:
+def _run_round(lab: Lab, round_index: int, projects: list[Path], site_packages: Path) -> list[Sample]:
     """Time every deployment case with each tool.
 
     Each tool's files are removed before the next tool runs, because a node's disk can hold only one copy of the largest
@@ -106,7 +106,7 @@ def _run_round(lab: Lab, number: int, projects: list[Path], site_packages: Path)
     """
     samples = []
     wait_for_idle_cpu(lab.name)
-    for tool in order_variants_for_round((RSYNC_VARIANT, MANAGER_VARIANT, TUNED_RSYNC_VARIANT), number):
+    for tool in order_variants_for_round((RSYNC_VARIANT, MANAGER_VARIANT, TUNED_RSYNC_VARIANT), round_index):
         _remove_deployed_files(lab)
         for case in DEPLOYMENT_CASES:
             project = projects[case == DEPLOYMENT_CASES[-1]]
@@ -116,8 +116,8 @@ def _run_round(lab: Lab, number: int, projects: list[Path], site_packages: Path)
                 if tool == MANAGER_VARIANT
                 else partial(_deploy_with_rsync, lab, site_packages, tool)
             )
-            samples.append(measure(f"{tool} {case}", number, run_deployment, lab.name, include_children=True))
-            log(f"deployment, round {number + 1}, {samples[-1].way}: {samples[-1].seconds:.2f} s")
+            samples.append(measure(f"{tool} {case}", round_index, run_deployment, lab.name, include_children=True))
+            log(f"deployment, round {round_index + 1}, {samples[-1].way}: {samples[-1].seconds:.2f} s")
     return samples
 
 

@@ -123,14 +123,16 @@ def _measure_power_cuts(lab: Lab, workers: list[str]) -> list[tuple[str, float]]
     return [(outage, job.result()) for outage, job in zip(outages, jobs, strict=True)]
 
 
-def _cut_power_during_task(lab: Lab, pool: ThreadPoolExecutor, worker: str, seconds: float | None) -> Future[float]:
+def _cut_power_during_task(
+    lab: Lab, pool: ThreadPoolExecutor, worker: str, outage_seconds: float | None
+) -> Future[float]:
     marker_path = f"/home/sage/started-{time.monotonic_ns()}"
     job = pool.submit(_run_driver, lab, TASK_DELAY_SCRIPT, worker, marker_path)
     if not wait_until(lambda: lab.run(worker, ["test", "-e", marker_path]).returncode == 0, 60, every=0.2):
         raise BenchmarkError(f"the task did not start: {job.exception()}", where=worker, fix="see Ray's logs")
     lab.node(worker).power_off()
-    if seconds:
-        time.sleep(seconds)  # the outage
+    if outage_seconds:
+        time.sleep(outage_seconds)  # the outage
         lab.node(worker).power_on()
         wait([job], TASK_RETRY_WAIT_SECONDS)  # the next job's start would compete with this one's retry for the CPU
     return job

@@ -31,22 +31,24 @@ def measure_machine_boots(name: str, sizes: Sequence[int]) -> list[dict[str, Any
 
         lab = Lab.up(Topology.of(workers=size - 1), name, record_usage, provider="uml")
         try:
-            idle_start = CpuUsage.now(name)
+            usage_before_idle = CpuUsage.now(name)
             time.sleep(IDLE_SECONDS)  # the measurement interval
-            idle_end = CpuUsage.now(name)
+            usage_after_idle = CpuUsage.now(name)
             memory = sum(node.memory_used for node in lab.status())
         finally:
             lab.down()
-        usage_before_boot, usage_after_boot = (
-            usage_by_step["network laid"],
-            usage_by_step["all machines answer over SSH"],
-        )
+        usage_before_boot = usage_by_step["network laid"]
+        usage_after_boot = usage_by_step["all machines answer over SSH"]
         rows.append(
             {
                 "machines": size,
                 "seconds": round(usage_after_boot.timestamp - usage_before_boot.timestamp, 1),
                 "cpu": round(usage_after_boot.lab - usage_before_boot.lab, 1),
-                "idle cores": round((idle_end.lab - idle_start.lab) / (idle_end.timestamp - idle_start.timestamp), 2),
+                "idle cores": round(
+                    (usage_after_idle.lab - usage_before_idle.lab)
+                    / (usage_after_idle.timestamp - usage_before_idle.timestamp),
+                    2,
+                ),
                 "memory": memory // MIB,
             }
         )

@@ -34,8 +34,8 @@ def plot_scale(measurement: dict[str, Any], output: Path) -> None:
     for axes, (key, label, factor) in zip(figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True):
         for operation in sorted({row["operation"] for row in measurement["rows"]}):
             rows = [row for row in measurement["rows"] if row["operation"] == operation]
-            nodes = [row["workers"] for row in rows]
-            axes.loglog(nodes, [row[key] * factor for row in rows], marker="o", label=operation)
+            worker_counts = [row["workers"] for row in rows]
+            axes.loglog(worker_counts, [row[key] * factor for row in rows], marker="o", label=operation)
         start_value = min(row[key] * factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0])
         sizes = measurement["sizes"]
         axes.loglog(

@@ -13,7 +13,7 @@ from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_nodes
 
 ALIVE_TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.1
-QUERY_TIMEOUT = 5.0
+QUERY_TIMEOUT_SECONDS = 5.0
 
 
 def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
@@ -24,7 +24,7 @@ def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_TIMEOUT_SECONDS
     while True:
         observation: object
         try:
-            all_rows = query_nodes(head_address, config.head.dashboard_port, seconds=QUERY_TIMEOUT)
+            all_rows = query_nodes(head_address, config.head.dashboard_port, seconds=QUERY_TIMEOUT_SECONDS)
             rows = [row for row in all_rows if row["state"] == ALIVE]
             observation = sorted(row["node_name"] for row in rows)
             if observation == expected_names:

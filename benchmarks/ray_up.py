@@ -37,17 +37,19 @@ def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
         starter = ClusterStarter(lab)
         launcher = RayClusterLauncher(lab, Path(directory))
         variants: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
-            MANAGER_VARIANT: (starter.make_start_and_run_task(starter.variants[MANAGER_VARIANT]), starter.stop),
-            RAY_UP_VARIANT: (starter.make_start_and_run_task(launcher.start_cluster), launcher.stop_cluster),
+            MANAGER_VARIANT: (starter.wrap_with_task_on_every_node(starter.variants[MANAGER_VARIANT]), starter.stop),
+            RAY_UP_VARIANT: (starter.wrap_with_task_on_every_node(launcher.start_cluster), launcher.stop_cluster),
         }
         try:
             starter.warm_up()
             for round_index in range(repeat):
                 for variant in order_variants_for_round(list(variants), round_index):
                     wait_for_idle_cpu(lab.name)
-                    for operation, work in zip(("start", "stop"), variants[variant], strict=True):
+                    for operation, run_operation in zip(("start", "stop"), variants[variant], strict=True):
                         samples.append(
-                            measure(f"{variant} {operation}", round_index, work, lab.name, include_children=True)
+                            measure(
+                                f"{variant} {operation}", round_index, run_operation, lab.name, include_children=True
+                            )
                         )
                         outcome = samples[-1].error or f"{samples[-1].seconds:.2f} s"
                         log(f"ray up, {workers} workers, round {round_index + 1}, {samples[-1].way}: {outcome}")

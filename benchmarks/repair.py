@@ -47,7 +47,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                     wait_for_idle_cpu(name)
                     kill_raylet = partial(lab.run, worker.name, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
                     with ThreadPoolExecutor(max_workers=1) as executor:  # ALIVE comes before `ray start` returns
-                        start_action = partial(
+                        submit_action = partial(
                             executor.submit,
                             partial(starter.run_ray_start, worker) if variant == BASELINE_VARIANT else kill_raylet,
                         )
@@ -55,7 +55,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                             measure(
                                 variant,
                                 round_index,
-                                partial(_run_until_node_rejoins, lab, manager, start_action, old_node_ids),
+                                partial(_run_until_node_rejoins, lab, manager, submit_action, old_node_ids),
                                 name,
                             )
                         )
@@ -66,11 +66,11 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
 
 
 def _run_until_node_rejoins(
-    lab: Lab, manager: ClusterManager, start_action: Callable[[], Future[Any]], old_node_ids: set[str]
+    lab: Lab, manager: ClusterManager, submit_action: Callable[[], Future[Any]], old_node_ids: set[str]
 ) -> dict[str, Any]:
     address, port = lab.node("head").cluster_address, manager.config.load().head.dashboard_port
 
-    action_future = start_action()
+    action_future = submit_action()
 
     def has_rejoined() -> bool:
         if action_future.done():

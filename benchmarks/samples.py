@@ -65,11 +65,9 @@ def measure(
     load = os.getloadavg()[0]
     details: dict[str, Any] = {}
     error = ""
-    usage_before, cpu_before, started_at = (
-        CpuUsage.now(lab, include_children=include_children),
-        time.process_time(),
-        time.monotonic(),
-    )
+    usage_before = CpuUsage.now(lab, include_children=include_children)
+    cpu_before = time.process_time()
+    started_at = time.monotonic()
     try:
         details = function()
     except (BenchmarkError, SageError, LabError) as problem:

@@ -157,8 +157,8 @@ class _NodeStateTracker:
 def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     """Measure the supervisor's start-up, its steady state, and the repair of one killed raylet."""
     metrics: dict[str, Any] = {}
-    states = _NodeStateTracker()
-    supervisor = Supervisor(ClusterContext.of(config), states.publish)
+    state_tracker = _NodeStateTracker()
+    supervisor = Supervisor(ClusterContext.of(config), state_tracker.publish)
     thread = threading.Thread(target=supervisor.run, name="supervisor")
     operator_context = ClusterContext.of(config)
     workers = worker_nodes(config.load())
@@ -166,21 +166,21 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     with record_metrics(metrics) as peak_sampler:
         started_at, cpu_start = time.monotonic(), time.process_time()
         thread.start()
-        states.wait_for_state(names, "running")
+        state_tracker.wait_for_state(names, "running")
         startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": time.process_time() - cpu_start}
         cpu_start, steady_start_time = time.process_time() - peak_sampler.cpu, time.monotonic()
         time.sleep(STEADY_STATE_SECONDS)  # the measurement interval
         metrics["watch_cores"] = (time.process_time() - peak_sampler.cpu - cpu_start) / (
             time.monotonic() - steady_start_time
         )
-        metrics["false_alarms"] = states.count_nodes_not_in_state("running")
+        metrics["false_alarms"] = state_tracker.count_nodes_not_in_state("running")
         nodes, target = operator_context.nodes, workers[-1]
         nodes.probe(target)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
         nodes.kill_raylet(target)
-        states.wait_for_state(names[-1:], "running", negate=True)
+        state_tracker.wait_for_state(names[-1:], "running", negate=True)
         metrics["noticed"] = time.monotonic() - killed_at
-        states.wait_for_state(names[-1:], "running")
+        state_tracker.wait_for_state(names[-1:], "running")
         metrics["repaired"] = time.monotonic() - killed_at
     metrics |= startup_metrics
     supervisor.stop()

@@ -28,7 +28,7 @@ from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Lab
 
 MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT = "manager", "floor", "today"
-SAGE_START_DELAY = 10.0
+SAGE_START_DELAY_SECONDS = 10.0
 MAX_ROUNDS_FACTOR = 2
 DRIVER_TIMEOUT_SECONDS = 180.0
 
@@ -62,7 +62,9 @@ class ClusterStarter:
         """
         wait_for_idle_cpu(self._lab.name)
         started_at = time.time()
-        sample = measure(variant, round_index, self.make_start_and_run_task(self.variants[variant]), self._lab.name)
+        sample = measure(
+            variant, round_index, self.wrap_with_task_on_every_node(self.variants[variant]), self._lab.name
+        )
         if not sample.error:
             # Seconds until the last node joined, from Ray's own record, which is comparable across variants.
             sample.details["last_registered"] = (
@@ -71,7 +73,7 @@ class ClusterStarter:
         self.stop()
         return sample
 
-    def make_start_and_run_task(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
+    def wrap_with_task_on_every_node(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
         """Return a function that calls ``start`` and then runs a task on every node, from a driver on the head."""
         source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
@@ -155,9 +157,9 @@ class ClusterStarter:
         times = {self._head.name: self.run_ray_start(self._head)}
         for worker in self._workers:
             times[worker.name] = self.run_ray_start(worker)
-            time.sleep(SAGE_START_DELAY)  # SAGE's fixed delay, which is part of the measurement
+            time.sleep(SAGE_START_DELAY_SECONDS)  # SAGE's fixed delay, which is part of the measurement
         await_alive(self._lab, self.config)
-        return {"nodes": times, "asleep": SAGE_START_DELAY * len(self._workers)}
+        return {"nodes": times, "asleep": SAGE_START_DELAY_SECONDS * len(self._workers)}
 
     def run_ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as the user "sage", without SSH. Return the elapsed seconds."""

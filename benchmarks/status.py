@@ -14,12 +14,10 @@ from sage_cluster.nodes.spec import head_node, worker_nodes
 from sage_cluster.ssh.pool import SshPool, fan_out
 from sage_lab import Lab
 
-FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, BARE_PYTHON_VARIANT, TRUE_COMMAND_VARIANT = (
-    "first call",
-    "next calls",
-    "python start",
-    "true",
-)
+FIRST_CALL_VARIANT = "first call"
+LATER_CALLS_VARIANT = "next calls"
+BARE_PYTHON_VARIANT = "python start"
+TRUE_COMMAND_VARIANT = "true"
 CALLS_PER_ROUND = 20
 
 

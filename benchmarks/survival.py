@@ -59,11 +59,11 @@ def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = 
                     for kind, duration in (
                         {selected_fault: FAULT_DURATIONS[selected_fault]} if selected_fault else FAULT_DURATIONS
                     ).items():
-                        judgement = _run_with_fault(lab, manager, kind, duration)
-                        violations[kind.value, variant] += [item.message for item in judgement.broken]
-                        for workload_stats in judgement.figures:
+                        evaluation = _run_with_fault(lab, manager, kind, duration)
+                        violations[kind.value, variant] += [item.message for item in evaluation.broken]
+                        for workload_stats in evaluation.figures:
                             samples_by_case[kind.value, variant, workload_stats.name].append(asdict(workload_stats))
-                        stall_summary = ", ".join(f"{item.name} {item.stall:.1f} s" for item in judgement.figures)
+                        stall_summary = ", ".join(f"{item.name} {item.stall:.1f} s" for item in evaluation.figures)
                         log(f"round {round_index + 1}, {variant}, {kind.value}: longest waits: {stall_summary}")
                         _start_cluster(manager, variant)
         finally:

@@ -45,20 +45,23 @@ def run_fault_rounds(rounds: int, kill_count: int, seed: int) -> dict[str, Any]:
     kernel.unshare(kernel.CLONE_NEWNS)  # so that the mounts disappear with this process
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     results = []
-    with simulated_nodes(WORKER_COUNT + 1) as nodes, TemporaryDirectory(prefix="sage-controller-") as name:
+    with (
+        simulated_nodes(WORKER_COUNT + 1) as simulation_config,
+        TemporaryDirectory(prefix="sage-controller-") as temp_directory,
+    ):
         for round_seed in range(seed, seed + rounds):
             started_at = time.monotonic()
-            problem = _run_round(nodes, Path(name), Random(round_seed), kill_count)
+            problem = _run_round(simulation_config, Path(temp_directory), Random(round_seed), kill_count)
             results.append({"seed": round_seed, "seconds": time.monotonic() - started_at, "problem": problem})
             log(f"controller, seed {round_seed}: {problem or 'nothing lost'}, {results[-1]['seconds']:.0f} s")
     return {"rounds": results}
 
 
-def _run_round(nodes: ConfigManager, directory: Path, rng: Random, kill_count: int) -> str:
+def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, kill_count: int) -> str:
     disk = directory / "disk"
     disk.mkdir(exist_ok=True)
     kernel.mount("sage-controller", disk, "tmpfs", options=TMPFS_OPTIONS)
-    controller = _create_controller(nodes, disk / "config.yaml", directory / "output")
+    controller = _create_controller(simulation_config, disk / "config.yaml", directory / "output")
     try:
         # In half of the rounds, the killed operations also start and stop a supervisor.
         controller.config.set("recovery.enabled", rng.random() < 0.5)  # noqa: PLR2004
@@ -79,12 +82,12 @@ def _run_round(nodes: ConfigManager, directory: Path, rng: Random, kill_count: i
         kernel.umount(disk, kernel.MNT_DETACH)
 
 
-def _create_controller(nodes: ConfigManager, path: Path, output: Path) -> Controller:
+def _create_controller(simulation_config: ConfigManager, path: Path, output: Path) -> Controller:
     """Write a configuration file to ``path`` and return a Controller for it.
 
     The last worker is left out of the file, so that scaling commands can add it.
     """
-    config = nodes.load_config()
+    config = simulation_config.load_config()
     *workers, spare = config["workers_ssh_hosts"].split(",")
     config |= {"workers_ssh_hosts": ",".join(workers), "recovery": RECOVERY_SETTINGS}
     path.write_text(CONFIG_COMMENT + yaml.safe_dump(config), encoding="utf-8")

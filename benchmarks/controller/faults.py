@@ -63,7 +63,7 @@ def kill_operations(controller: Controller, rng: Random, kill_count: int) -> Non
     controller.check_no_data_lost("the next start")
 
 
-def supervisor_killed(controller: Controller, _: Random) -> None:
+def inject_supervisor_kill(controller: Controller, _: Random) -> None:
     """Kill the supervisor, and check that the next start launches exactly one new one."""
     os.kill(controller.supervision.pid(), signal.SIGKILL)
     controller.run_checked("start")
@@ -73,7 +73,7 @@ def supervisor_killed(controller: Controller, _: Random) -> None:
         )
 
 
-def asleep(controller: Controller, rng: Random) -> None:
+def inject_suspend(controller: Controller, rng: Random) -> None:
     """Pause a rolling restart and the supervisor, as if the machine were suspended.
 
     The pause must not cause any node to be reported as lost.
@@ -94,7 +94,7 @@ def asleep(controller: Controller, rng: Random) -> None:
     controller.wait_for(lambda: any(event["event"] == "paused" for event in controller.read_events()), "the pause")
 
 
-def clock_jump(controller: Controller, rng: Random) -> None:
+def inject_clock_jump(controller: Controller, rng: Random) -> None:
     """Simulate a clock jump of up to a day, and check that sage-cluster still recognises its running supervisor.
 
     A real jump shifts the boot time in /proc/stat, and with it the start times that identify processes. This function
@@ -119,7 +119,7 @@ def clock_jump(controller: Controller, rng: Random) -> None:
         fake_stat.unlink()
 
 
-def full_disk(controller: Controller, rng: Random) -> None:
+def inject_full_disk(controller: Controller, rng: Random) -> None:
     """Fill the disk that holds the configuration, and check that repairing and stopping the cluster still work."""
     filler_path = controller.config.path.with_name("filler")
     with filler_path.open("wb", buffering=0) as file:
@@ -142,7 +142,7 @@ def full_disk(controller: Controller, rng: Random) -> None:
     controller.run_checked("start")
 
 
-def torn_state(controller: Controller, rng: Random) -> None:
+def inject_state_corruption(controller: Controller, rng: Random) -> None:
     """Truncate or corrupt the state files, as a power cut or a bad disk would."""
     for name in STATE_FILES:
         file: Path = getattr(controller.paths, name)
@@ -165,7 +165,7 @@ def torn_state(controller: Controller, rng: Random) -> None:
     controller.reset_data_loss_check()
 
 
-def edited(controller: Controller, rng: Random) -> None:
+def inject_concurrent_edits(controller: Controller, rng: Random) -> None:
     """Edit the configuration file while commands also write to it. All edits must be preserved."""
     path = controller.config.path
 
@@ -184,7 +184,14 @@ def edited(controller: Controller, rng: Random) -> None:
     controller.required_comments |= {f"# edit {number}" for number in range(EDIT_COUNT)}
 
 
-FAULT_INJECTORS = (supervisor_killed, asleep, clock_jump, full_disk, torn_state, edited)
+FAULT_INJECTORS = (
+    inject_supervisor_kill,
+    inject_suspend,
+    inject_clock_jump,
+    inject_full_disk,
+    inject_state_corruption,
+    inject_concurrent_edits,
+)
 
 
 def _save_file(path: Path, text: str, *, in_place: bool) -> None:

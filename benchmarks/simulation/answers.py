@@ -54,11 +54,11 @@ class SimulatedCluster:
             "dashboard_wanted": is_head,
         }
 
-    def watch(self, address: str, on_end: Callable[[], None]) -> Callable[[], None]:
-        """Register ``on_end`` to be called when the node's raylet is killed. Returns a function to unregister it."""
+    def watch(self, address: str, on_raylet_exit: Callable[[], None]) -> Callable[[], None]:
+        """Register ``on_raylet_exit`` to be called when the node's raylet is killed. Returns a function to unregister it."""
         callbacks = self._exit_callbacks.setdefault(address, set())
-        callbacks.add(on_end)
-        return lambda: callbacks.discard(on_end)
+        callbacks.add(on_raylet_exit)
+        return lambda: callbacks.discard(on_raylet_exit)
 
     def _handle_state_exchange(self, _: str, spec: Spec) -> Spec:
         """Reply to a request to synchronise the cluster's shared state.
@@ -106,8 +106,8 @@ class SimulatedCluster:
 
     def _kill_raylet(self, address: str, _: Spec) -> Spec:
         raylet = self._raylets.pop(address, None)
-        for on_end in list(self._exit_callbacks.get(address, ())):
-            on_end()
+        for on_raylet_exit in list(self._exit_callbacks.get(address, ())):
+            on_raylet_exit()
         return {"pid": 1 if raylet else None}
 
     def _probe(self, address: str, spec: Spec) -> Spec:
