@@ -148,7 +148,7 @@ def _format_controller_table(descriptions: dict[str, str]) -> str:
 
 def _format_node_table(descriptions: dict[str, str]) -> str:
     table = "\n".join(f"| {_format_names(names.split(', '))} | {text} |" for names, text in descriptions.items())
-    return re.sub(r"<(\w+:\w+)>", lambda constant: resolve_name(f"sage_cluster.on_node.{constant[1]}"), table)
+    return re.sub(r"<(\w+:\w+)>", lambda match: resolve_name(f"sage_cluster.on_node.{match[1]}"), table)
 
 
 def render_page(descriptions: dict[str, dict[str, str]]) -> str:

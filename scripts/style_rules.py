@@ -34,9 +34,9 @@ KEYWORD_LIBRARIES = (
     "SageLibrary.chinese.Chinese",
     *sorted((Path(__file__).parents[1] / "resources").rglob("*.resource")),
 )
-SHELL_KEYWORDS = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
+COMMAND_INDEX_BY_SHELL_KEYWORD = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
 """Maps each keyword that runs a shell command to the index of the first argument that may contain the command."""
-KEYWORD_FOR_COMMAND = {
+KEYWORD_BY_COMMAND_PATTERN = {
     r"\bray\s+stop\b": "Stop Workers",
     r"\bray\s+start\b": "Start Workers",
     r"\b(pkill|killall|kill)\b": "Inject Fault    raylet killed",
@@ -52,7 +52,7 @@ QUOTED_TEXT_PATTERN = re.compile(
 )
 """Matches here-documents, escaped characters and quoted text. Semicolons and newlines in them do not end a command."""
 COMMAND_SEPARATOR_PATTERN = re.compile(r";(?!;)(?<!;;)|\n")
-BLOCK_DELIMITER = re.compile(r"(do|done|then|elif|else|fi|esac)\b|[})]")
+BLOCK_DELIMITER_PATTERN = re.compile(r"(do|done|then|elif|else|fi|esac)\b|[})]")
 CONTINUATION_PATTERN = re.compile(r"(&|\||[{(]|;;|(^|\s)(do|then|else|in))$")
 FAILURE_HANDLER_PATTERN = re.compile(r"\|\|\s*(true|:|break|continue|exit( \d+)?)$")
 SET_ERREXIT_PATTERN = re.compile(r"set -[a-z]*e")
@@ -235,11 +235,11 @@ class SuiteStyleChecker(VisitorChecker):
                 self.steps_out_of_order.report(word=prefix, where=invalid_position, node=call.get_token(Token.KEYWORD))
 
     def _check_command(self, call: KeywordCall) -> None:
-        first_index = SHELL_KEYWORDS.get(_split_step(call.keyword)[2])
-        if first_index is None:
+        first_command_index = COMMAND_INDEX_BY_SHELL_KEYWORD.get(_split_step(call.keyword)[2])
+        if first_command_index is None:
             return
-        for token in call.get_tokens(Token.ARGUMENT)[first_index:]:
-            for pattern, suggested_keyword in KEYWORD_FOR_COMMAND.items():
+        for token in call.get_tokens(Token.ARGUMENT)[first_command_index:]:
+            for pattern, suggested_keyword in KEYWORD_BY_COMMAND_PATTERN.items():
                 if match := re.search(pattern, token.value):
                     self.command_instead_of_a_word.report(command=match[0], word=suggested_keyword, node=token)
 
@@ -271,7 +271,7 @@ def _find_unchecked_commands(script: str) -> Iterator[str]:
         is_checked = is_errexit_set and not ERREXIT_EXEMPT_PATTERN.search(command)
         if not (
             is_checked
-            or BLOCK_DELIMITER.match(next_command)
+            or BLOCK_DELIMITER_PATTERN.match(next_command)
             or CONTINUATION_PATTERN.search(command)
             or FAILURE_HANDLER_PATTERN.search(command)
         ):
