@@ -131,13 +131,13 @@ class Context:
     def attach_lab(
         self,
         lab: Lab,
-        configuration: str = NO_RANDOMIZATION_SEED,
+        config_seed: str = NO_RANDOMIZATION_SEED,
         ray_environment: str = "",
         workers: int | None = None,
     ) -> None:
         """Start using a lab: enter its network namespace, and create the cluster manager.
 
-        ``configuration`` is the seed for randomizing the cluster's settings. ``ray_environment`` is a ``NAME=value``
+        ``config_seed`` is the seed for randomizing the cluster's settings. ``ray_environment`` is a ``NAME=value``
         variable to set for Ray on all nodes. If ``workers`` is given, at most that many workers are kept in the
         cluster's configuration.
         """
@@ -149,7 +149,7 @@ class Context:
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._config_before_run = lab.config_path.read_bytes()
         self._cluster = create_cluster_manager(lab.config_path, self.timeline.record)
-        randomize_config(self._cluster.config, configuration)
+        randomize_config(self._cluster.config, config_seed)
         if workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)

@@ -40,7 +40,7 @@ def choose_topology(workers: int) -> Topology:
     return Topology.of(workers, spares)
 
 
-def obtain_lab(nodes: Topology, name: str | None = None) -> tuple[Lab, bool]:
+def obtain_lab(topology: Topology, name: str | None = None) -> tuple[Lab, bool]:
     """Attach to an existing lab or build a new one. Return the lab and whether this test run may remove it.
 
     A lab that an earlier test run left behind is reused or rebuilt. Any other lab, such as one that the user started,
@@ -49,7 +49,7 @@ def obtain_lab(nodes: Topology, name: str | None = None) -> tuple[Lab, bool]:
     name = get_lab_directory(name).name
     if find_vagrant_project(name) or (is_complete(name) and not _is_left_over_from_test_run(name)):
         lab = Lab.attach(name)
-        _check_provider_and_ray(lab, nodes)
+        _check_provider_and_ray(lab, topology)
         if other_pid := _read_builder_pid(name):
             logger.warn(
                 f"the lab {name} belongs to another test run (process {other_pid}), and the two runs will disturb "
@@ -57,15 +57,15 @@ def obtain_lab(nodes: Topology, name: str | None = None) -> tuple[Lab, bool]:
             )
         lab.check_ready()
         return lab, False
-    lab = build(nodes, name)
+    lab = build(topology, name)
     (lab.directory / _BUILDER_PID_FILE).write_text(f"{os.getpid()}\n", encoding="utf-8")
     return lab, True
 
 
-def build(nodes: Topology, name: str | None = None) -> Lab:
+def build(topology: Topology, name: str | None = None) -> Lab:
     """Build a lab. Environment variables select its provider and Ray release. Raises LabError on failure."""
     return Lab.up(
-        nodes.with_ray(os.environ.get("SAGE_LAB_RAY")),
+        topology.with_ray(os.environ.get("SAGE_LAB_RAY")),
         name=name,
         report=logger.info,
         provider=os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER,
@@ -103,12 +103,12 @@ def _is_left_over_from_test_run(name: str) -> bool:
     return builder_pid is not None and (builder_pid == os.getpid() or not psutil.pid_exists(builder_pid))
 
 
-def _check_provider_and_ray(lab: Lab, nodes: Topology) -> None:
+def _check_provider_and_ray(lab: Lab, topology: Topology) -> None:
     """Raise LabExistsError if an existing lab does not have the requested provider or Ray release.
 
     Test results from such a lab would be misleading.
     """
-    provider, ray_version = os.environ.get("SAGE_LAB_PROVIDER"), os.environ.get("SAGE_LAB_RAY") or nodes.ray
+    provider, ray_version = os.environ.get("SAGE_LAB_PROVIDER"), os.environ.get("SAGE_LAB_RAY") or topology.ray
     if provider and lab.provider not in (
         {VAGRANT_PROVIDER, UML_PROVIDER} if provider == AUTO_VM_PROVIDER else {provider}
     ):

@@ -48,7 +48,7 @@ def describe_overload(history: History, rate: float) -> str:
     )
 
 
-def describe_congestion(judgement: WorkloadEvaluation, rate: float) -> str:
+def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     """Return advice if a service test failed only because requests queued up, or else an empty string.
 
     A congested service still answers, but late and in bursts. All lab nodes share the host's CPUs, so a restarting node
@@ -56,13 +56,13 @@ def describe_congestion(judgement: WorkloadEvaluation, rate: float) -> str:
 
     If the test sets a latency limit, late answers are real failures, and an empty string is returned.
     """
-    requests, (stats,) = judgement.history.requests, judgement.figures
+    requests, (stats,) = evaluation.history.requests, evaluation.figures
     latencies = [request.ended - request.asked for request in requests if request.end is RequestOutcome.ANSWERED]
     max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + QUEUE_MARGIN_SECONDS
     queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
-    has_only_timing_violations = judgement.broken and all(violation.is_late for violation in judgement.broken)
-    has_latency_limit = any(Promise.parse(text).latency is not None for text in judgement.history.should)
+    has_only_timing_violations = evaluation.broken and all(violation.is_timing_only for violation in evaluation.broken)
+    has_latency_limit = any(Promise.parse(text).latency is not None for text in evaluation.history.should)
     if not has_only_timing_violations or has_latency_limit or queued_count < MIN_QUEUED_FRACTION * len(requests):
         return ""
     return append_advice(

@@ -39,16 +39,19 @@ class PlacementHistory:
 
     @classmethod
     def of(
-        cls, gcs_events: Sequence[Event], samples: Mapping[str, Sequence[Event]], node_names: Mapping[str, str]
+        cls,
+        gcs_events: Sequence[Event],
+        samples: Mapping[str, Sequence[Event]],
+        node_names_by_address: Mapping[str, str],
     ) -> Self:
         """Build a history of which application components ran on which nodes.
 
         Actors and placement groups are read from ``gcs_events``. Tasks are recognised by the process titles in
-        ``samples``. ``node_names`` maps IP addresses to node names.
+        ``samples``. ``node_names_by_address`` maps IP addresses to node names.
         """
         events = [("", event) for event in gcs_events if event.name == "placement"]
         actors = [actor for _, event in events for actor in event.details["actors"]]
-        pids = {(node_names.get(address), str(pid)) for _, address, pid in actors}
+        pids = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
         # An actor's process title appears before the GCS lists the actor, and the actor may die in between.
         classes = {strip_locals_prefix(name) for name, _, _ in actors}
         events += [
@@ -65,7 +68,7 @@ class PlacementHistory:
                 instances_by_source[source] = [(Component(TASK_KIND, title), source) for title in tasks]
             else:
                 instances_by_source[source] = [
-                    (component, node_names.get(address, HEAD_NODE_NAME))
+                    (component, node_names_by_address.get(address, HEAD_NODE_NAME))
                     for component, address in _component_instances(event)
                 ]
             placement: dict[Component, Counter[str]] = defaultdict(Counter)

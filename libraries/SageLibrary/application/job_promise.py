@@ -18,7 +18,7 @@ from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.work.driver import ProgramResult
 from SageLibrary.work.promise import Promise
 
-SAME_OUTPUT = "same output"
+SAME_OUTPUT_PHRASE = "same output"
 FINISH_WITHIN_PHRASE = "finish within"
 
 
@@ -36,12 +36,12 @@ class JobPromise:
     def parse(cls, text: str) -> Self:
         """Parse a requirement such as ``finish within 60 s``. Raises ValueError if the text is not recognised."""
         phrase = normalise_name(text)
-        if phrase == SAME_OUTPUT:
+        if phrase == SAME_OUTPUT_PHRASE:
             return cls(phrase)
         if match := re.fullmatch(rf"{FINISH_WITHIN_PHRASE} (.+)", phrase):
             limit = parse_timedelta(match[1])
             return cls(f"{FINISH_WITHIN_PHRASE} {limit.total_seconds():g} s", limit)
-        examples = [SAME_OUTPUT, f"{FINISH_WITHIN_PHRASE} 60 s"]
+        examples = [SAME_OUTPUT_PHRASE, f"{FINISH_WITHIN_PHRASE} 60 s"]
         raise ValueError(
             f"unknown promise '{text}'{format_suggestion(text, examples)} Promises of a job are: {', '.join(examples)}"
         )
@@ -58,7 +58,10 @@ class ApplicationPromise(str):
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse a requirement for a job or a service. Raises ValueError if the text is not recognised."""
-        is_job_promise = normalise_name(text).split()[:1] in (SAME_OUTPUT.split()[:1], FINISH_WITHIN_PHRASE.split()[:1])
+        is_job_promise = normalise_name(text).split()[:1] in (
+            SAME_OUTPUT_PHRASE.split()[:1],
+            FINISH_WITHIN_PHRASE.split()[:1],
+        )
         return cls((JobPromise if is_job_promise else Promise).parse(text))
 
 

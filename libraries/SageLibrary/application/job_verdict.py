@@ -12,7 +12,7 @@ from SageLibrary.application.advice import RunConditions
 from SageLibrary.application.components import PlacementHistory, format_short_list
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import (
-    SAME_OUTPUT,
+    SAME_OUTPUT_PHRASE,
     JobPromise,
     describe_output_difference,
     extract_driver_output,
@@ -57,7 +57,7 @@ class JobRunChecker:
 
     @property
     def compares_with_baseline(self) -> bool:
-        return bool(self.job.results) or JobPromise(SAME_OUTPUT) in self.should
+        return bool(self.job.results) or JobPromise(SAME_OUTPUT_PHRASE) in self.should
 
     @property
     def has_result_check(self) -> bool:
@@ -74,10 +74,8 @@ class JobRunChecker:
             raise AssertionError(f"{limit:.0f} s after the fault {problem}")
         if result.status != self.job.status:
             raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
-        lost_work, restarted_actors = (
-            self._find_lost_work(run),
-            run.outcome_counts.restarted - self.baseline.outcome_counts.restarted,
-        )
+        lost_work = self._find_lost_work(run)
+        restarted_actors = run.outcome_counts.restarted - self.baseline.outcome_counts.restarted
         differences = [problem] if problem else self._compare_with_baseline(run)
         has_lost_trials_or_blocks = run.outcome_counts.lost_trials or run.outcome_counts.lost_blocks
         if lost_work and (differences or has_lost_trials_or_blocks or not self.compares_with_baseline):
@@ -112,8 +110,8 @@ class JobRunChecker:
 
     def _raise_if_inconclusive(self, run: JobRun) -> None:
         """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
-        if JobPromise(SAME_OUTPUT) in self.should and not extract_driver_output(run.ended):
-            raise InconclusiveError(f"'{SAME_OUTPUT}' has nothing to compare: the job printed nothing")
+        if JobPromise(SAME_OUTPUT_PHRASE) in self.should and not extract_driver_output(run.ended):
+            raise InconclusiveError(f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing")
         if self.has_result_check:
             return
         if self.baseline.outcome_counts.is_complete and not run.outcome_counts.is_complete:
@@ -153,7 +151,7 @@ class JobRunChecker:
             for pattern, content in run.results.items()
             if (difference := self.baseline.results[pattern].difference(content, ignores_order=ignores_order))
         ]
-        if JobPromise(SAME_OUTPUT) in self.should:
+        if JobPromise(SAME_OUTPUT_PHRASE) in self.should:
             differences += filter(
                 None, [describe_output_difference(self.baseline.ended, run.ended, ignores_order=ignores_order)]
             )

@@ -58,14 +58,14 @@ class OutcomeCounts:
         """
         advice_by_loss = {}
         if (lost_trials := self.lost_trials - baseline.lost_trials) > 0:
-            advice_by_loss[_pluralize(lost_trials, "Tune trial")] = LOST_TRIAL_ADVICE
+            advice_by_loss[_format_count(lost_trials, "Tune trial")] = LOST_TRIAL_ADVICE
         if (lost_blocks := self.lost_blocks - baseline.lost_blocks) > 0:
-            advice_by_loss[_pluralize(lost_blocks, "Ray Data block")] = (
+            advice_by_loss[_format_count(lost_blocks, "Ray Data block")] = (
                 "Ray Data skipped failed blocks: set max_errored_blocks to 0"
             )
         for name, count in ((self.failed - baseline.failed) & (baseline.finished - self.finished)).items():
             is_method = name.rpartition(".")[0] in {*self.dead, *self.restarted}
-            advice_by_loss[f"{_pluralize(count, 'call')} of {name}"] = (
+            advice_by_loss[f"{_format_count(count, 'call')} of {name}"] = (
                 LOST_ACTOR_ADVICE if is_method else LOST_TASK_ADVICE
             )
         return advice_by_loss
@@ -88,5 +88,5 @@ class OutcomeCounts:
         return losses if self.is_complete else f"{losses}; {INCOMPLETE_RECORD_MESSAGE}"
 
 
-def _pluralize(count: int, noun: str) -> str:
+def _format_count(count: int, noun: str) -> str:
     return f"{count} {noun}{'s' * (count != 1)}"

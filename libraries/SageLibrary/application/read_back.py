@@ -54,7 +54,7 @@ class WriteVerifier:
 
         Raises ApplicationError if a written value cannot be read back.
         """
-        self._occurrences = {template: _calibrate(template, endpoint) for template in templates}
+        self._occurrences = {template: _measure_occurrence_counts(template, endpoint) for template in templates}
 
     def verify(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> list[Event]:
         """Read the writes back, and return events that record how many copies of each are stored.
@@ -95,7 +95,7 @@ class WriteVerifier:
             nonlocal progress_deadline, failed_response
             # A service that hangs must not cost one timeout for each write.
             response = failed_response if failed_response and progress_deadline.passed() else group[0][0].send(endpoint)
-            if _is_readable(response):
+            if _is_conclusive(response):
                 progress_deadline, failed_response = Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)), None
             else:
                 failed_response = response
@@ -114,56 +114,56 @@ class WriteVerifier:
             ),
         )
         details: dict[str, object] = {"request": write.request, "unique": write.probe.unique_value, "copies": copies}
-        if not _is_readable(response):
+        if not _is_conclusive(response):
             details |= {"copies": None, "error": f"{response.outcome} {response.tail}".strip()}
         return Event(time.monotonic(), READ_BACK_EVENT, "", details)
 
 
-def _build_read_request(write: Probe, response: Response) -> Probe | None:
+def _build_read_request(write_request: Probe, response: Response) -> Probe | None:
     """Build the request that reads back a written value.
 
     Return None if that request needs a field that is missing from the response to the write.
     """
-    if write.read_back is None:
+    if write_request.read_back is None:
         return None
     try:
         values = {
             name: str(response.field(name.removeprefix(RESPONSE_PREFIX)))
-            for name in placeholder_names(write.read_back.path)
+            for name in placeholder_names(write_request.read_back.path)
         }
     except LookupError:
         return None
-    return Probe(fill_call_path(write.read_back, values), headers=write.headers)
+    return Probe(fill_call_path(write_request.read_back, values), headers=write_request.headers)
 
 
 def _is_success(response: Response) -> bool:
     return HTTPStatus.OK <= response.status < HTTPStatus.MULTIPLE_CHOICES
 
 
-def _is_readable(response: Response) -> bool:
+def _is_conclusive(response: Response) -> bool:
     return _is_success(response) or response.status in NOT_FOUND_STATUSES
 
 
-def _count_occurrences(write: Probe, response: Response) -> int:
-    return response.text.count(write.unique_value) if _is_success(response) else 0
+def _count_occurrences(write_request: Probe, response: Response) -> int:
+    return response.text.count(write_request.unique_value) if _is_success(response) else 0
 
 
-def _calibrate(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
-    write = template.next_probe()
-    read_request = _build_read_request(write, Response(0, ""))
-    count_if_absent = _count_occurrences(write, read_request.send(endpoint)) if read_request else 0
-    response = write.send(endpoint)
-    if read_request := _build_read_request(write, response):
+def _measure_occurrence_counts(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
+    write_request = template.next_probe()
+    read_request = _build_read_request(write_request, Response(0, ""))
+    count_if_absent = _count_occurrences(write_request, read_request.send(endpoint)) if read_request else 0
+    response = write_request.send(endpoint)
+    if read_request := _build_read_request(write_request, response):
         response = poll(
             lambda: read_request.send(endpoint),
             Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)),
-            lambda answer: _count_occurrences(write, answer) > count_if_absent,
+            lambda answer: _count_occurrences(write_request, answer) > count_if_absent,
             every=scale_seconds(POLL_SECONDS / 4),
         )
-        if (count_if_stored := _count_occurrences(write, response)) > count_if_absent:
+        if (count_if_stored := _count_occurrences(write_request, response)) > count_if_absent:
             return count_if_absent, count_if_stored
     problem = (
-        f"without any fault, the write {write.unique_value} of '{write.call}' cannot be read back: "
-        f"'{(read_request or write).call}' returned {response.outcome} {response.head}"
+        f"without any fault, the write {write_request.unique_value} of '{write_request.call}' cannot be read back: "
+        f"'{(read_request or write_request).call}' returned {response.outcome} {response.head}"
     )
     raise ApplicationError(append_advice(problem, "give read_back= a request that returns the stored {{unique}} value"))

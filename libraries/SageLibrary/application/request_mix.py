@@ -13,7 +13,7 @@ from SageLibrary.application.probe import Probe
 from SageLibrary.application.request_template import REQUEST_SETTING_NAMES, RequestTemplate
 from SageLibrary.arguments.vocabulary import format_suggestion
 
-DEFAULT_RATE, MAX_RATE = 10.0, 200.0
+DEFAULT_REQUESTS_PER_SECOND, MAX_REQUESTS_PER_SECOND = 10.0, 200.0
 ALLOWED_COLUMNS = (*REQUEST_SETTING_NAMES, "weight", "comment")
 
 
@@ -29,9 +29,11 @@ class RequestMix:
         Files are looked up in the application's directory first. Raises ValueError for invalid arguments.
         """
         settings = {name: str(value) for name, value in arguments.items() if str(value)}
-        self.rate = float(settings.get("rate", DEFAULT_RATE))
-        if not 0 < self.rate <= MAX_RATE:
-            raise ValueError(f"rate is {self.rate:g}; give more than 0 and at most {MAX_RATE:g} requests a second")
+        self.rate = float(settings.get("rate", DEFAULT_REQUESTS_PER_SECOND))
+        if not 0 < self.rate <= MAX_REQUESTS_PER_SECOND:
+            raise ValueError(
+                f"rate is {self.rate:g}; give more than 0 and at most {MAX_REQUESTS_PER_SECOND:g} requests a second"
+            )
         directory = application if application.is_dir() else application.parent
         defaults = {name: settings[name] for name in REQUEST_SETTING_NAMES if name in settings}
         if "requests" in settings:

@@ -65,12 +65,12 @@ class RequestTemplate:
         }
         if not re.fullmatch(r"[1-5]\d\d", cells["status"]):
             raise ValueError(f"'{cells['status']}' is not an HTTP status; write a number such as 200")
-        weight = re.fullmatch(r"(\d+(?:\.\d+)?) ?%?", cells["weight"].replace(",", "."))
-        if not weight or not float(weight[1]):
+        weight_match = re.fullmatch(r"(\d+(?:\.\d+)?) ?%?", cells["weight"].replace(",", "."))
+        if not weight_match or not float(weight_match[1]):
             raise ValueError(f"the weight is '{cells['weight']}'; write a number above 0")
         if cells["field"] and not cells["expect"]:
             raise ValueError(f"field={cells['field']} has nothing to be compared with; add expect=")
-        self.weight = float(weight[1])
+        self.weight = float(weight_match[1])
         body, headers = _load_body(cells, directory)
         self.pattern = Probe(
             HttpCall.parse(cells["ask"]),

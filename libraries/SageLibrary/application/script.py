@@ -63,7 +63,7 @@ class Script:
         return bool(self._called_names(values) & {*SERVE_RUN_FUNCTIONS, "ray.init", "ray.serve.start"})
 
     @property
-    def bound_application(self) -> str:
+    def bound_application_name(self) -> str:
         """The name of the last global variable that holds a bound Serve deployment, or an empty string."""
         names = [
             ast.unparse(node.targets[0])

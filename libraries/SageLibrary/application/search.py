@@ -43,9 +43,9 @@ class Attempt:
 
     def __str__(self) -> str:
         row = self.row
-        upgrade = ", during the upgrade" if row.upgrade else ""
+        upgrade_suffix = ", during the upgrade" if row.upgrade else ""
         reason = "" if self.has_verdict else f" ({next(iter(str(self.error).splitlines()), '')})"
-        timing = f"at {row.when} for {row.lasting.total_seconds():g} s{upgrade}"
+        timing = f"at {row.when} for {row.lasting.total_seconds():g} s{upgrade_suffix}"
         return f"{row.faults} on {row.target} {timing}: {self.outcome}{reason}"
 
 
@@ -94,7 +94,7 @@ class ScenarioSearch:
         outcomes = [attempt.outcome for attempt in self.attempts if attempt.row == row]
         return f"this row failed in {outcomes.count(Outcome.FAILED)} of {len(outcomes)} runs"
 
-    def untested(self, combinations: Sequence[FaultTargetPair]) -> list[FaultTargetPair]:
+    def list_untested_combinations(self, combinations: Sequence[FaultTargetPair]) -> list[FaultTargetPair]:
         tested_combinations = {
             (attempt.row.faults, attempt.row.target) for attempt in self.attempts if attempt.has_verdict
         }

@@ -98,7 +98,7 @@ class Service:
             file = locate(application, "Serve config")
             config = _read_config(file)
             config_directory = _find_working_directory(config, file)
-            if _has_module(config_directory, _module_file(config["applications"][0]["import_path"])):
+            if _has_module(config_directory, _module_path_without_suffix(config["applications"][0]["import_path"])):
                 directory = config_directory
             source = str(file)
         else:
@@ -153,7 +153,7 @@ def is_service_name(text: str) -> bool:
 
 def module_path(directory: Path, import_path: str) -> Path:
     """Return the path of the source file for ``import_path`` under ``directory``. The file may not exist."""
-    module = _module_file(import_path)
+    module = _module_path_without_suffix(import_path)
     paths = [directory / f"{root}{module}{suffix}" for root in ("", "src/") for suffix in (".py", "/__init__.py")]
     return next(filter(Path.is_file, paths), paths[0])
 
@@ -179,12 +179,12 @@ def _find_working_directory(config: Mapping[str, Any], file: Path) -> Path:
     This is the nearest parent directory within the project that contains the first application's module. If there is
     none, the config file's directory is used.
     """
-    module = _module_file(config["applications"][0]["import_path"])
+    module = _module_path_without_suffix(config["applications"][0]["import_path"])
     parents = [directory for directory in file.parents if directory.is_relative_to(project_root().resolve())]
     return next((directory for directory in parents if _has_module(directory, module)), file.parent)
 
 
-def _module_file(import_path: str) -> str:
+def _module_path_without_suffix(import_path: str) -> str:
     match = IMPORT_PATH_PATTERN.fullmatch(import_path)
     return (match[1] if match else import_path.partition(":")[0]).replace(".", "/")
 
@@ -198,7 +198,7 @@ def _check_module(import_path: str, sources: ApplicationSources) -> None:
 
     The check is skipped if the module could come from Ray, from a required package or from PYTHONPATH.
     """
-    module = _module_file(import_path)
+    module = _module_path_without_suffix(import_path)
     may_be_external_module = (
         len(sources.requirements) > 1 or module.startswith("ray/") or "PYTHONPATH" in sources.environment
     )

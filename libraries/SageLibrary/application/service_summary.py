@@ -11,21 +11,21 @@ from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.judge import WorkloadEvaluation
 
 
-def describe(mix: RequestMix, judgements: Sequence[WorkloadEvaluation]) -> str:
+def describe(mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
     """Return a one-line summary of the requests, writes and upgrade in a service test.
 
-    ``judgements`` holds one result for each fault injection.
+    ``evaluations`` holds one result for each fault injection.
     """
-    all_stats = [stats for judgement in judgements for stats in judgement.figures]
+    all_stats = [stats for judgement in evaluations for stats in judgement.figures]
     patterns = [template.pattern for template in mix.templates]
     statuses = " or ".join(sorted({str(pattern.status) for pattern in patterns}))
     outcome = "answered correctly" if any(pattern.expect for pattern in patterns) else f"got status {statuses}"
     counts = " and ".join(f"{stats.answered} of {stats.asked}" for stats in all_stats)
     parts = [f"{counts} requests {outcome}, longest gap {max(stats.stall for stats in all_stats):.1f} s"]
-    last_history = judgements[-1].history
+    last_history = evaluations[-1].history
     if not last_history.faults:
         parts.append(_format_latency_percentiles(last_history))
-    if all_writes := [write for judgement in judgements for write in judgement.history.writes]:
+    if all_writes := [write for judgement in evaluations for write in judgement.history.writes]:
         parts.append(writes.summary(all_writes))
     if math.isfinite(last_history.upgrade_end_time):
         parts.append(f"upgraded in {last_history.upgrade_end_time - last_history.upgrade_start_time:.1f} s")

@@ -27,10 +27,10 @@ def describe_persistent_shortage(events: Sequence[Event], *, is_service: bool = 
 
     ``events`` is the output of `on_node/gcs_observer.py`.
     """
-    demands = [event for event in events if event.name == "demand"]
-    if not demands or not (problem := describe_shortage(demands[-1].details)):
+    demand_events = [event for event in events if event.name == "demand"]
+    if not demand_events or not (problem := describe_shortage(demand_events[-1].details)):
         return ""
-    latest_demand = demands[-1].details
+    latest_demand = demand_events[-1].details
     is_infeasible = bool(_describe_infeasible_demand(latest_demand))
 
     def is_stalled(event: Event) -> bool:
@@ -40,7 +40,7 @@ def describe_persistent_shortage(events: Sequence[Event], *, is_service: bool = 
             event.details["finished"] == latest_demand["finished"] and (is_infeasible or not latest_demand["running"])
         )
 
-    stalled_samples = list(takewhile(is_stalled, reversed(demands)))
+    stalled_samples = list(takewhile(is_stalled, reversed(demand_events)))
     limit = (
         INFEASIBLE_DEMAND_TIMEOUT_SECONDS
         if is_infeasible and (is_service or not latest_demand["running"])

@@ -11,13 +11,13 @@ from typing import TypeVar
 
 from sage_cli.characters import to_half_width
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT, ApplicationPromise, JobPromise
+from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE, ApplicationPromise, JobPromise
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import NON_FAULT_NAMES, Faults
 from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX, Moment
 from SageLibrary.arguments.node_name import Host, NodeName, list_node_names
-from SageLibrary.arguments.target import AND, Target
+from SageLibrary.arguments.target import PLUS_SEPARATOR, Target
 from SageLibrary.arguments.vocabulary import MAX_LISTED_VALUES, format_enum_member, normalise_name
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese.words import load_translations
@@ -58,7 +58,9 @@ def read_faults(text: str) -> Faults:
     """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”“无故障”。"""
     parse_fault = make_enum_converter(FaultKind, load_translations().faults, "故障")
     non_fault_names = {term: name for name in NON_FAULT_NAMES for term in (name, load_translations().operations[name])}
-    return Faults(AND.join(non_fault_names.get(part) or parse_fault(part).value for part in _split_at_plus(text)))
+    return Faults(
+        PLUS_SEPARATOR.join(non_fault_names.get(part) or parse_fault(part).value for part in _split_at_plus(text))
+    )
 
 
 def read_target(text: str) -> Target:
@@ -68,7 +70,7 @@ def read_target(text: str) -> Target:
     """
     try:
         return Target.parse(
-            AND.join(_translate_prefix(part, load_translations().targets) for part in _split_at_plus(text))
+            PLUS_SEPARATOR.join(_translate_prefix(part, load_translations().targets) for part in _split_at_plus(text))
         )
     except ValueError:
         raise _unknown_value_error(
@@ -130,7 +132,7 @@ def read_job_promise(text: str) -> JobPromise:
         return JobPromise.parse(_translate_units(_translate_prefix(text, translations)))
     except ValueError:
         raise _unknown_value_error(
-            text, "对作业的要求", [translations[SAME_OUTPUT], f"{translations[FINISH_WITHIN_PHRASE]} 60 秒"]
+            text, "对作业的要求", [translations[SAME_OUTPUT_PHRASE], f"{translations[FINISH_WITHIN_PHRASE]} 60 秒"]
         ) from None
 
 

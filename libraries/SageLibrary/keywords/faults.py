@@ -297,12 +297,12 @@ class FaultKeywords(Component):
             hold_fault(start_time, duration)
         finally:
             fault.heal()
-        ended_at = time.monotonic() if duration else start_time
+        fault_end_time = time.monotonic() if duration else start_time
         await_healthy(self.context, recovery_timeout)
         self._check_last_incident(kind, start_time)
         logger.info(
             f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first_alarm_at - start_time:.2f} s, "
-            f"everything ran {time.monotonic() - ended_at:.1f} s after {'its end' if duration else 'it'}"
+            f"everything ran {time.monotonic() - fault_end_time:.1f} s after {'its end' if duration else 'it'}"
         )
         return [f"{event['node']}: {event['action']}" for event in self.events("decided", since=start_time)]
 

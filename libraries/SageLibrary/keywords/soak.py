@@ -22,7 +22,7 @@ from SageLibrary.steps.health import supervisor_pid
 from SageLibrary.steps.members import configured_workers
 from SageLibrary.stress.long_manager import ManagerProcess
 from SageLibrary.stress.model import Action, Operation
-from SageLibrary.stress.sampling import MetricTrend, compute_growth, get_growth_limits, sample_resource_usage
+from SageLibrary.stress.sampling import MetricTrend, compute_metric_trends, get_growth_limits, sample_resource_usage
 from SageLibrary.stress.schedule import RandomFault, choose_random_fault
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
@@ -79,7 +79,7 @@ class SoakKeywords(Component):
             finally:
                 headers = ("at", "fault", "then", "which", "all was well after")
                 logger.info(render_table(headers, rows), html=True)
-        resource_trends = compute_growth(samples, get_growth_limits(processes))
+        resource_trends = compute_metric_trends(samples, get_growth_limits(processes))
         self._log_resource_trends(resource_trends, samples)
         if leaks := [
             f"{growth.name} rose by {growth.estimated_increase:.1f}"
@@ -127,15 +127,18 @@ class SoakKeywords(Component):
     @staticmethod
     def _log_resource_trends(resource_trends: list[MetricTrend], samples: list[tuple[float, dict[str, float]]]) -> None:
         rows: list[Row] = []
-        for growth in resource_trends:
-            formatted_values = (f"{value:g}" for value in (growth.first, growth.last, growth.least, growth.most))
-            verdict = "GREW" if growth.exceeds_limit else "did not grow"
+        for resource_trend in resource_trends:
+            formatted_values = (
+                f"{value:g}"
+                for value in (resource_trend.first, resource_trend.last, resource_trend.least, resource_trend.most)
+            )
+            verdict = "GREW" if resource_trend.exceeds_limit else "did not grow"
             rows.append(
                 (
-                    growth.name,
+                    resource_trend.name,
                     *formatted_values,
-                    f"{growth.estimated_increase:+.1f}",
-                    f"{growth.allowed_increase:.1f}",
+                    f"{resource_trend.estimated_increase:+.1f}",
+                    f"{resource_trend.allowed_increase:.1f}",
                     verdict,
                 )
             )

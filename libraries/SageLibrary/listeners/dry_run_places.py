@@ -73,7 +73,7 @@ class ErrorLocationListener:
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         if not result.failed:
             return
-        setup_errors = [setup_error for suite in self._setup_errors for setup_error in suite]
+        setup_errors = [setup_error for suite_errors in self._setup_errors for setup_error in suite_errors]
         if not BuiltIn().dry_run_active:
             result.message = "\n".join([result.message, *setup_errors, *self._errors])
         elif setup_errors or self._errors:

@@ -15,7 +15,7 @@ IDLE_MODE_VARIABLE = "SAGE_IDLE"
 """The environment variable that makes the cluster managers in `sage_test.running.negative_control` do nothing."""
 
 
-class IdleAtWhen:
+class NoOpWhenStepListener:
     """Disables cluster operations during each `When` step and the `And` steps that follow it.
 
     Tests that are tagged as idempotent or have no `When` step are skipped, because they would pass anyway.

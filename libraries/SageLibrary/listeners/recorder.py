@@ -69,7 +69,7 @@ class Recorder:
         """
         if self.run is None:
             raise RuntimeError(f"'{name}' ended without a start; call start_test first")
-        start_time = self._timeline.test_began
+        start_time = self._timeline.test_start_time
         recording = self._timeline.recording(
             start_time, files.journal if files else None, files.faults if files else None
         )

@@ -17,16 +17,16 @@ STALL_THRESHOLD_SECONDS = 0.5
 class StallMonitor(threading.Thread):
     """A thread that detects host stalls by waking every 0.1 s and recording how late it woke.
 
-    ``starved_seconds`` is a function that returns the total time that the lab has spent waiting for a CPU.
+    ``get_starved_seconds`` is a function that returns the total time that the lab has spent waiting for a CPU.
     """
 
-    def __init__(self, starved_seconds: Callable[[], float] = float) -> None:
+    def __init__(self, get_starved_seconds: Callable[[], float] = float) -> None:
         super().__init__(name="pulse", daemon=True)
         self._stop_requested = threading.Event()
         self._longest_stall = self._stalled_seconds = 0.0
-        self._starved_seconds = starved_seconds
+        self._starved_seconds = get_starved_seconds
         self._last_wakeup = time.monotonic()
-        self._samples = deque([(self._last_wakeup, starved_seconds(), 0.0)], maxlen=MAX_SAMPLES)
+        self._samples = deque([(self._last_wakeup, get_starved_seconds(), 0.0)], maxlen=MAX_SAMPLES)
 
     def run(self) -> None:
         while not self._stop_requested.wait(WAKEUP_INTERVAL_SECONDS):

@@ -98,26 +98,26 @@ def _received_new_release(node: NodeResult) -> bool:
     return node.phase == "deployed" and not node.details.get("unchanged")
 
 
-def _single_node_mismatches(node: NodeResult, old_state: NodeRayState | None, ray_state: NodeRayState) -> Iterator[str]:
-    has_leftovers = ray_state.is_running or ray_state.directories or ray_state.files
+def _single_node_mismatches(node: NodeResult, old_state: NodeRayState | None, new_state: NodeRayState) -> Iterator[str]:
+    has_leftovers = new_state.is_running or new_state.directories or new_state.files
     if node.phase in {"stopped", "removed"} and has_leftovers and "note" not in node.details:
-        yield f"{node.name} had {ray_state}, should have nothing of Ray"
+        yield f"{node.name} had {new_state}, should have nothing of Ray"
     if node.phase != "running":
         return
-    if len(ray_state.raylets) != 1:
-        yield f"the raylets of {node.name} were {ray_state.raylets}, should be one"
+    if len(new_state.raylets) != 1:
+        yield f"the raylets of {node.name} were {new_state.raylets}, should be one"
         return
-    is_same_raylet = bool(old_state and set(ray_state.raylets) <= set(old_state.raylets))
+    is_same_raylet = bool(old_state and set(new_state.raylets) <= set(old_state.raylets))
     if old_state and is_same_raylet != bool(node.details.get("already_running")):
         yield (
             f"the raylet of {node.name} was {'the one before' if is_same_raylet else 'a new one'}, "
             "the result says otherwise"
         )
     if not node.details.get("already_running"):
-        if len(ray_state.directories) != 1 or ray_state.sessions != ray_state.directories:
+        if len(new_state.directories) != 1 or new_state.sessions != new_state.directories:
             yield (
-                f"the sessions on {node.name} were {sorted(ray_state.sessions)}, with directories "
-                f"{sorted(ray_state.directories)}, should be one and the same"
+                f"the sessions on {node.name} were {sorted(new_state.sessions)}, with directories "
+                f"{sorted(new_state.directories)}, should be one and the same"
             )
         if node.elapsed < MIN_START_SECONDS:
             yield f"{node.name} was started in {node.elapsed:.3f} s, should be {MIN_START_SECONDS:g} s at least"
@@ -162,37 +162,37 @@ def find_status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterato
 
 
 def find_local_state_mismatches(
-    result: OperationResult, config: ConfigManager, initial_nodes: frozenset[str]
+    result: OperationResult, config: ConfigManager, supervised_nodes_before: frozenset[str]
 ) -> list[str]:
     """Compare an operation's result with the state on the local machine, and return a message for each mismatch.
 
     Three things are checked: the stored list of nodes that should be running, the supervisor processes, and leftover
-    files. ``initial_nodes`` is the content of that list before the operation.
+    files. ``supervised_nodes_before`` is the content of that list before the operation.
     """
     return wait_while(
-        lambda: list(_local_state_mismatches(result, config, initial_nodes)),
+        lambda: list(_local_state_mismatches(result, config, supervised_nodes_before)),
         Deadline(SETTLE_SECONDS),
         every=POLL_SECONDS,
     )
 
 
 def _local_state_mismatches(
-    result: OperationResult, config: ConfigManager, initial_nodes: frozenset[str]
+    result: OperationResult, config: ConfigManager, supervised_nodes_before: frozenset[str]
 ) -> Iterator[str]:
     supervised_nodes = Membership(config.path).wanted()
-    if result.operation.startswith("restart") and (dropped_nodes := sorted(initial_nodes - supervised_nodes)):
+    if result.operation.startswith("restart") and (dropped_nodes := sorted(supervised_nodes_before - supervised_nodes)):
         yield f"{dropped_nodes} were no longer wanted, though they were only to restart"
     for node in (entry for entry in result.nodes if not entry.name.startswith(WORKLOAD_NAME_PREFIXES)):
         if (
             not node.success
             and result.operation.startswith("remove worker")
-            and node.name in initial_nodes - supervised_nodes
+            and node.name in supervised_nodes_before - supervised_nodes
         ):
             yield f"{node.name} was no longer wanted, though the operation failed there"
         if (
             not node.success
             and result.operation.startswith(SCALING_OPERATIONS)
-            and node.name in supervised_nodes - initial_nodes
+            and node.name in supervised_nodes - supervised_nodes_before
         ):
             yield f"{node.name} was wanted from then on, though the operation failed there"
         if not node.success and result.operation.startswith("stop") and node.name in supervised_nodes:

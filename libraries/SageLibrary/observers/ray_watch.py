@@ -128,10 +128,12 @@ class RayNodeMonitor(threading.Thread):
         self._stop_requested.set()
         self.join()
 
-    def update(self, rows: list[dict[str, Any]], previous_time: float, response_time: float, wall_time: float) -> None:
+    def update(
+        self, rows: list[dict[str, Any]], previous_response_time: float, response_time: float, wall_time: float
+    ) -> None:
         """Report the nodes whose state has changed since the previous poll.
 
-        ``previous_time`` and ``response_time`` are the monotonic times of the previous and the current response.
+        ``previous_response_time`` and ``response_time`` are the monotonic times of the previous and the current response.
         ``wall_time`` is the current time in seconds since the epoch.
         """
         for row in rows:
@@ -144,7 +146,8 @@ class RayNodeMonitor(threading.Thread):
                 # Ray's timestamp is more precise than polling, but it comes from the head's clock. To guard against
                 # clock skew, it is clamped to the interval between the two responses.
                 changed_at = min(
-                    max(response_time - wall_time + float(row["end_time_ms"]) / 1000, previous_time), response_time
+                    max(response_time - wall_time + float(row["end_time_ms"]) / 1000, previous_response_time),
+                    response_time,
                 )
             address = str(row["node_ip"])
             self._report(RayObservation(self._names.get(address, address), node_id, state, changed_at))

@@ -36,7 +36,7 @@ class Timeline:
         self._work: list[WorkloadStatistics] = []
         self._outputs: list[Output] = []
         self._in_test = False
-        self.test_began = time.monotonic()
+        self.test_start_time = time.monotonic()
         """The monotonic time at which the current test began. Times in messages and reports are relative to it.
 
         During a suite setup, it is the time of the last call to `clear`.
@@ -50,18 +50,18 @@ class Timeline:
         self._observations.clear()
         self._marks.clear()
         if not self._in_test:
-            self.test_began = time.monotonic()
+            self.test_start_time = time.monotonic()
 
     def start_test(self, name: str) -> None:
         """Record the start of a test."""
-        self.mark(name)  # before test_began, so that the test's own chart omits this mark
-        self.test_began = time.monotonic()
+        self.mark(name)  # before test_start_time, so that the test's own chart omits this mark
+        self.test_start_time = time.monotonic()
         self._in_test = True
 
     def end_test(self) -> None:
         """Record the end of the current test, and discard the application output stored during that test."""
         self._in_test = False
-        self._outputs = [output for output in self._outputs if output.at < self.test_began]
+        self._outputs = [output for output in self._outputs if output.at < self.test_start_time]
 
     def record(self, node: str, state: str) -> None:
         now = time.monotonic()
@@ -76,8 +76,8 @@ class Timeline:
     def measure(self, what: str, seconds: float) -> None:
         self.measures.setdefault(what, []).append(seconds)
 
-    def record_work(self, figures: WorkloadStatistics) -> None:
-        self._work.append(figures)
+    def record_workload_statistics(self, statistics: WorkloadStatistics) -> None:
+        self._work.append(statistics)
 
     def record_output(self, name: str, text: str) -> None:
         """Store the last lines of an application's output for the failure report.
@@ -99,7 +99,7 @@ class Timeline:
         """
         self._limits[fault] = time.monotonic(), Limits(noticed, repaired)
 
-    def row_failed(self, begin: float) -> None:
+    def record_row_failure(self, begin: float) -> None:
         """Record that one row of a table-driven test has failed.
 
         ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every `Output` and

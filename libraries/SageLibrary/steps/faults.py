@@ -93,7 +93,7 @@ def inject_and_heal(
         injected_faults.append(inject_on_nodes(context, FaultKind(name), nodes, duration, values))
 
     with ThreadPoolExecutor() as pool:
-        restarts = [
+        restart_futures = [
             pool.submit(_run_rolling_restart, context, nodes)
             for name, nodes, _ in injections
             if name not in fault_options
@@ -124,7 +124,7 @@ def inject_and_heal(
             )
             for fault in injected_faults
         ]
-        return [*records, *(restart.result() for restart in restarts)]
+        return [*records, *(restart_future.result() for restart_future in restart_futures)]
 
 
 def inject_on_nodes(

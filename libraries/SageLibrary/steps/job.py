@@ -27,7 +27,7 @@ from SageLibrary.application.shortage import describe_persistent_shortage, descr
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
-from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
+from SageLibrary.arguments.target import ACTOR_TARGET_PREFIX as NODE_OF_ACTOR
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import (
@@ -70,7 +70,7 @@ class _FaultInjection:
     delay: float
     was_delayed: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
-    failed_check: str = ""
+    check_failure_message: str = ""
 
 
 class SubmittedJob:
@@ -230,7 +230,7 @@ class SubmittedJob:
             )
         checker.judge(run, limit, self._get_run_conditions(row))
         if injection.faults or row.faults == NO_FAULT:
-            if problem := injection.failed_check or run_check(
+            if problem := injection.check_failure_message or run_check(
                 row.check, dependency_variables(self._context), AFTER_RECOVERY_LABEL
             ):
                 raise WrongResultError(problem)
@@ -254,7 +254,7 @@ class SubmittedJob:
         """
 
         def check() -> None:
-            injection.failed_check = run_check(
+            injection.check_failure_message = run_check(
                 row.check_during, dependency_variables(self._context), DURING_FAULT_LABEL
             )
 
@@ -276,7 +276,9 @@ class SubmittedJob:
         )
         return target if isinstance(target, Target) else None
 
-    def _get_target_if_busy(self, row: Row, uses_dependency: Callable[[], bool], job: RunningJob) -> Target | None:
+    def _get_target_if_busy(
+        self, row: Row, has_dependency_traffic: Callable[[], bool], job: RunningJob
+    ) -> Target | None:
         """Return the fault target in ``row`` if the job is running work on it now. Otherwise, return None."""
         nodes = self._context.lab.nodes
         try:
@@ -286,7 +288,7 @@ class SubmittedJob:
         node_groups = [self._find_affected_nodes(part.nodes(nodes)) for _, part in row.faults.pair_with_targets(target)]
         return (
             target
-            if uses_dependency() and all(any(map(job.read_process_titles, part)) for part in node_groups)
+            if has_dependency_traffic() and all(any(map(job.read_process_titles, part)) for part in node_groups)
             else None
         )
 

@@ -33,7 +33,7 @@ from SageLibrary.steps.staging import (
     StagedApplication,
     cluster_nodes,
     ensure_cluster_ready,
-    names_by_address,
+    node_names_by_address,
     watch_gcs,
 )
 from SageLibrary.waiting import scale_seconds
@@ -66,7 +66,7 @@ class RunningJob:
         because the caller is about to inject a fault and must not be delayed.
         """
         if kind != TASK_KIND:
-            return PlacementHistory.of(self.gcs.events(), {}, names_by_address(self.context)).latest
+            return PlacementHistory.of(self.gcs.events(), {}, node_names_by_address(self.context)).latest
         workers = [node for node in self.unrelated_pids if node != HEAD_NODE_NAME]
         with ThreadPoolExecutor() as pool:
             titles = zip(workers, pool.map(self.read_process_titles, workers), strict=True)
@@ -91,22 +91,22 @@ class JobRunner:
         ensure_cluster_ready(context)
         unrelated_pids = {node.name: set(find_application_processes(node)) for node in cluster_nodes(context)}
         logger.info(f"{STEP_PREFIX}running the job")
-        activity_watch, gcs_watch = ActivityMonitor(context.lab, list(unrelated_pids)), watch_gcs(context)
+        activity_monitor, gcs_monitor = ActivityMonitor(context.lab, list(unrelated_pids)), watch_gcs(context)
         try:
             driver = self.stage.launch(self._job.command)
             try:
-                on_started(RunningJob(context, driver, gcs_watch, unrelated_pids))
+                on_started(RunningJob(context, driver, gcs_monitor, unrelated_pids))
                 deadline = Deadline(seconds)
                 while not deadline.passed() and driver.watch(min(deadline.left(), STDERR_POLL_SECONDS)).is_running:
                     pass
             finally:
                 end_time, result = time.monotonic(), self._collect_results(driver)
         finally:
-            samples, events = activity_watch.end(), gcs_watch.end()
+            samples, events = activity_monitor.end(), gcs_monitor.end()
         return JobRun(
             result,
             Activity.of(samples),
-            PlacementHistory.of(events, samples, names_by_address(context)),
+            PlacementHistory.of(events, samples, node_names_by_address(context)),
             OutcomeCounts.of(result.output + result.errors, events),
             {
                 pattern: ResultContent.of(pattern, files, self._read_parquet)

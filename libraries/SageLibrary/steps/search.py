@@ -100,7 +100,7 @@ class FaultSearch:
 
 
 def _describe_coverage(search: ScenarioSearch, combinations: Sequence[FaultTargetPair], seed: int) -> str:
-    untested_pairs = search.untested(combinations)
+    untested_pairs = search.list_untested_combinations(combinations)
     run_count = len(search.attempts)
     lines = [
         f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested {len(combinations) - len(untested_pairs)} of "

@@ -44,7 +44,7 @@ from SageLibrary.application.sources import SHARED_DIR_VARIABLE
 from SageLibrary.application.traffic import TrafficGenerator
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.row import Row
-from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_OF, Target
+from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_TARGET_PREFIX, Target
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import list_process_titles, list_replica_deployments
 from SageLibrary.redaction import redact
@@ -56,7 +56,7 @@ from SageLibrary.steps.staging import (
     StagedApplication,
     cluster_nodes,
     ensure_cluster_ready,
-    names_by_address,
+    node_names_by_address,
     watch_gcs,
 )
 from SageLibrary.steps.upgrade import Upgrade
@@ -127,7 +127,7 @@ class ServedApplication:
         names = sorted(
             name for name, nodes in self._count_replicas_by_node().items() if nodes.keys() - {HEAD_NODE_NAME}
         )
-        targets = [Target.parse(f"{REPLICA_OF} {name}") for name in names]
+        targets = [Target.parse(f"{REPLICA_TARGET_PREFIX} {name}") for name in names]
         return SearchSpace(
             targets, list(self._context.dependencies), self._stage.uses_shared_directory, SEARCH_WINDOW_SECONDS
         )
@@ -263,7 +263,7 @@ class ServedApplication:
             self._await_correct_responses(self._choose_endpoint())
         gcs = watch_gcs(self._context, all_jobs=True)
         try:
-            return PlacementHistory.of(gcs.await_events(), {}, names_by_address(self._context)).latest
+            return PlacementHistory.of(gcs.await_events(), {}, node_names_by_address(self._context)).latest
         finally:
             gcs.end()
 

@@ -48,7 +48,7 @@ def cluster_nodes(context: Context) -> list[Machine]:
     return [node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & hosts]
 
 
-def names_by_address(context: Context) -> dict[str, str]:
+def node_names_by_address(context: Context) -> dict[str, str]:
     return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
 
 

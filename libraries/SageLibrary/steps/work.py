@@ -226,7 +226,7 @@ class WorkloadRunner:
         return self._evaluate_history(should)
 
     def _evaluate_history(self, should: Sequence[Promise]) -> WorkloadEvaluation:
-        events = [Event(self._context.timeline.test_began, history.TEST_BEGAN_EVENT, "", {})]
+        events = [Event(self._context.timeline.test_start_time, history.TEST_BEGAN_EVENT, "", {})]
         faults = self._context.timeline.recording(
             self._start_time, faults=self._context.lab.directory / EVENT_LOG_FILE_NAME
         ).faults
@@ -236,7 +236,7 @@ class WorkloadRunner:
         history.write(path, [*events, *self._extra_events, history.make_promises_event(self._start_time, should)])
         judgement = evaluate_history(history.read(path))
         for stats in judgement.figures:
-            self._context.timeline.record_work(stats)
+            self._context.timeline.record_workload_statistics(stats)
         logger.info(render_links("every request", {path.name: f"work/{path.name}"}), html=True)
-        logger.info(render_workload_table(judgement.figures, self._context.timeline.test_began), html=True)
+        logger.info(render_workload_table(judgement.figures, self._context.timeline.test_start_time), html=True)
         return judgement

@@ -22,10 +22,10 @@ class ManagerProcess:
 
     def __init__(self, config_path: Path) -> None:
         spawn_context = get_context("spawn")
-        self._connection, child_end = spawn_context.Pipe()
-        self._process = spawn_context.Process(target=_serve, args=(config_path, child_end), daemon=True)
+        self._connection, child_connection = spawn_context.Pipe()
+        self._process = spawn_context.Process(target=_serve, args=(config_path, child_connection), daemon=True)
         self._process.start()
-        child_end.close()  # so that each side gets EOF when the other exits
+        child_connection.close()  # so that each side gets EOF when the other exits
 
     @property
     def pid(self) -> int:

@@ -140,7 +140,7 @@ class MetricTrend:
         return self.estimated_increase > self.allowed_increase
 
 
-def compute_growth(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -> list[MetricTrend]:
+def compute_metric_trends(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -> list[MetricTrend]:
     """Return the growth of each metric that ``growth_limits`` names, in the same order.
 
     Raises InconclusiveError if there are too few samples, and KeyError if a sample lacks a metric.
@@ -155,9 +155,11 @@ def compute_growth(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -
     for name, growth_limit in growth_limits.items():
         points = [(timestamp, values[name]) for timestamp, values in samples_after_warm_up]
         values = [value for _, value in points]
-        rise = estimate_slope(points) * (points[-1][0] - points[0][0])
-        allowed_rise = growth_limit.of(values[0])
-        trends.append(MetricTrend(name, values[0], values[-1], min(values), max(values), rise, allowed_rise))
+        estimated_increase = estimate_slope(points) * (points[-1][0] - points[0][0])
+        allowed_increase = growth_limit.of(values[0])
+        trends.append(
+            MetricTrend(name, values[0], values[-1], min(values), max(values), estimated_increase, allowed_increase)
+        )
     return trends
 
 

@@ -176,15 +176,15 @@ class MultiControllerRun:
 
     def _stop_during_repair(self, controller: Controller, other_controller: Controller) -> str:
         self._run_operation(controller, "start")
-        victim = self._rng.choice([self._model.head, *WORKER_NODES])
-        self._lab.run(victim, ["sh", "-c", "kill -KILL $(ps -C raylet,gcs_server -o pid=)"])
+        target_node = self._rng.choice([self._model.head, *WORKER_NODES])
+        self._lab.run(target_node, ["sh", "-c", "kill -KILL $(ps -C raylet,gcs_server -o pid=)"])
         delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
         time.sleep(delay)  # as above
         if is_disconnected := self._rng.choice([True, False]):
             controller.machine.unplug()
         disconnect_note = f", {controller.node} cut off" if is_disconnected else ""
         return (
-            f"Ray killed on {victim}; after {delay:.1f} s{disconnect_note}; "
+            f"Ray killed on {target_node}; after {delay:.1f} s{disconnect_note}; "
             f"{self._run_operation(other_controller, 'stop')}"
         )
 

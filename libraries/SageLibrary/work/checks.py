@@ -30,12 +30,12 @@ class Stall:
 class Violation:
     """A failed check, together with the requests that demonstrate the failure.
 
-    ``is_late`` is true if the only problem is a missed time limit.
+    ``is_timing_only`` is true if the only problem is a missed time limit.
     """
 
     message: str
     requests: tuple[Request, ...] = ()
-    is_late: bool = False
+    is_timing_only: bool = False
     stall: Stall | None = None
 
 
@@ -154,7 +154,7 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
 def find_missing_replicas(history: History) -> Iterator[Violation]:
     """Check that a service got all of its replicas back."""
     if history.replicas_restored_at == math.inf:
-        yield Violation(f"the replicas did not return in time: {history.output}", is_late=True)
+        yield Violation(f"the replicas did not return in time: {history.output}", is_timing_only=True)
 
 
 INVARIANT_CHECKS: tuple[Check, ...] = (

@@ -63,12 +63,17 @@ def _find_warm_up_end(history: History, work: str) -> float:
     This is the time of the first answer or of the recorded warm-up event, whichever is later. The result is capped at
     the time of the first fault.
     """
-    first_answer = min(
+    first_answer_time = min(
         (request.ended for request in history.of(work) if request.end is RequestOutcome.ANSWERED), default=None
     )
-    if first_answer is None:
+    if first_answer_time is None:
         return history.start_times[work]
-    return min([max(first_answer, history.warm_up_end or first_answer), *(fault.injected for fault in history.faults)])
+    return min(
+        [
+            max(first_answer_time, history.warm_up_end or first_answer_time),
+            *(fault.injected for fault in history.faults),
+        ]
+    )
 
 
 def _find_longest_stall(
@@ -96,7 +101,7 @@ def _find_longest_stall(
 
 
 def _compute_recovery_seconds(
-    rates: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_time: float
+    rates: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_offset_seconds: float
 ) -> float | None:
     """Return the number of seconds from the fault until the throughput recovered permanently.
 
@@ -109,7 +114,7 @@ def _compute_recovery_seconds(
     ]
     if not slow_buckets:
         return 0.0
-    return slow_buckets[-1] + 1 - fault_time if slow_buckets[-1] + 1 < len(rates) else None
+    return slow_buckets[-1] + 1 - fault_offset_seconds if slow_buckets[-1] + 1 < len(rates) else None
 
 
 def _median(rates: Sequence[int]) -> float | None:

@@ -127,7 +127,7 @@ class History:
     """When the service had all replicas again. Infinite if they never returned; None if there is no service."""
     warm_up_end: float | None = None
     """The time at which the warm-up period ended."""
-    test_began: float | None = None
+    test_start_time: float | None = None
     writes: tuple[WriteRecord, ...] = ()
     failed_checks: tuple[str, ...] = ()
     """The failure messages of additional checks, such as a user's command."""
@@ -140,7 +140,7 @@ class History:
 
         This is the start of the test. If that is unknown, it is the start of the first workload.
         """
-        return min(self.start_times.values(), default=0.0) if self.test_began is None else self.test_began
+        return min(self.start_times.values(), default=0.0) if self.test_start_time is None else self.test_start_time
 
     def of(self, work: str) -> list[Request]:
         """Return a workload's requests in the order in which they were sent."""
@@ -189,14 +189,15 @@ def build_history(events: Sequence[Event]) -> History:
     """Build a history from events, which must be sorted by time."""
     end_events = {event.details["request"]: event for event in events if event.name in set(RequestOutcome)}
     executions = _collect_executions(events)
-    last_time = events[-1].at if events else 0.0
+    last_event_time = events[-1].at if events else 0.0
     cpus: dict[str, float] = next((event.details["cpus"] for event in events if event.name == "cluster"), {})
     send_events = {event.details["request"]: event for event in events if event.name == "asked"}
     unmatched_end_events = [end for request, end in end_events.items() if request not in send_events]
     start_events = sorted([*send_events.values(), *unmatched_end_events], key=lambda event: event.at)
     event_times = {event.name: event.at for event in events}
     requests = tuple(
-        _build_request(start, end_events.get(start.details["request"]), executions, last_time) for start in start_events
+        _build_request(start, end_events.get(start.details["request"]), executions, last_event_time)
+        for start in start_events
     )
     read_backs = {event.details["request"]: event.details for event in events if event.name == READ_BACK_EVENT}
     return History(
@@ -221,7 +222,7 @@ def build_history(events: Sequence[Event]) -> History:
         if REPLICAS_MISSING_EVENT in event_times
         else event_times.get(REPLICAS_RESTORED_EVENT),
         warm_up_end=event_times.get(WARM_UP_ENDED_EVENT),
-        test_began=event_times.get(TEST_BEGAN_EVENT),
+        test_start_time=event_times.get(TEST_BEGAN_EVENT),
         writes=tuple(
             WriteRecord(write_request, read["unique"], read["copies"], read.get("error", ""))
             for write_request in requests

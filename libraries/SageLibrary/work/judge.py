@@ -37,7 +37,7 @@ class WorkloadEvaluation:
         ``advice`` is appended to the failure message.
         """
         message = append_advice(self.report(), *advice)
-        if any(not violation.is_late for violation in self.broken):
+        if any(not violation.is_timing_only for violation in self.broken):
             raise WrongResultError(message)
         if self.broken:
             raise AssertionError(message)

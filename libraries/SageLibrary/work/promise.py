@@ -38,7 +38,7 @@ def find_lost_requests(history: History) -> Iterable[Violation]:
             yield Violation(
                 f"{request.id} was lost: {request.error or 'no answer'} {request.message}".strip(),
                 (request,),
-                is_late=request.end is RequestOutcome.UNANSWERED,
+                is_timing_only=request.end is RequestOutcome.UNANSWERED,
             )
 
 
@@ -49,7 +49,7 @@ def find_undocumented_failures(history: History) -> Iterable[Violation]:
             yield Violation(
                 f"{request.id} had no answer after {request.ended - request.asked:.0f} s, and no error",
                 (request,),
-                is_late=True,
+                is_timing_only=True,
             )
         elif request.end is RequestOutcome.FAILED and not request.by_ray:
             yield Violation(
@@ -130,7 +130,7 @@ class Promise:
     def why_unverifiable(self, history: History) -> str:
         """Return the reason why this requirement cannot be checked against a history, or an empty string if it can."""
         requests = history.requests
-        if self.phrase in writes.WRITE_PROMISES and (reason := writes.why_unverified(history)):
+        if self.phrase in writes.WRITE_PROMISES and (reason := writes.why_writes_unverifiable(history)):
             return f"'{self}' {reason}"
         if self.phrase == "lose nothing" and not any(request.again for request in requests):
             return (
@@ -160,7 +160,7 @@ def _check_answer_rate(
             yield Violation(
                 f"{workload.name} answered {workload.answered} of {workload.asked} requests, "
                 f"should be {percent:g} % at least; {count} ended with: {cause}",
-                is_late=workload.answered + sum(request.has_timed_out for request in unanswered_requests)
+                is_timing_only=workload.answered + sum(request.has_timed_out for request in unanswered_requests)
                 >= workload.asked * percent / 100,
             )
 
@@ -177,7 +177,7 @@ def _check_stalls(history: History, workload_stats: Sequence[WorkloadStatistics]
                 f"from {workload.stalled - history.reference_time:.1f} s on, "
                 f"should be {limit:g} s at most",
                 (max(candidates, key=lambda request: request.ended),),
-                is_late=True,
+                is_timing_only=True,
                 stall=Stall(workload.stalled, workload.stall, limit),
             )
 
@@ -199,7 +199,7 @@ def _check_latency(history: History, percent: float, limit: float) -> Iterator[V
         if latency > limit:
             actual = f"{latency:.3f} s" if math.isfinite(latency) else "a request without an answer"
             message = f"p{percent:g} of {len(latencies)} requests to {work} was {actual}, should be {limit:g} s at most"
-            yield Violation(message, is_late=math.isfinite(latency))
+            yield Violation(message, is_timing_only=math.isfinite(latency))
 
 
 def _check_replica_recovery(history: History, limit: float) -> Iterator[Violation]:
@@ -211,4 +211,4 @@ def _check_replica_recovery(history: History, limit: float) -> Iterator[Violatio
     healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
     if restored_at is not None and healed_at is not None and limit < restored_at - healed_at < math.inf:
         message = f"the replicas returned {restored_at - healed_at:.1f} s after the fault, should be within {limit:g} s"
-        yield Violation(message, is_late=True)
+        yield Violation(message, is_timing_only=True)

@@ -81,16 +81,16 @@ def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
     """
     query_time = time.monotonic()
     uptime, _, boot_id = lab.run(node, ["cat", "/proc/uptime", str(BOOT_ID_PATH)]).stdout.split()
-    round_trip = time.monotonic() - query_time
+    round_trip_seconds = time.monotonic() - query_time
     clock_offset = (
         0.0
         if boot_id == BOOT_ID_PATH.read_text(encoding="utf-8").strip()
-        else float(uptime) - query_time - round_trip / 2
+        else float(uptime) - query_time - round_trip_seconds / 2
     )
     wall_offset = time.time() - time.monotonic()
 
     def to_local_time(event: Event) -> float:
-        is_earlier_boot = event.details.get("boot", boot_id) != boot_id
-        return float(event.details["wall"]) - wall_offset if is_earlier_boot else event.at - clock_offset
+        is_from_earlier_boot = event.details.get("boot", boot_id) != boot_id
+        return float(event.details["wall"]) - wall_offset if is_from_earlier_boot else event.at - clock_offset
 
     return [replace(event, at=to_local_time(event)) for event in parse_events(text).events]

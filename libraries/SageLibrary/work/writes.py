@@ -37,7 +37,7 @@ def find_duplicate_writes(history: History) -> Iterator[Violation]:
         yield Violation(append_advice(_format_writes(heading, duplicates, history), IDEMPOTENCY_ADVICE))
 
 
-def why_unverified(history: History) -> str:
+def why_writes_unverifiable(history: History) -> str:
     """Return the reason why the writes in a history cannot be verified, or an empty string if they can."""
     if not any(write.is_acknowledged for write in history.writes):
         return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"

@@ -10,11 +10,11 @@ from sage_cluster.supervision.health import Health
 from sage_lab.faults.catalogue import catalogue
 from sage_lab.faults.kinds import Kind, Option
 from sage_test.reference.arguments import ARGUMENT_DESCRIPTIONS
-from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT
+from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX
-from SageLibrary.arguments.target import ACTOR, DEPENDENCY, LABEL, REPLICA_OF
+from SageLibrary.arguments.target import ACTOR_TARGET_PREFIX, DEPENDENCY, LABEL_TARGET_PREFIX, REPLICA_TARGET_PREFIX
 from SageLibrary.arguments.vocabulary import format_enum_member, normalise_name
 from SageLibrary.arguments.workload import Workload, list_workload_names
 from SageLibrary.chinese.words import load_translations
@@ -30,11 +30,11 @@ TARGET_DESCRIPTIONS = {
     "each component": "For a job or service: the workers of all deployments, actors and placement groups, in turn.",
     "the busiest worker": "The worker with the most busy Ray processes when the fault is injected.",
     "a node with a replica": "A worker with a replica of the Ray Serve application; the head if no worker has one.",
-    REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
+    REPLICA_TARGET_PREFIX: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
     "a node with a gpu": "The first worker with a GPU; see 'Declare Worker'.",
-    LABEL: "The first worker with this label: 'a node with label zone=east'.",
+    LABEL_TARGET_PREFIX: "The first worker with this label: 'a node with label zone=east'.",
     DEPENDENCY: "The spare node of a server from 'Start Dependency': 'dependency postgresql'.",
-    ACTOR: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
+    ACTOR_TARGET_PREFIX: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
 }
 PROMISE_DESCRIPTIONS = {
     "be right": "Only the checks that always apply, such as correct answers and no forbidden second execution.",
@@ -48,7 +48,7 @@ PROMISE_DESCRIPTIONS = {
     "'replicas return within 60 s'.",
     "lose no write": "Every write that a service acknowledged can be read back afterwards.",
     "duplicate no write": "No write to a service is stored twice, whether it was acknowledged or not.",
-    SAME_OUTPUT: "A job's driver prints the same lines as without faults.",
+    SAME_OUTPUT_PHRASE: "A job's driver prints the same lines as without faults.",
     FINISH_WITHIN_PHRASE: "A job takes at most this long, including the fault: 'finish within 60 s'.",
 }
 FAULT_TRIGGER_DESCRIPTIONS = {

@@ -70,7 +70,7 @@ def discover_application(
             Script(entry),
         )
         may_be_service = is_service or (is_service is None and index == 0)
-        app_variable = "" if script.calls_serve_run or not may_be_service else script.bound_application
+        app_variable = "" if script.calls_serve_run or not may_be_service else script.bound_application_name
         is_service = bool(
             may_be_service
             and (app_variable or any(item.calls_serve_run for item in _collect_scripts(root, entry_points)))

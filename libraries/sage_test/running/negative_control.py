@@ -9,7 +9,7 @@ from sage_results.report.summary import FinishedTest
 from sage_test.running.defects import Defect, environment_with_defect
 from sage_test.running.robot_process import CONSOLE_OPTIONS, run_robot
 from sage_test.running.run import read_finished_tests
-from SageLibrary.listeners.idle_at_when import IDLE_MODE_VARIABLE, IdleAtWhen
+from SageLibrary.listeners.idle_at_when import IDLE_MODE_VARIABLE, NoOpWhenStepListener
 
 DISABLED_OPERATIONS_DEFECT = Defect(
     name="operations do nothing and say that they worked",
@@ -26,7 +26,7 @@ def run_with_operations_disabled(suites: Sequence[str], directory: Path) -> list
 
     Robot's output files are written to ``directory``.
     """
-    listener = f"{IdleAtWhen.__module__}.{IdleAtWhen.__name__}"
+    listener = f"{NoOpWhenStepListener.__module__}.{NoOpWhenStepListener.__name__}"
     with environment_with_defect(DISABLED_OPERATIONS_DEFECT) as environ:
         run_robot([*CONSOLE_OPTIONS, "--listener", listener, "--outputdir", str(directory), *suites], environ)
     return read_finished_tests(directory)

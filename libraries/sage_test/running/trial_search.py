@@ -14,7 +14,7 @@ import click
 
 from sage_test.running.trial_rows import format_named_arguments
 from SageLibrary.arguments.cell import escape_cell
-from SageLibrary.arguments.target import AND
+from SageLibrary.arguments.target import PLUS_SEPARATOR
 from SageLibrary.steps.search import SEARCH_RESULT_FILE_NAME
 
 REPRODUCER_FILE_NAME = "found.robot"
@@ -37,7 +37,11 @@ class RandomFaultSearch:
     def tests(
         self, faults: Sequence[str], promises: Sequence[str], arguments: Mapping[str, str]
     ) -> dict[str, list[str]]:
-        named_arguments = {"seed": "" if self.seed is None else str(self.seed), "faults": AND.join(faults), **arguments}
+        named_arguments = {
+            "seed": "" if self.seed is None else str(self.seed),
+            "faults": PLUS_SEPARATOR.join(faults),
+            **arguments,
+        }
         return {
             "Random Faults": [
                 f"{self.minutes:g} minutes",

@@ -106,7 +106,7 @@ def test_of_many_outputs_those_of_failed_keywords_and_the_last_are_open() -> Non
     for number in range(5):
         timeline.record_output(f"job {number}", "text")
         if number == 1:
-            timeline.row_failed(timeline.outputs(0)[-1].at)
+            timeline.record_row_failure(timeline.outputs(0)[-1].at)
     assert re.findall(r" open><summary>Output of job (\d)", card("no", *timeline.outputs(0))) == ["1", "4"]
 
 

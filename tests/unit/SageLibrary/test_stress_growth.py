@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.stress.sampling import MIB, GrowthLimit, MetricTrend, compute_growth
+from SageLibrary.stress.sampling import MIB, GrowthLimit, MetricTrend, compute_metric_trends
 
 ALLOWED = {"files": GrowthLimit(2.0), "bytes": GrowthLimit(8 * MIB, 0.1)}
 SEEDS = range(30)
@@ -16,7 +16,7 @@ SEEDS = range(30)
 
 def growth(files: Callable[[int], float], memory: Callable[[int], float], samples: int = 20) -> dict[str, MetricTrend]:
     taken = [(15.0 * n, {"files": files(n), "bytes": memory(n)}) for n in range(samples)]
-    return {grown.name: grown for grown in compute_growth(taken, ALLOWED)}
+    return {grown.name: grown for grown in compute_metric_trends(taken, ALLOWED)}
 
 
 def flat(_: int) -> float:

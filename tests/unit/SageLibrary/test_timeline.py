@@ -100,12 +100,12 @@ def test_the_clock_starts_with_the_suite_and_again_with_each_test() -> None:
     for name in ("of the first suite", "of the second suite"):
         before = time.monotonic()
         timeline.clear()
-        cleared = timeline.test_began
+        cleared = timeline.test_start_time
         recorder.start_test(name, "Robot")
-        began = timeline.test_began
+        began = timeline.test_start_time
         assert before <= cleared < began
         timeline.clear()  # a test may bring the lab up itself
-        assert timeline.test_began == began
+        assert timeline.test_start_time == began
         assert recorder.end_test(name, "Robot", "PASS", "", None).recording.begin == began
 
 

@@ -45,7 +45,7 @@ class GcsReader:
         self._tables.connect()
         self._jobs: set[bytes] = set()
 
-    def find_jobs(self) -> None:
+    def refresh_job_ids(self) -> None:
         rows = self._tables.get_job_table(skip_submission_job_info_field=True, skip_is_running_tasks_field=True)
         self._jobs = {
             job.job_id for job in self._parse_rows("JobTableData", rows) if job.start_time >= self._min_start_ms
@@ -156,7 +156,7 @@ def main(ignore_pattern: str, scope: str) -> None:
     last_written_state: dict[str, Any] = {}
     deadline, next_demand_poll_time = time.monotonic() + MAX_LIFETIME_SECONDS, 0.0
     while not Path("enough").exists() and (poll_start_time := time.monotonic()) < deadline:
-        gcs.find_jobs()
+        gcs.refresh_job_ids()
         current_state = {"placement": gcs.read_placement()}
         if poll_start_time > next_demand_poll_time:
             current_state["demand"] = gcs.read_resource_demand()
@@ -168,7 +168,7 @@ def main(ignore_pattern: str, scope: str) -> None:
                 write(event, details)
         last_written_state.update(current_state)
         time.sleep(POLL_SECONDS)
-    gcs.find_jobs()
+    gcs.refresh_job_ids()
     write("tally", gcs.count_outcomes())
 
 

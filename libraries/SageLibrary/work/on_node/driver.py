@@ -100,10 +100,8 @@ class RunningWorkload:
         start_time = stable_period_start = time.monotonic()
         interval = self.program.EVERY_SECONDS * self._slowdown
         slow_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
-        stable_period_seconds, drain_timeout = (
-            STABLE_PERIOD_SECONDS * self._slowdown,
-            MAX_DRAIN_SECONDS * self._slowdown,
-        )
+        stable_period_seconds = STABLE_PERIOD_SECONDS * self._slowdown
+        drain_timeout = MAX_DRAIN_SECONDS * self._slowdown
         stop_time = 0.0
         requests: list[asyncio.Future[None]] = []
         while not stop_time or (

@@ -58,11 +58,15 @@ def test_a_failure_that_does_not_repeat_says_so():
 def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
     search = search_of(lambda _: False, seconds=0)
     assert search.find(rows()) is None
-    assert len(search.untested(PAIRS)) == len(PAIRS) - 1
+    assert len(search.list_untested_combinations(PAIRS)) == len(PAIRS) - 1
 
 
 def test_inconclusive_runs_test_nothing():
     search = ScenarioSearch(lambda row: Attempt(row, InconclusiveError("missed")), Deadline(600))
     assert search.find(rows()) is None
-    assert (search.is_stuck, len(search.attempts), search.untested(PAIRS)) == (True, MAX_RUNS_WITHOUT_VERDICT, PAIRS)
+    assert (search.is_stuck, len(search.attempts), search.list_untested_combinations(PAIRS)) == (
+        True,
+        MAX_RUNS_WITHOUT_VERDICT,
+        PAIRS,
+    )
     assert str(search.attempts[0]).endswith("inconclusive (missed)")
