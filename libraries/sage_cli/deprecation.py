@@ -60,11 +60,13 @@ def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, 
     return decorate
 
 
-def accept_deprecated_arguments(translate: ArgumentConverter, *, optional: str = "") -> Callable[[Class], Class]:
+def accept_deprecated_arguments(
+    translate: ArgumentConverter, *, optional_parameter: str = ""
+) -> Callable[[Class], Class]:
     """Return a class decorator that makes the constructor accept deprecated arguments.
 
     ``translate(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in place. If
-    a deprecated argument can stand in for a required parameter, pass that parameter's name as ``optional``. The
+    a deprecated argument can stand in for a required parameter, pass that parameter's name as ``optional_parameter``. The
     signature then allows callers to omit it.
     """
 
@@ -80,7 +82,7 @@ def accept_deprecated_arguments(translate: ArgumentConverter, *, optional: str =
         signature = inspect.signature(original_init)
         var_keyword = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
         parameters = [
-            parameter.replace(default=None) if parameter.name == optional else parameter
+            parameter.replace(default=None) if parameter.name == optional_parameter else parameter
             for parameter in signature.parameters.values()
         ]
         # A signature may have only one **parameter.

@@ -18,7 +18,7 @@ from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from sage_cli.errors import ExplainedError
-from sage_cli.scalars import MAX_CHARACTERS
+from sage_cli.scalars import MAX_NUMBER_LENGTH
 from sage_cli.yaml_typos import find_typo
 
 MAX_BYTES = 1 << 20
@@ -204,12 +204,12 @@ def _check_scalar(node: Node) -> None:
 
     PyYAML itself raises many different exception types for such values.
     """
-    if len(node.value) <= MAX_CHARACTERS:
+    if len(node.value) <= MAX_NUMBER_LENGTH:
         with suppress(ValueError, LookupError, AttributeError, OverflowError, yaml.YAMLError):
             SafeConstructor().construct_object(node)
             return
     raise YamlError(
-        f"has {node.value[:MAX_CHARACTERS]!r}, which cannot be read as {get_short_tag(node)}; "
+        f"has {node.value[:MAX_NUMBER_LENGTH]!r}, which cannot be read as {get_short_tag(node)}; "
         "expected a value of that kind, or quotes around a text",
         node.start_mark.line + 1,
     )

@@ -46,7 +46,7 @@ _VERSIONS_SCRIPT = "import os; from importlib.metadata import version; print(os.
 log = logging.getLogger(__name__)
 
 
-@accept_deprecated_arguments(compat.convert_deprecated_lab_arguments, optional="choice")
+@accept_deprecated_arguments(compat.convert_deprecated_lab_arguments, optional_parameter="choice")
 class Lab(compat.DeprecatedLabMixin):
     """A running lab, obtained from ``up`` or ``attach``. All methods are thread-safe."""
 
